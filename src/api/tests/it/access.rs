@@ -441,3 +441,16 @@ async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
         assert_eq!(server.raw(request.body(axum::body::Body::empty()).unwrap()).await.status, status, "{name}");
     }
 }
+
+#[tokio::test]
+async fn explanations_need_the_permission_for_envoy_configuration() {
+    let access = AccessRules { view_config_dump: Allowed::admin(), ..AccessRules::default() };
+    let server = Server::with(Settings { access, ..Settings::default() });
+    server.mesh("default").await;
+    server.dataplane("default", "web").await;
+    for (path, status) in [("web/_explain", 200), ("wbe/_explain", 404), ("web/_explain/request?to=x", 404)] {
+        let request = format!("GET /meshes/default/dataplanes/{path}");
+        assert_eq!(server.remote(&request, None, &[]).await.status, 403, "{path}");
+        assert_eq!(server.local(&request, None).await.status, status, "{path}");
+    }
+}

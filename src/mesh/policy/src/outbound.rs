@@ -125,6 +125,21 @@ impl ResourceRules {
         Some(self.for_destination(destination).map_or_else(|| Arc::clone(own), |other| Arc::new(own.with(other))))
     }
 
+    /// The rule for calls that a route leads to these backends, if it is not that of their destination. `named` is the result of
+    /// [`Self::for_route`].
+    pub fn for_backends<'a>(
+        &self,
+        named: Option<Arc<ResourceRule>>,
+        destination: &Kri,
+        mut backends: impl Iterator<Item = &'a Kri>,
+    ) -> Option<Arc<ResourceRule>> {
+        if backends.all(|to| (&to.zone, &to.namespace) == (&destination.zone, &destination.namespace)) {
+            return named;
+        }
+        let rule = named.as_ref().or_else(|| self.for_destination(destination))?;
+        rule.without_producer(&destination.namespace).map(Arc::new).or(named)
+    }
+
     /// The rule with this identifier, or without its section, that sets anything.
     fn own(&self, kri: &Kri) -> Option<&Arc<ResourceRule>> {
         let set = |rule: &&Arc<ResourceRule>| !rule.conf.is_empty();

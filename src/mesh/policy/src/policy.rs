@@ -184,6 +184,27 @@ impl Policy {
         self.head().cmp(&other.head()).then_with(|| self.tail().cmp(&other.tail()))
     }
 
+    /// Why it has a lower precedence than `winner`, in words. `items` are the indexes in `to` of both.
+    pub fn why_lower(&self, winner: &Self, items: Option<(usize, usize)>) -> &'static str {
+        let targets = items.and_then(|(own, other)| self.spec.to.get(own).zip(winner.spec.to.get(other)));
+        let targets = targets.map(|(own, other)| (&own.target_ref, &other.target_ref));
+        let names_port = targets.is_some_and(|(a, b)| a.kind == RefKind::MeshService && a.section() < b.section());
+        let (own, other) = (self.head(), winner.head());
+        let criteria = [
+            (own.0 != other.0, "an unedited default policy has the lowest precedence"),
+            (own.1 != other.1, "a policy for Dataplanes overrides one for the Mesh"),
+            (own.2 != other.2, "a policy for one inbound overrides one for all inbounds"),
+            (own.3 != other.3, "a policy of the zone overrides one of the global control plane"),
+            (own.4 != other.4, "by role: workload-owner overrides consumer, producer and system, in this order"),
+            (targets.is_some_and(|(a, b)| a.kind != b.kind), "an item with a more specific targetRef overrides it"),
+            (names_port, "an item for one port overrides one for the whole service"),
+            (self.tail().0 != winner.tail().0, "a policy, or an older route, overrides a Gateway API route"),
+            (self.tail().1 != winner.tail().1, "of equally specific policies, the first name in the alphabet wins"),
+            (self.tail() != winner.tail(), "of equal names, the last zone and namespace in the alphabet wins"),
+        ];
+        criteria.into_iter().find(|(decides, _)| *decides).map_or("a later item overrides an earlier one", |it| it.1)
+    }
+
     /// Compares items of `to` by precedence; the lower one is less. The policies are compared before the
     /// items.
     pub fn to_precedence(&self, item: usize, other: &Self, other_item: usize) -> Ordering {

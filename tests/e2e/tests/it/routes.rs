@@ -9,7 +9,7 @@ use crate::application::Application;
 use crate::services::{Services, service};
 
 /// A header of an answer.
-fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn header<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
     answer.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
 }
 

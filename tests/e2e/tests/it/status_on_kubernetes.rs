@@ -13,7 +13,7 @@ use crate::rotation::ROTATE;
 use crate::status::{WAIT, expect, resource};
 use crate::world::SOON;
 
-const OBJECTS: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system";
+pub(crate) const OBJECTS: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system";
 
 pub(crate) async fn start(
     sandbox: &Sandbox,

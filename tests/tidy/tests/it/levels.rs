@@ -8,6 +8,7 @@ use crate::sources::{read, root, rust_files, shown};
 /// The level of each crate and its directory. A crate uses crates of lower levels only.
 const LEVELS: &[(&str, &str, u8)] = &[
     ("model", "src/mesh/model", 0),
+    ("command-docs", "src/process/command-docs", 0),
     ("wire", "src/network/wire", 0),
     ("failover", "src/network/failover", 0),
     ("server", "src/network/server", 0),
@@ -26,6 +27,7 @@ const LEVELS: &[(&str, &str, u8)] = &[
     ("kubernetes-store", "src/kubernetes/store", 3),
     ("controllers", "src/mesh/controllers", 2),
     ("kubernetes-controllers", "src/kubernetes/controllers", 4),
+    ("answers", "src/mesh/answers", 3),
     ("actors", "actors", 3),
     ("zones", "zones", 4),
     ("api", "src/api", 4),
@@ -43,6 +45,7 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("kuma-2", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store", "xxhash-rust"]),
+    ("answers", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
     ("kubernetes-client", &["model", "store", "axum"]),
     ("kubernetes-store", &["kube", "openraft", "sled", "axum"]),

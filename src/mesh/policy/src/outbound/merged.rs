@@ -1,5 +1,6 @@
 //! Merges items of `to`. Each list of items is merged once, for all destinations and all versions of a mesh.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
@@ -25,6 +26,11 @@ pub struct MergedItems {
 }
 
 impl MergedItems {
+    /// The conf of each item of `origin`, as it was merged.
+    pub fn confs(&self) -> Vec<Cow<'_, Value>> {
+        authors::confs(&self.origin)
+    }
+
     pub(super) fn new(strategy: Strategy, origin: Vec<RuleOrigin>) -> Arc<Self> {
         let confs = authors::confs(&origin);
         let conf = Conf::new(merge(strategy, confs.iter().map(AsRef::as_ref)));

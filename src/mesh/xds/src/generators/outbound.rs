@@ -29,7 +29,7 @@ use crate::resource_set::{Chain, ClusterResource, EndpointsResource, ListenerRes
 const KUMA_TAGS_HEADER: &str = "x-kuma-tags";
 
 /// The tag of endpoints without a sidecar. It is not a valid label.
-pub(crate) const PLAINTEXT_TAG: (&str, &str) = ("kuma:plaintext", "true");
+pub const PLAINTEXT_TAG: (&str, &str) = ("kuma:plaintext", "true");
 
 /// A port of a destination, as clients see it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,6 +30,16 @@ pub struct ConfigDocument<'a> {
     pub malformed: &'a OnceCell<JsonError>,
 }
 
+/// The JSON of one resource, with its secrets; `None` if it is too large or malformed.
+pub fn resource_json(entry: ProxyResource<'_>) -> Option<Value> {
+    let bytes = entry.bytes();
+    (values_in(&bytes) <= VALUES_MAX).then(|| json::bytes_to_json(full_name(entry.resource.ty), &bytes).ok())?
+}
+
+fn values_in(resource: &[u8]) -> usize {
+    nested_values(resource) + resource.len() / BYTES_OF_VALUE
+}
+
 type ByName<'a> = BTreeMap<&'a str, ProxyResource<'a>>;
 
 fn by_type(config: &ProxyConfig) -> BTreeMap<&str, ByName<'_>> {
@@ -44,7 +54,7 @@ impl ConfigDocument<'_> {
     /// The masked JSON of a resource. Its values are taken from `room`.
     fn json<E: Error>(&self, entry: &ProxyResource<'_>, room: &mut usize) -> Result<Value, E> {
         let (resource, bytes) = (entry.resource, entry.bytes());
-        let left = room.checked_sub(nested_values(&bytes) + bytes.len() / BYTES_OF_VALUE);
+        let left = room.checked_sub(values_in(&bytes));
         *room =
             left.ok_or_else(|| E::custom(format_args!("{} is too large to be shown or compared", resource.name)))?;
         let mut json = json::bytes_to_json(full_name(resource.ty), &bytes).map_err(|error| {

@@ -223,12 +223,8 @@ impl<'a> RouteRules<'a> {
         named: Option<Arc<ResourceRule>>,
         destination: &Kri,
     ) -> Option<Arc<ResourceRule>> {
-        let is_of_others = |to: &Kri| (&to.zone, &to.namespace) != (&destination.zone, &destination.namespace);
-        if !clusters.iter().any(|cluster| self.backends.get(*cluster).is_some_and(is_of_others)) {
-            return named;
-        }
-        let rule = named.as_ref().or_else(|| self.rules.for_destination(destination))?;
-        rule.without_producer(&destination.namespace).map(Arc::new).or(named)
+        let backends = clusters.iter().filter_map(|cluster| self.backends.get(*cluster));
+        self.rules.for_backends(named, destination, backends)
     }
 }
 

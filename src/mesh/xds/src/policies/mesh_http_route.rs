@@ -82,6 +82,19 @@ impl HttpRules {
         Some(Self { sources: matches.map(source).collect(), conf })
     }
 
+    /// The index of the rule that an Envoy route was generated from. Other policies may have added headers to its match.
+    pub fn rule_of(&self, route_name: &str, generated: &crate::envoy::route::RouteMatch) -> Option<usize> {
+        let is_source = |matches::Matcher { message, .. }: &matches::Matcher| {
+            message.path_specifier == generated.path_specifier
+                && message.query_parameters == generated.query_parameters
+                && generated.headers.starts_with(&message.headers)
+        };
+        let named = self.iter().enumerate().filter(|(_, (_, source))| source.route_name == route_name);
+        let all = named.flat_map(|(index, (rule, _))| rule.matches.iter().map(move |matched| (index, matched)));
+        let sources = all.filter(|(_, matched)| matches::matchers(matched).iter().any(is_source));
+        sources.min_by(|(_, a), (_, b)| matches::compare(a, b)).map(|(index, _)| index)
+    }
+
     fn iter(&self) -> impl Iterator<Item = (&HttpRouteRule, &RuleSource)> {
         self.conf.rules.iter().zip(&self.sources)
     }

@@ -38,6 +38,7 @@ pub use mesh_view::MeshView;
 pub use policies::Policies;
 pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use replicated::as_replicated;
+pub use scope::matches_caller;
 pub use settings::{Mode, ViewSettings};
 pub use touched::Touched;
 pub use versions::{EndpointsVersion, PortsVersion};

@@ -95,7 +95,7 @@ impl MeshView {
     }
 
     /// Whether the MeshIdentity of a dataplane issues certificates.
-    pub(super) fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
+    pub fn gets_certificate(&self, entry: &DataplaneEntry) -> bool {
         let identity = self.identity_of(entry).and_then(|identity| identity.spec::<MeshIdentity>());
         identity.is_some_and(|identity| identity.provider.is_some())
     }

@@ -10,6 +10,7 @@ use model::kinds::dataplane::{Inbound, select_endpoints};
 use model::kinds::mesh_service::{EndpointState, MeshServiceSelector, PodEndpoint, ServiceEndpoints};
 
 use super::endpoint_of;
+use crate::generators::outbound::Endpoint;
 use crate::view::MeshView;
 use crate::view::dataplanes::{DataplaneEntry, HashedEndpoint};
 use crate::view::destinations::{Destination, Details, Port};
@@ -49,6 +50,12 @@ impl MeshView {
         // A Pod has two entries while the ports of its Service change.
         called.dedup_by_key(|(_, (_, hash))| *hash);
         called
+    }
+
+    /// The dataplanes of this zone that get the calls to a port of a MeshService, each with its endpoint.
+    pub fn instances_of(&self, service: &Destination, port: &Port) -> Vec<(&DataplaneEntry, &Endpoint)> {
+        let called = service.is_local.then(|| self.called_instances(service, port));
+        called.into_iter().flatten().map(|(entry, (endpoint, _))| (entry, endpoint)).collect()
     }
 
     /// The inbounds that get calls because the selector matches them; none if Kubernetes lists all endpoints.

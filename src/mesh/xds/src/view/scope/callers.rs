@@ -78,12 +78,13 @@ fn allowed(rules: &ListenerRules) -> impl Iterator<Item = &Match> {
 
 fn allows(rules: &ListenerRules, id: &str, server_name: Option<&str>) -> bool {
     let mut denied = rules.iter().flat_map(|conf| &conf.deny).flatten();
-    allowed(rules).any(|rule| matches(rule, id, server_name) != Some(false))
-        && !denied.any(|rule| matches(rule, id, server_name) == Some(true))
+    allowed(rules).any(|rule| matches_caller(rule, id, server_name) != Some(false))
+        && !denied.any(|rule| matches_caller(rule, id, server_name) == Some(true))
 }
 
-/// `None` if the result is unknown. An inbound is called under the server names of several services.
-fn matches(rule: &Match, id: &str, server_name: Option<&str>) -> Option<bool> {
+/// Whether a rule is for the caller with this SPIFFE ID; `None` if that is unknown. An inbound is called under the server names
+/// of several services.
+pub fn matches_caller(rule: &Match, id: &str, server_name: Option<&str>) -> Option<bool> {
     if let Some(wanted) = &rule.spiffe_id {
         let is_caller = match wanted.kind {
             SpiffeMatchType::Exact => id == wanted.value,

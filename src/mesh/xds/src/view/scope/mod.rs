@@ -9,6 +9,7 @@ mod update;
 
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
+pub use callers::matches_caller;
 pub(super) use groups::ScopeGroups;
 pub(super) use pods::MeshedPods;
 pub(super) use update::ScopeChanges;

@@ -1,0 +1,189 @@
+//! Decides whether a caller may use an inbound, from the rules that its TLS settings and its RBAC filter are generated from.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use model::kinds::dataplane::ListenerType;
+use model::kinds::matches::Match;
+use model::kinds::mesh_tls::{TlsConf, TlsMode};
+use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use policy::{InboundKey, InboundRule, InboundRules, Shadow};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use xds::MeshView;
+use xds::generators::dataplane::zone_listeners;
+use xds::view::{DataplaneEntry, matches_caller};
+
+use crate::PolicyField;
+
+/// What a server learns about a caller.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CallerIdentity<'a> {
+    /// `None` for a call in plaintext.
+    pub spiffe_id: Option<&'a str>,
+    /// The SNI: [`model::sni::server_name`] of the called port. Without it, no rule with `sni` matches.
+    pub server_name: Option<&'a str>,
+}
+
+impl CallerIdentity<'_> {
+    /// `None` if the match has an unknown type.
+    pub(crate) fn matches(self, wanted: &Match) -> Option<bool> {
+        self.spiffe_id.map_or(Some(false), |id| matches_caller(wanted, id, self.server_name.or(Some(""))))
+    }
+}
+
+/// Why a call is allowed or denied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum AccessReason {
+    /// An item of `allow` matches.
+    Allowed,
+    /// An item of `allowWithShadowDeny` matches.
+    AllowedWithShadowDeny,
+    /// The server has no identity, so it checks no permissions.
+    NotEnforced,
+    /// The call is in plaintext and the inbound is permissive.
+    Permissive,
+    /// An item of `deny` matches.
+    Denied,
+    /// No permission matches.
+    NoPermission,
+    /// An invalid permission denies all callers.
+    InvalidPermission,
+    /// The call is in plaintext and the inbound is strict.
+    MtlsRequired,
+}
+
+impl AccessReason {
+    fn allows(self) -> bool {
+        matches!(self, Self::Allowed | Self::AllowedWithShadowDeny | Self::NotEnforced | Self::Permissive)
+    }
+}
+
+/// Whether a call is allowed, and why.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct AccessDecision {
+    /// Whether the server accepts the call.
+    pub allowed: bool,
+    /// The cause, for programs.
+    pub reason: AccessReason,
+    /// The rule that decides; absent if a default does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<PolicyField>,
+}
+
+impl fmt::Display for AccessDecision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = self.rule.as_ref().map_or_else(|| "default".to_owned(), PolicyField::to_string);
+        match self.reason {
+            AccessReason::Allowed | AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}"),
+            AccessReason::NotEnforced => f.write_str("allowed: without a MeshIdentity, no permission is checked"),
+            AccessReason::Permissive => write!(f, "allowed in plaintext by {rule}: no permission is checked"),
+            AccessReason::Denied => write!(f, "denied by {rule}"),
+            AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),
+            AccessReason::InvalidPermission => write!(f, "denied: {rule} is invalid and denies all callers"),
+            AccessReason::MtlsRequired => write!(f, "denied: the call is in plaintext, and mTLS is required by {rule}"),
+        }
+    }
+}
+
+/// The SPIFFE ID in the certificate of a proxy; `None` if it gets no certificate.
+pub fn identity_of(view: &MeshView, entry: &DataplaneEntry) -> Option<String> {
+    view.gets_certificate(entry).then(|| view.spiffe_id_of(entry))?
+}
+
+/// Who may call one inbound or zone egress.
+#[derive(Clone, Debug)]
+pub struct InboundAccess {
+    has_identity: bool,
+    tls: Option<Arc<InboundRules>>,
+    permissions: Option<Arc<InboundRules>>,
+}
+
+/// The rule that decides, and the position of the match in its list.
+type Deciding<'a> = Option<(&'a InboundRule, usize)>;
+
+impl InboundAccess {
+    /// That of each inbound and egress listener. A zone ingress checks nothing.
+    pub fn all(view: &MeshView, entry: &DataplaneEntry) -> BTreeMap<InboundKey, Self> {
+        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
+            let rules = view.policies().rules_for(kind);
+            rules.map(|rules| rules.rules(&entry.subject, Shadow::Excluded).inbound).unwrap_or_default()
+        });
+        let is = |kind, key: &InboundKey| {
+            let listeners = zone_listeners(&entry.spec, kind);
+            listeners.iter().any(|it| *it.address == *key.address && u32::from(it.port) == key.port)
+        };
+        let has_identity = view.gets_certificate(entry);
+        let access = |key: &InboundKey| Self {
+            has_identity,
+            tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
+            permissions: permissions.get(key).cloned(),
+        };
+        let keys = entry.subject.inbounds().map(|(key, _)| key).filter(|key| !is(ListenerType::ZoneIngress, key));
+        keys.map(|key| (key.clone(), access(key))).collect()
+    }
+
+    /// Inbounds of the same class decide alike. It is valid as long as the view exists.
+    pub fn class(&self) -> (bool, usize, usize) {
+        let address = |rules: &Option<Arc<InboundRules>>| rules.as_ref().map_or(0, |it| Arc::as_ptr(it).addr());
+        (self.has_identity, address(&self.tls), address(&self.permissions))
+    }
+
+    /// Whether the caller is allowed.
+    pub fn allows(&self, caller: CallerIdentity<'_>) -> bool {
+        self.evaluate(caller).0.allows()
+    }
+
+    /// The same with the rule.
+    pub fn decide(&self, caller: CallerIdentity<'_>) -> AccessDecision {
+        let (reason, rule) = self.evaluate(caller);
+        let rule = rule.map(|(InboundRule { origin, .. }, at)| {
+            let field = match reason {
+                AccessReason::Allowed => format!(".allow[{at}]"),
+                AccessReason::AllowedWithShadowDeny => format!(".allowWithShadowDeny[{at}]"),
+                AccessReason::Denied => format!(".deny[{at}]"),
+                AccessReason::Permissive | AccessReason::MtlsRequired => ".mode".to_owned(),
+                AccessReason::NotEnforced | AccessReason::NoPermission | AccessReason::InvalidPermission => {
+                    String::new()
+                }
+            };
+            PolicyField::new(&origin.policy, format!("spec.rules[{}].default{field}", origin.rule_index))
+        });
+        AccessDecision { allowed: reason.allows(), reason, rule }
+    }
+
+    fn evaluate(&self, caller: CallerIdentity<'_>) -> (AccessReason, Deciding<'_>) {
+        if !self.has_identity {
+            return (AccessReason::NotEnforced, None);
+        }
+        if caller.spiffe_id.is_none() {
+            return self.evaluate_plaintext();
+        }
+        let position = |list: &Option<Vec<Match>>, if_unknown| {
+            list.iter().flatten().position(|wanted| caller.matches(wanted).unwrap_or(if_unknown))
+        };
+        let mut allowed = None;
+        for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules) {
+            let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
+                return (AccessReason::InvalidPermission, Some((rule, 0)));
+            };
+            if let Some(at) = position(&conf.deny, true) {
+                return (AccessReason::Denied, Some((rule, at)));
+            }
+            let find = |reason, list| Some((reason, Some((rule, position(list, false)?))));
+            allowed = allowed
+                .or_else(|| find(AccessReason::Allowed, &conf.allow))
+                .or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
+        }
+        allowed.unwrap_or((AccessReason::NoPermission, None))
+    }
+
+    fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {
+        let Some(tls) = &self.tls else { return (AccessReason::MtlsRequired, None) };
+        let is_permissive = tls.catch_all().typed::<TlsConf>().is_ok_and(|conf| conf.mode == Some(TlsMode::Permissive));
+        let rule = tls.rules.iter().rfind(|rule| rule.conf.value().get("mode").is_some());
+        (if is_permissive { AccessReason::Permissive } else { AccessReason::MtlsRequired }, rule.map(|rule| (rule, 0)))
+    }
+}

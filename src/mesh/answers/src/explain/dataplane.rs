@@ -1,0 +1,200 @@
+//! Lists the effective values of a proxy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::registry::{
+    MESH, MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY,
+    MESH_PASSTHROUGH, MESH_RETRY, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TLS, MESH_TRAFFIC_PERMISSION,
+};
+use model::{Kind, Kri};
+use policy::selection::{Selection, select};
+use policy::{InboundKey, Policy, Rules};
+use serde_json::{Value, json};
+use xds::view::{Destination, Port};
+use xds::{Protocol, ResourceType};
+
+use super::generated::{Configured, MeshFacts, host_port, is_http, list, routes};
+use super::names::{ExplainError, find_service, service_name};
+use super::outbound::Outbound;
+use super::report::{DataplaneExplanation, EffectiveValue, ExplainedService, IgnoredPolicy, ValueSection};
+use super::request::is_of_route;
+use super::verdict::{is_partial, shortened};
+use super::{probes, values};
+use crate::PolicyField;
+use crate::policy_field::namespaced_name;
+
+/// The kinds that can refer to a MeshHTTPRoute.
+const ROUTE_KINDS: [Kind; 4] = [MESH_TIMEOUT, MESH_RETRY, MESH_LOAD_BALANCING_STRATEGY, MESH_ACCESS_LOG];
+
+/// The values of a Dataplane, or only those for its calls to the service `to`.
+///
+/// # Errors
+/// If `to` is not exactly one service, or the configuration of the proxy cannot be read.
+pub fn dataplane(facts: MeshFacts<'_>, name: &str, to: Option<&str>) -> Result<DataplaneExplanation, ExplainError> {
+    let proxy = Configured::new(facts, name)?;
+    let (mut sections, mut ignored) = (Vec::new(), Vec::new());
+    if let Some(to) = to {
+        let (service, ports) = find_service(facts.view, proxy.entry, to)?;
+        for port in ports {
+            sections.extend(of_port(&proxy, service, port, &mut ignored)?);
+        }
+    } else {
+        let mut rules: Vec<_> = facts.view.policies().kinds().map(|kind| proxy.rules(kind)).collect();
+        ignored.extend(rules.iter().flat_map(|rules| without_effect(&proxy, rules)));
+        rules.retain(|rules| why_unused(&proxy, rules.kind).is_none());
+        sections.push(of_proxy(&proxy, &rules));
+        for (key, name) in proxy.entry.subject.inbounds() {
+            sections.push(of_inbound(&proxy, &rules, key, name)?);
+        }
+        sections.extend(of_destinations(&proxy, &rules));
+        sections.retain(|section| !section.values.is_empty());
+    }
+    let caveats = shortened(facts.caveats_of(proxy.entry).into_iter().collect());
+    Ok(DataplaneExplanation { dataplane: proxy.summary(), sections, ignored, partial: is_partial(&caveats), caveats })
+}
+
+fn section(title: String, kri: &impl ToString, mut values: Vec<EffectiveValue>) -> ValueSection {
+    values.sort_by(|a, b| (&a.kind, &a.field).cmp(&(&b.kind, &b.field)));
+    ValueSection { title, kri: kri.to_string(), scope: None, values }
+}
+
+fn ignore(policy: &Policy, reason: &str) -> IgnoredPolicy {
+    IgnoredPolicy { policy: PolicyField::new(policy, "spec"), reason: reason.to_owned() }
+}
+
+/// Why no policy of a kind has an effect on the proxy.
+fn why_unused(proxy: &Configured<'_>, kind: Kind) -> Option<&'static str> {
+    let spec = &proxy.entry.spec;
+    let redirection = spec.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref());
+    let has_list = !spec.outbounds().is_empty() || redirection.is_some_and(|it| it.reachable_backends.is_some());
+    if [MESH_TLS, MESH_TRAFFIC_PERMISSION].contains(&kind) && !proxy.facts.view.gets_certificate(proxy.entry) {
+        Some("no MeshIdentity gives the proxy a certificate")
+    } else if kind == MESH_PASSTHROUGH && !proxy.is_transparent() || kind == MESH_SCOPE && !proxy.uses_scope() {
+        Some("the proxy is not transparent")
+    } else {
+        (kind == MESH_SCOPE && has_list).then_some("the Dataplane lists its own outbounds or reachableBackends")
+    }
+}
+
+fn without_effect(proxy: &Configured<'_>, rules: &Rules) -> Vec<IgnoredPolicy> {
+    let all = proxy.facts.view.policies().of_kind(rules.kind).into_iter().flat_map(|set| set.policies());
+    let reason = |policy: &Arc<Policy>| {
+        let is_replaced = policy.is_default
+            && rules.proxy.as_ref().is_some_and(|conf| !conf.origin.iter().any(|it| Arc::ptr_eq(it, policy)));
+        why_unused(proxy, rules.kind)
+            .or(policy.shadow.then_some("it has the label kuma.io/effect: shadow"))
+            .or(is_replaced.then_some("any other policy of its kind replaces this default policy"))
+    };
+    let selecting = all.filter(|policy| select(policy, &proxy.entry.subject) != Selection::None);
+    selecting.filter_map(|policy| Some(ignore(policy, reason(policy)?))).collect()
+}
+
+/// Adds a default that no single field of Envoy shows.
+fn add_default(proxy: &Configured<'_>, values: &mut Vec<EffectiveValue>, kind: Kind, field: &str, value: Value) {
+    if why_unused(proxy, kind).is_none() && !values.iter().any(|it| it.is(kind, field)) {
+        values.push(EffectiveValue::built_in(kind, field, value));
+    }
+}
+
+fn of_proxy(proxy: &Configured<'_>, rules: &[Rules]) -> ValueSection {
+    let mut values: Vec<_> = rules.iter().flat_map(|it| &it.proxy).flat_map(|conf| values::of_proxy(conf)).collect();
+    for (kind, field) in [(MESH_SCOPE, "mode"), (MESH_PASSTHROUGH, "passthroughMode")] {
+        let is_open = !proxy.facts.view.settings().restricts_outbound && proxy.rules(kind).proxy.is_none();
+        add_default(proxy, &mut values, kind, field, json!(if is_open { "All" } else { "Matched" }));
+    }
+    section("Whole proxy".to_owned(), &Kri::of(&proxy.entry.resource), values)
+}
+
+fn of_inbound(
+    proxy: &Configured<'_>,
+    rules: &[Rules],
+    key: &InboundKey,
+    name: &str,
+) -> Result<ValueSection, ExplainError> {
+    let of_kinds = rules.iter().filter_map(|it| Some(values::of_inbound(it.kind, &it.inbound.get(key)?.rules)));
+    let mut values: Vec<_> = of_kinds.flatten().collect();
+    let filter = proxy.resource(ResourceType::Listener, &xds::names::inbound(name))?.terminal_filter();
+    // The listener of a zone proxy has a chain for each service instead.
+    if filter.json.is_object() {
+        probes::cluster(&mut values, &proxy.resource(ResourceType::Cluster, &xds::names::inbound(name))?);
+        probes::filter(&mut values, &filter, Protocol::Http);
+        if let Some(for_all) = routes(&filter.json).last() {
+            probes::timeouts(&mut values, &filter.route(for_all), &[]);
+        }
+        add_default(proxy, &mut values, MESH_TLS, "mode", json!("Strict"));
+        add_default(proxy, &mut values, MESH_TRAFFIC_PERMISSION, "allow", json!([]));
+    }
+    let title = format!("Inbound {name} at {}", host_port(&key.address, key.port));
+    Ok(section(title, &Kri::of(&proxy.entry.resource).with_section(name), values))
+}
+
+/// The values for all destinations, and what differs for a route or a service in the scope of the proxy.
+fn of_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection> {
+    let view = proxy.facts.view;
+    let is_called =
+        |it: &Arc<Destination>| it.ports.iter().any(|port| proxy.has_listener(&it.port_kri(port).to_string()));
+    let mut by_target = BTreeMap::<_, Vec<_>>::new();
+    for (kri, rule) in rules.iter().flat_map(|rules| rules.to.iter()) {
+        if [MESH, MESH_HTTP_ROUTE].contains(&kri.kind) || view.destination(kri).is_some_and(is_called) {
+            by_target.entry(kri.clone()).or_default().extend(values::of_destination(rule));
+        }
+    }
+    let mesh = Kri::mesh(view.mesh());
+    let for_all = by_target.remove(&mesh).unwrap_or_default();
+    let mut sections = vec![section("To all services".to_owned(), &mesh, for_all.clone())];
+    for (kri, mut values) in by_target {
+        values.retain(|value| !for_all.contains(value));
+        let title = match view.destination(&kri) {
+            Some(service) => format!("To {}:{}", service_name(service), kri.section),
+            None => format!("On the routes of {} {}", kri.kind.name, namespaced_name(&kri)),
+        };
+        sections.push(section(title.trim_end_matches(':').to_owned(), &kri, values));
+    }
+    sections
+}
+
+/// The values for a port, and for each rule of its MeshHTTPRoutes those that differ.
+fn of_port(
+    proxy: &Configured<'_>,
+    service: &Destination,
+    port: &Port,
+    ignored: &mut Vec<IgnoredPolicy>,
+) -> Result<Vec<ValueSection>, ExplainError> {
+    let outbound = Outbound::new(proxy, service, port)?;
+    let (kri, filter) = (&outbound.kri, &outbound.filter.json);
+    let title = format!("To {}", ExplainedService::of(service, port).name);
+    let of_all = |values| ValueSection { scope: Some(outbound.scope.clone()), ..section(title.clone(), kri, values) };
+    if outbound.scope.address.is_none() {
+        return Ok(vec![of_all(Vec::new())]);
+    }
+    let (unused, why) = if is_http(filter) {
+        (MESH_TCP_ROUTE, "a MeshHTTPRoute takes precedence")
+    } else {
+        (MESH_HTTP_ROUTE, "the port is not HTTP")
+    };
+    ignored.extend(
+        proxy.rules(unused).to.compute(kri).into_iter().flat_map(|it| &it.origin).map(|it| ignore(&it.policy, why)),
+    );
+    // Methods that change something have a copy of each route, with fewer retries.
+    let is_original = |route: &&Value| list(&route["match"]["headers"]).iter().all(|it| it["invertMatch"] != true);
+    let originals = routes(filter).iter().filter(is_original).filter(|it| it["match"]["runtimeFraction"].is_null());
+    let default = routes(filter).last().filter(|it| it["route"].is_object() && outbound.source_of(it).is_none());
+    let mut values = outbound.values(&ROUTE_KINDS, default, &[]);
+    for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_TCP_ROUTE].into_iter().filter(|kind| *kind != unused) {
+        values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::of_destination(it)));
+    }
+    let cluster = proxy.resource(ResourceType::Cluster, &kri.to_string())?;
+    probes::cluster(&mut values, &cluster);
+    probes::load_balancer(&mut values, &cluster);
+    let (mut sections, mut seen) = (vec![of_all(values)], BTreeSet::new());
+    for route in originals {
+        let Some(rule) = outbound.source_of(route).filter(|rule| seen.insert(rule.origin.clone())) else { continue };
+        let mut own =
+            route.get("route").map(|_| outbound.values(&ROUTE_KINDS, Some(route), &rule.values)).unwrap_or_default();
+        own.retain(|value| is_of_route(value) && !sections[0].values.contains(value));
+        own.extend(rule.values);
+        sections.push(section(format!("{title}, on the route of {}", rule.origin), &rule.origin.kri, own));
+    }
+    Ok(sections)
+}

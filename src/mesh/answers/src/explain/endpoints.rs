@@ -1,0 +1,138 @@
+//! Follows a request from the clusters of its caller to their endpoints.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Kri;
+use model::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
+use serde_json::Value;
+use xds::ResourceType;
+use xds::generators::outbound::PLAINTEXT_TAG;
+use xds::view::{Destination, Details, Port};
+
+use super::generated::{Configured, address_of, list, text};
+use super::names::ExplainError;
+use super::report::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
+use super::server::{ArrivingCall, ClientTls, ServerSide, instances, trusted_domains};
+use super::{probes, values};
+use crate::access::identity_of;
+
+/// Explains backends, and collects what concerns the whole answer.
+pub(super) struct Backends<'a> {
+    proxy: &'a Configured<'a>,
+    pub(super) caveats: BTreeSet<Caveat>,
+    pub(super) questions: BTreeSet<(String, ArrivingCall)>,
+}
+
+impl<'a> Backends<'a> {
+    pub(super) fn new(proxy: &'a Configured<'a>) -> Self {
+        Self { proxy, caveats: BTreeSet::new(), questions: BTreeSet::new() }
+    }
+
+    /// The backends of a route that takes `percent` of the requests.
+    pub(super) fn follow(
+        &mut self,
+        clusters: &[(&str, f64)],
+        percent: f64,
+    ) -> Result<Vec<ExplainedBackend>, ExplainError> {
+        let total: f64 = clusters.iter().map(|(_, weight)| weight).sum();
+        clusters.iter().map(|(name, weight)| self.backend(name, percent * weight / total)).collect()
+    }
+
+    fn backend(&mut self, name: &str, percent: f64) -> Result<ExplainedBackend, ExplainError> {
+        let view = self.proxy.facts.view;
+        let known =
+            Kri::parse(name).and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
+        let cluster = self.proxy.resource(ResourceType::Cluster, name)?;
+        let Some((service, port)) = known.filter(|_| cluster.json["type"] == "EDS") else {
+            let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";
+            let service = ExplainedService { name: name.to_owned(), kri: name.to_owned() };
+            let endpoints = vec![EndpointGroup::new(view, RequestVerdict::Unknown, message)];
+            return Ok(ExplainedBackend { service, percent, values: Vec::new(), endpoints });
+        };
+        let rules = [MESH_TIMEOUT, MESH_LOAD_BALANCING_STRATEGY].map(|kind| self.proxy.rules(kind).to);
+        let rules = rules.iter().filter_map(|to| to.for_destination(&service.port_kri(port)));
+        let mut values: Vec<_> = rules.flat_map(|rule| values::of_destination(rule)).collect();
+        probes::cluster(&mut values, &cluster);
+        values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind == MESH_LOAD_BALANCING_STRATEGY.name);
+        let call = ArrivingCall { port: service.port_kri(port).to_string(), tls: self.client_tls(&cluster.json) };
+        let assignment = self.proxy.resource(ResourceType::Endpoint, name)?.json;
+        let mut endpoints = self.endpoints(service, port, &call, list(&assignment["endpoints"]));
+        if endpoints.is_empty() {
+            let message = format!("no endpoints: {}", self.why_none(service, port));
+            endpoints.push(EndpointGroup::new(view, RequestVerdict::Failed, message));
+        }
+        Ok(ExplainedBackend { service: ExplainedService::of(service, port), percent, values, endpoints })
+    }
+
+    fn client_tls(&self, cluster: &Value) -> Option<ClientTls> {
+        let (view, context) = (self.proxy.facts.view, cluster["transportSocket"].get("typedConfig")?);
+        let validation = &context["commonTlsContext"]["combinedValidationContext"]["defaultValidationContext"];
+        let accepted = list(&validation["matchTypedSubjectAltNames"]).iter();
+        Some(ClientTls {
+            spiffe_id: identity_of(view, self.proxy.entry)?,
+            server_name: text(&context["sni"]).to_owned(),
+            accepted_ids: accepted.map(|name| text(&name["matcher"]["exact"]).to_owned()).collect(),
+            trusted_domains: trusted_domains(view, self.proxy.entry),
+        })
+    }
+
+    fn endpoints(
+        &mut self,
+        service: &Destination,
+        port: &Port,
+        call: &ArrivingCall,
+        localities: &[Value],
+    ) -> Vec<EndpointGroup> {
+        let facts = self.proxy.facts;
+        let local = instances(facts.view, service, port);
+        let all =
+            localities.iter().flat_map(|locality| list(&locality["lbEndpoints"]).iter().map(move |it| (locality, it)));
+        let priority = |locality: &Value| locality["priority"].as_u64().unwrap_or_default();
+        let first = all.clone().map(|(locality, _)| priority(locality)).min();
+        let (mut here, mut ingresses) = (ServerSide::default(), BTreeMap::<_, Vec<_>>::new());
+        for (locality, endpoint) in all {
+            let (zone, address) = (text(&locality["locality"]["zone"]), address_of(&endpoint["endpoint"]));
+            let standby = Some(priority(locality)) != first;
+            // A Dataplane can have a former name of this zone, and the networks of zones can overlap.
+            let is_in_zone = |own: &str| zone.is_empty() || zone == own;
+            if let Some(instance) = local.get(&address).filter(|it| is_in_zone(&Kri::of(&it.entry.resource).zone)) {
+                here.add_instance(facts, call, instance, standby);
+            } else if is_in_zone(&facts.view.settings().zone) {
+                let tags = &endpoint["metadata"]["filterMetadata"]["envoy.transport_socket_match"];
+                let (verdict, message) = if call.tls.is_none() || tags[PLAINTEXT_TAG.0] == PLAINTEXT_TAG.1 {
+                    (RequestVerdict::Allowed, "allowed in plaintext: without a sidecar, no permission is checked")
+                } else {
+                    (RequestVerdict::Unknown, "unknown: no Dataplane has this address")
+                };
+                here.add(EndpointGroup { standby, ..EndpointGroup::new(facts.view, verdict, message) }, address, None);
+            } else {
+                ingresses.entry((priority(locality), zone.to_owned(), standby)).or_default().push(address);
+            }
+        }
+        for ((_, zone, standby), via) in ingresses {
+            self.questions.insert((zone.clone(), call.clone()));
+            let message = "unknown: this zone decides about the permission".to_owned();
+            here.groups.push(EndpointGroup { zone, standby, via, message, ..EndpointGroup::default() });
+        }
+        self.caveats.extend(here.caveats);
+        here.groups
+    }
+
+    fn why_none(&self, service: &Destination, port: &Port) -> &'static str {
+        let view = self.proxy.facts.view;
+        let exist = view.port(&service.port_kri(port)).is_some_and(|port| !port.endpoints.endpoints.is_empty());
+        match &service.details {
+            Details::External(_) if view.zone_egresses().is_empty() => {
+                "an external service needs a zone egress in this zone"
+            }
+            Details::Service { .. } if !service.is_local && !view.gets_certificate(self.proxy.entry) => {
+                "calls to other zones need a MeshIdentity"
+            }
+            _ if exist => "load balancing rules exclude all instances, or the caller cannot use their addresses",
+            Details::External(_) => "a Secret in the TLS settings of the service is missing",
+            Details::Service { .. } if service.is_local => "the service has no ready instance",
+            Details::Service { .. } => "the zone of the service has no zone ingress with an address",
+            Details::MultiZone(_) => "no reachable MeshService that it selects has an instance on this port",
+        }
+    }
+}

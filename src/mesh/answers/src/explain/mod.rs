@@ -1,0 +1,28 @@
+//! Explains the values of a proxy, and the way of a request.
+//!
+//! Routes, weights, endpoints, timeouts and retries are read from the Envoy configuration that is generated for the proxy. The
+//! merged rules that it is generated from say which policy set a value.
+
+mod dataplane;
+mod endpoints;
+mod generated;
+mod matching;
+mod names;
+mod outbound;
+mod probes;
+mod report;
+mod request;
+mod server;
+#[cfg(test)]
+mod tests;
+mod values;
+mod verdict;
+
+pub use dataplane::dataplane;
+pub use generated::MeshFacts;
+pub use matching::SampleRequest;
+pub use names::{ExplainError, find_dataplane};
+pub use report::{Caveat, CaveatReason, DataplaneExplanation, RequestExplanation};
+pub use request::request;
+pub use server::{ArrivingCall, ServerSide, arrival};
+pub use verdict::CallerSide;

@@ -1,0 +1,123 @@
+//! Follows a request through the listener and the routes of its caller.
+
+use model::registry::{MESH_RETRY, MESH_TCP_ROUTE, MESH_TIMEOUT};
+use serde_json::Value;
+
+use super::endpoints::Backends;
+use super::generated::{Configured, MeshFacts, clusters, is_http, text};
+use super::matching::SampleRequest;
+use super::names::{ExplainError, ambiguous, find_service};
+use super::outbound::Outbound;
+use super::report::{EffectiveValue, ExplainedRoute, ExplainedService, RequestExplanation, RequestVerdict};
+use super::values;
+use super::verdict::CallerSide;
+
+/// What the zone of the Dataplane `from` knows about its request to the service `to`.
+///
+/// # Errors
+/// If `to` is not exactly one port, or the configuration of the caller cannot be read.
+pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleRequest) -> Result<CallerSide, ExplainError> {
+    let proxy = Configured::new(facts, from)?;
+    let (service, ports) = find_service(facts.view, proxy.entry, to)?;
+    let [port] = ports else {
+        return Err(ambiguous(to, ports.iter().map(|port| ExplainedService::of(service, port).name)));
+    };
+    let outbound = Outbound::new(&proxy, service, port)?;
+    let mut backends = Backends::new(&proxy);
+    let routes = if outbound.scope.address.is_none() {
+        Vec::new()
+    } else if !is_http(&outbound.filter.json) {
+        vec![tcp_route(&outbound, &mut backends)?]
+    } else if let Some(selected) = sample.select(&outbound.filter.json).filter(|routes| !routes.is_empty()) {
+        let routes = selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent));
+        routes.collect::<Result<_, _>>()?
+    } else {
+        let message = "unknown: a patched route or a regular expression cannot be evaluated".to_owned();
+        vec![ExplainedRoute {
+            percent: 100.0,
+            message,
+            verdict: Some(RequestVerdict::Unknown),
+            ..ExplainedRoute::default()
+        }]
+    };
+    let explanation = RequestExplanation {
+        verdict: RequestVerdict::Unknown,
+        partial: false,
+        from: proxy.summary(),
+        to: ExplainedService::of(service, port),
+        scope: outbound.scope,
+        routes,
+        caveats: backends.caveats.into_iter().chain(facts.caveats_of(proxy.entry)).collect(),
+    };
+    Ok(CallerSide { explanation, questions: backends.questions })
+}
+
+fn tcp_route(outbound: &Outbound<'_>, backends: &mut Backends<'_>) -> Result<ExplainedRoute, ExplainError> {
+    let rules = outbound.proxy.rules(MESH_TCP_ROUTE).to;
+    let rule = rules.compute(&outbound.kri).and_then(|rule| values::of_destination(rule).pop()?.policy);
+    let name = rule.as_ref().map_or_else(|| "default route".to_owned(), ToString::to_string);
+    let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
+    route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent)?;
+    if route.backends.is_empty() {
+        route.message = format!("{name} closes the connection: none of its backends exists and has a weight");
+        route.verdict = Some(RequestVerdict::Failed);
+    } else {
+        route.message = format!("{name}, as TCP: method, path and headers are not read");
+        route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], None, &[]);
+        route.values.retain(|it| !it.is(MESH_TIMEOUT, "connectionTimeout"));
+    }
+    Ok(route)
+}
+
+fn http_route(
+    outbound: &Outbound<'_>,
+    backends: &mut Backends<'_>,
+    generated: &Value,
+    percent: f64,
+) -> Result<ExplainedRoute, ExplainError> {
+    let (rule, of_rule) = outbound.source_of(generated).map(|it| (Some(it.origin), it.values)).unwrap_or_default();
+    let is_added = outbound.filter.route(generated).unpatched.is_some_and(|it| it.is_null());
+    let unnamed = if is_added { "route of a MeshProxyPatch" } else { "default route" };
+    let message = rule.as_ref().map_or_else(|| unnamed.to_owned(), ToString::to_string);
+    let mut route =
+        ExplainedRoute { percent, rule, message, status: status_of(generated), ..ExplainedRoute::default() };
+    if let Some(status) = route.status {
+        let cause = match status {
+            _ if is_added => "",
+            ..400 => " with a redirect",
+            404 => ": the service has a MeshHTTPRoute, and none of its rules matches",
+            _ => ": a backend does not exist or has another protocol, or all weights are 0",
+        };
+        route.message += &format!(" answers {status}{cause}");
+        route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
+    } else {
+        route.backends = backends.follow(&clusters(&generated["route"]), percent)?;
+        route.verdict = route.backends.is_empty().then_some(RequestVerdict::Unknown);
+        route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], Some(generated), &of_rule);
+        route.values.retain(is_of_route);
+    }
+    // The backends are listed anyway, unless they are missing.
+    let is_shown = |it: &EffectiveValue| match it.field.as_str() {
+        "backendRefs" => route.status.is_some() || !it.overridden.is_empty(),
+        field => !field.starts_with("retry") && !field.starts_with("timeouts"),
+    };
+    route.values.extend(of_rule.into_iter().filter(is_shown).map(|it| EffectiveValue { matches: None, ..it }));
+    Ok(route)
+}
+
+/// Whether a value can differ between the routes of a listener.
+pub(super) fn is_of_route(value: &EffectiveValue) -> bool {
+    value.kind != MESH_TIMEOUT.name || ["http.requestTimeout", "http.streamIdleTimeout"].contains(&value.field.as_str())
+}
+
+/// The status of a route that does not forward.
+fn status_of(route: &Value) -> Option<u64> {
+    let Some(redirect) = route.get("redirect") else { return route["directResponse"]["status"].as_u64() };
+    Some(match text(&redirect["responseCode"]) {
+        "FOUND" => 302,
+        "SEE_OTHER" => 303,
+        "TEMPORARY_REDIRECT" => 307,
+        "PERMANENT_REDIRECT" => 308,
+        _ => 301,
+    })
+}

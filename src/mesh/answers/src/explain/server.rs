@@ -1,0 +1,202 @@
+//! What the proxies of this zone do with a call that arrives at them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Kri;
+use model::kinds::dataplane::ListenerType;
+use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_TIMEOUT};
+use policy::{InboundKey, InboundRule};
+use serde::{Deserialize, Serialize};
+use xds::generators::dataplane::zone_listeners;
+use xds::view::{DataplaneEntry, Destination, Details, Port};
+use xds::{MeshView, WorkloadIdentity};
+
+use super::generated::{MeshFacts, host_port};
+use super::report::{Caveat, CaveatReason, EffectiveValue, EndpointGroup, ExplainedEndpoint, RequestVerdict};
+use super::values;
+use crate::access::{CallerIdentity, InboundAccess, identity_of};
+
+/// A service can have thousands of instances. A group names this many, and counts all.
+const INSTANCES_MAX: usize = 10;
+
+/// A call as it leaves the proxy of its caller.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ArrivingCall {
+    /// The identifier of the called port.
+    pub(super) port: String,
+    /// `None` for plaintext.
+    pub(super) tls: Option<ClientTls>,
+}
+
+/// What a caller sends and accepts in the TLS handshake.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct ClientTls {
+    pub(super) spiffe_id: String,
+    pub(super) server_name: String,
+    pub(super) accepted_ids: BTreeSet<String>,
+    pub(super) trusted_domains: Option<Vec<String>>,
+}
+
+/// The endpoints of one zone for a call.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ServerSide {
+    pub(super) groups: Vec<EndpointGroup>,
+    pub(super) caveats: BTreeSet<Caveat>,
+}
+
+/// An inbound, or the listener of a zone egress.
+pub(super) struct Instance<'a> {
+    pub(super) entry: &'a DataplaneEntry,
+    inbound: InboundKey,
+    service: &'a Destination,
+}
+
+/// What happens to a call from another zone.
+pub fn arrival(facts: MeshFacts<'_>, call: &ArrivingCall) -> ServerSide {
+    let (view, mut side) = (facts.view, ServerSide::default());
+    let ingresses: Vec<_> = view.dataplanes().filter(|it| it.spec.has_listener(ListenerType::ZoneIngress)).collect();
+    side.caveats.extend(ingresses.iter().flat_map(|ingress| facts.caveats_of(ingress)));
+    if let Some(kri) = Kri::parse(&call.port).filter(|_| !ingresses.is_empty())
+        && let Some(service) = view.destination(&kri)
+        && let Some(port) = service.port(&kri.section)
+    {
+        instances(view, service, port).values().for_each(|instance| side.add_instance(facts, call, instance, false));
+    }
+    if side.groups.is_empty() {
+        let missing = if ingresses.is_empty() { "zone ingress" } else { "ready instance with a sidecar" };
+        side.groups.push(EndpointGroup::new(
+            view,
+            RequestVerdict::Failed,
+            format!("no endpoints: the zone has no {missing}"),
+        ));
+    }
+    side
+}
+
+/// The proxies of this zone that take the calls to a port, by their addresses.
+pub(super) fn instances<'a>(
+    view: &'a MeshView,
+    service: &'a Destination,
+    port: &Port,
+) -> BTreeMap<String, Instance<'a>> {
+    let instance = |entry: &'a DataplaneEntry, address: &str, port: u16| {
+        let inbound = InboundKey { address: address.into(), port: port.into() };
+        (host_port(address, port), Instance { entry, inbound, service })
+    };
+    match &service.details {
+        Details::Service { .. } => view
+            .instances_of(service, port)
+            .into_iter()
+            .map(|(entry, it)| instance(entry, &it.address, it.port))
+            .collect(),
+        Details::MultiZone(members) => {
+            let members = members.iter().filter_map(|member| view.destination(member));
+            members.filter_map(|it| Some(instances(view, it, it.port(&port.section)?))).flatten().collect()
+        }
+        Details::External(_) => {
+            let egresses = view.dataplanes().flat_map(|entry| {
+                let listeners = zone_listeners(&entry.spec, ListenerType::ZoneEgress);
+                listeners.into_iter().map(move |it| instance(entry, &it.address, it.port))
+            });
+            egresses.collect()
+        }
+    }
+}
+
+/// The trust domains that a proxy accepts; `None` if SPIRE decides.
+pub(super) fn trusted_domains(view: &MeshView, entry: &DataplaneEntry) -> Option<Vec<String>> {
+    let is_external = WorkloadIdentity::named(view, entry).is_some_and(|identity| identity.is_external());
+    (!is_external).then(|| view.trusted_cas().keys().cloned().collect())
+}
+
+impl EndpointGroup {
+    /// A group in this zone without instances.
+    pub(super) fn new(view: &MeshView, verdict: RequestVerdict, message: impl Into<String>) -> Self {
+        Self { zone: view.settings().zone.to_string(), verdict, message: message.into(), ..Self::default() }
+    }
+}
+
+impl ServerSide {
+    pub(super) fn add_instance(
+        &mut self,
+        facts: MeshFacts<'_>,
+        call: &ArrivingCall,
+        instance: &Instance<'_>,
+        standby: bool,
+    ) {
+        let group = EndpointGroup { standby, ..instance.receive(facts, call) };
+        self.caveats.extend(facts.caveats_of(instance.entry));
+        let faults = group.values.iter().flat_map(|it| &it.policy).filter(|it| it.kind == MESH_FAULT_INJECTION.name);
+        let message = |policy| format!("{policy} delays or aborts requests of this caller");
+        self.caveats.extend(faults.map(|it| Caveat { reason: CaveatReason::FaultInjection, message: message(it) }));
+        let address = host_port(&instance.inbound.address, instance.inbound.port);
+        self.add(group, address, Some(instance.entry.name().to_string()));
+    }
+
+    /// Adds an endpoint to the group with the same result.
+    pub(super) fn add(&mut self, group: EndpointGroup, address: String, dataplane: Option<String>) {
+        let is_same = |it: &EndpointGroup| {
+            (it.standby, &it.message, &it.values) == (group.standby, &group.message, &group.values)
+        };
+        let at = self.groups.iter().position(is_same).unwrap_or(self.groups.len());
+        if at == self.groups.len() {
+            self.groups.push(group);
+        }
+        let group = &mut self.groups[at];
+        group.total += 1;
+        group.instances.extend((group.total <= INSTANCES_MAX).then_some(ExplainedEndpoint { address, dataplane }));
+    }
+}
+
+impl Instance<'_> {
+    fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
+        let (view, tls) = (facts.view, call.tls.as_ref());
+        if let Some(why) = self.handshake_failure(view, tls) {
+            return EndpointGroup::new(view, RequestVerdict::Failed, format!("the TLS handshake fails: {why}"));
+        }
+        let caller =
+            CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
+        let Some(access) = InboundAccess::all(view, self.entry).get(&self.inbound).map(|it| it.decide(caller)) else {
+            return EndpointGroup::new(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
+        };
+        let mut group = EndpointGroup::new(view, RequestVerdict::Denied, access.to_string());
+        if access.allowed {
+            (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
+            if let Details::External(spec) = &self.service.details {
+                let targets: Vec<_> = spec.endpoints().iter().map(|it| host_port(&it.address, it.port)).collect();
+                group.message += &format!("; the zone egress connects to {}", targets.join(", "));
+            }
+        }
+        EndpointGroup { access: Some(access), ..group }
+    }
+
+    fn handshake_failure(&self, view: &MeshView, client: Option<&ClientTls>) -> Option<String> {
+        let Some(id) = identity_of(view, self.entry) else {
+            let needs_one = client.is_some() || matches!(self.service.details, Details::External(_));
+            return needs_one.then(|| "no MeshIdentity gives this proxy a certificate".to_owned());
+        };
+        let client = client?;
+        let distrust = |who: &str, trusted: &Option<Vec<String>>, id: &str| {
+            let domain = id.split('/').nth(2)?;
+            let is_trusted = trusted.as_ref()?.iter().any(|it| it == domain);
+            (!is_trusted).then(|| format!("the zone of the {who} has no MeshTrust for {domain}"))
+        };
+        distrust("caller", &client.trusted_domains, &id)
+            .or_else(|| distrust("server", &trusted_domains(view, self.entry), &client.spiffe_id))
+            .or_else(|| {
+                (!client.accepted_ids.contains(&id)).then(|| format!("the service does not list the identity {id}"))
+            })
+    }
+
+    /// What may end a request that is allowed.
+    fn values_for(&self, facts: MeshFacts<'_>, caller: CallerIdentity<'_>) -> Vec<EffectiveValue> {
+        let applies = |rule: &&InboundRule| rule.matched.as_ref().is_none_or(|it| caller.matches(it) == Some(true));
+        let all = [MESH_TIMEOUT, MESH_RATE_LIMIT, MESH_FAULT_INJECTION].into_iter().flat_map(|kind| {
+            let rules = facts.rules(self.entry, kind).inbound;
+            values::of_inbound(kind, rules.get(&self.inbound).into_iter().flat_map(|it| &it.rules).filter(applies))
+        });
+        let is_limit =
+            |it: &EffectiveValue| it.field == "http.requestTimeout" && (it.value != "0s" || it.matches.is_some());
+        all.filter(|it| it.kind != MESH_TIMEOUT.name || is_limit(it)).collect()
+    }
+}

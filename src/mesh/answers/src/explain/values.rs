@@ -1,0 +1,144 @@
+//! Traces each field of a merged conf back to the items of policies that set it.
+
+use std::collections::BTreeMap;
+
+use model::Kind;
+use model::registry::{MESH_FAULT_INJECTION, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
+use policy::merge::{Strategy, merge, strategy};
+use policy::{InboundRule, Policy, ProxyConf, ResourceRule};
+use serde_json::{Value, json};
+
+use super::generated::list;
+use super::report::{EffectiveValue, OverriddenValue, ValueSource};
+use crate::PolicyField;
+
+/// One of the confs that were merged.
+struct Item<'a> {
+    policy: &'a Policy,
+    path: String,
+    /// Its index, if it is an item of `to`.
+    to_index: Option<usize>,
+    fields: BTreeMap<String, &'a Value>,
+}
+
+impl<'a> Item<'a> {
+    fn new(policy: &'a Policy, path: String, to_index: Option<usize>, conf: &'a Value) -> Self {
+        Self { policy, path, to_index, fields: leaves(conf) }
+    }
+
+    fn origin(&self) -> PolicyField {
+        PolicyField::new(self.policy, &self.path)
+    }
+
+    fn sets(&self, field: &str, value: &Value) -> EffectiveValue {
+        let value = EffectiveValue::built_in(self.policy.kri.kind, field, value.clone());
+        EffectiveValue { source: ValueSource::Policy, policy: Some(self.origin()), ..value }
+    }
+
+    fn loses(&self, value: &Value, winner: &Self) -> OverriddenValue {
+        let is_same_list =
+            std::ptr::eq(self.policy, winner.policy) && self.to_index.is_some() && self.to_index == winner.to_index;
+        let reason = if is_same_list {
+            "of rules with the same matches, the first one wins"
+        } else {
+            self.policy.why_lower(winner.policy, self.to_index.zip(winner.to_index))
+        };
+        OverriddenValue { value: value.clone(), policy: self.origin(), reason: reason.to_owned() }
+    }
+}
+
+impl EffectiveValue {
+    pub(super) fn built_in(kind: Kind, field: &str, value: Value) -> Self {
+        let (kind, field, source) = (kind.name.to_owned(), field.to_owned(), ValueSource::BuiltIn);
+        Self { kind, field, matches: None, value, source, policy: None, overridden: Vec::new() }
+    }
+
+    /// Whether it is this field, for all callers and requests.
+    pub(super) fn is(&self, kind: Kind, field: &str) -> bool {
+        self.kind == kind.name && self.field == field && self.matches.is_none()
+    }
+}
+
+/// The fields that a merge replaces as a whole, by their paths.
+fn leaves(conf: &Value) -> BTreeMap<String, &Value> {
+    let mut found = BTreeMap::new();
+    for (name, value) in conf.as_object().into_iter().flatten() {
+        let inner = leaves(value);
+        if inner.is_empty() {
+            found.insert(name.clone(), value);
+        }
+        found.extend(inner.into_iter().map(|(path, leaf)| (format!("{name}.{path}"), leaf)));
+    }
+    found
+}
+
+/// Whether the lists of all items are in effect.
+fn adds_up(kind: Kind, field: &str) -> bool {
+    [MESH_TRAFFIC_PERMISSION, MESH_FAULT_INJECTION].contains(&kind)
+        || matches!(strategy(kind), Strategy::Append(path) if field.split('.').eq(path.iter().copied()))
+}
+
+/// The fields of `merged`, which is made of `items`, lowest precedence first.
+fn trace(merged: &Value, items: &[Item<'_>], matches: Option<&Value>) -> Vec<EffectiveValue> {
+    let mut values = Vec::new();
+    for (field, value) in leaves(merged) {
+        let setting: Vec<_> = items.iter().filter_map(|item| Some((item, *item.fields.get(&field)?))).collect();
+        let Some(((winner, _), losers)) = setting.split_last() else { continue };
+        if adds_up(winner.policy.kri.kind, &field) {
+            values.extend(setting.iter().map(|(item, own)| item.sets(&field, own)));
+        } else {
+            let overridden = losers.iter().rev().map(|(item, own)| item.loses(own, winner)).collect();
+            values.push(EffectiveValue { overridden, ..winner.sets(&field, value) });
+        }
+    }
+    values.into_iter().map(|value| EffectiveValue { matches: matches.cloned(), ..value }).collect()
+}
+
+/// The values for the whole proxy.
+pub(super) fn of_proxy(conf: &ProxyConf) -> Vec<EffectiveValue> {
+    let items = conf
+        .origin
+        .iter()
+        .filter_map(|it| Some(Item::new(it, "spec.default".to_owned(), None, it.spec.default.as_ref()?)));
+    trace(conf.conf.value(), &items.collect::<Vec<_>>(), None)
+}
+
+/// The values of these rules of an inbound. Rules with the same match are merged.
+pub(super) fn of_inbound<'a>(kind: Kind, rules: impl IntoIterator<Item = &'a InboundRule>) -> Vec<EffectiveValue> {
+    let mut by_match = BTreeMap::<_, Vec<_>>::new();
+    for rule in rules {
+        by_match.entry(rule.matched.as_ref().map(|matched| json!(matched).to_string())).or_default().push(rule);
+    }
+    let item = |InboundRule { origin, conf, .. }: &'a InboundRule| {
+        Item::new(&origin.policy, format!("spec.rules[{}]", origin.rule_index), None, conf.value())
+    };
+    let traced = by_match.into_values().flat_map(|rules| {
+        let merged = merge(strategy(kind), rules.iter().map(|rule| rule.conf.value()));
+        let matches = rules[0].matched.as_ref().map(|matched| json!([matched]));
+        trace(&merged, &rules.into_iter().map(item).collect::<Vec<_>>(), matches.as_ref())
+    });
+    traced.collect()
+}
+
+/// The values for a destination.
+pub(super) fn of_destination(rule: &ResourceRule) -> Vec<EffectiveValue> {
+    if rule.origin.iter().any(|item| item.policy.kri.kind == MESH_HTTP_ROUTE) {
+        return list(&rule.conf.value()["rules"]).iter().flat_map(|merged| of_http_rule(rule, merged).1).collect();
+    }
+    let confs = rule.confs();
+    let items = rule.origin.iter().zip(&confs);
+    let items =
+        items.map(|(it, conf)| Item::new(&it.policy, format!("spec.to[{}]", it.rule_index), Some(it.rule_index), conf));
+    trace(rule.conf.value(), &items.collect::<Vec<_>>(), None)
+}
+
+/// For one of the merged rules of MeshHTTPRoutes: the rule with the highest precedence, and the values.
+pub(super) fn of_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
+    let (confs, mut items) = (all.confs(), Vec::new());
+    for (origin, conf) in all.origin.iter().zip(&confs) {
+        let same = list(&conf["rules"]).iter().enumerate().rev().filter(|(_, it)| it["matches"] == merged["matches"]);
+        let path = |at| format!("spec.to[{}].rules[{at}]", origin.rule_index);
+        items.extend(same.map(|(at, it)| Item::new(&origin.policy, path(at), Some(origin.rule_index), &it["default"])));
+    }
+    (items.last().map(Item::origin), trace(&merged["default"], &items, merged.get("matches")))
+}
