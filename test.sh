@@ -6,7 +6,7 @@ cd "$(dirname "$0")" || exit
 usage() {
     cat <<'EOF'
 usage: ./test.sh            the gate: format, lints and tests, with real Envoys and a Kubernetes API server
-       ./test.sh --all      the gate, and what takes long: real Pods, fleets, simulation, fuzzing
+       ./test.sh --all      the gate, and what takes long: real Pods, packages, fleets, simulation, fuzzing
        ./test.sh NAME...    only the tests whose names contain one of these words, long ones included
 EOF
 }
@@ -53,7 +53,7 @@ install_packages() {
 }
 
 install_tools() {
-    local tools packages=(faketime strace iptables iproute2)
+    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2)
     [ $mode != all ] ||
         packages+=(containerd runc containernetworking-plugins busybox-static curl nginx mariadb-server-core mariadb-client-core)
     tools=$(tests/tools.sh) || tools=$target/tools/bin
@@ -64,9 +64,29 @@ install_tools() {
 
 run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
 
+# Warnings fail too: text in angle brackets is taken for HTML, and disappears.
+build_manual() {
+    local output
+    output=$(MDBOOK_LOG=warn mdbook build docs --dest-dir "$target/book" 2>&1) && [ -z "$output" ] && return
+    echo "$output"
+    return 1
+}
+
 simulate() {
     # Simulated disks are synced often, so they are kept in memory.
     TMPDIR=/dev/shm RAFT_SIM_SEEDS=200 run_tests --profile long sim::no_promise
+}
+
+lint_scripts() {
+    shellcheck --severity warning --external-sources ./*.sh .ci/run tests/{,packages/}*.sh deploy/packages/{*.sh,deb/p*} &&
+        actionlint .github/workflows/*
+}
+
+test_packages() {
+    rm -rf "$target/test-release"
+    install_packages binutils mmdebstrap procps psmisc rpm unzip &&
+        ./release.sh --fast --programs "$target/debug" --output "$target/test-release" &&
+        tests/packages/machine.sh "$target/test-release"
 }
 
 run_fleets() {
@@ -105,6 +125,17 @@ if command -v cargo-deny >/dev/null; then
 else
     skip_step dependencies "cargo-deny is not installed"
 fi
+if command -v mdbook >/dev/null; then
+    step manual build_manual
+else
+    skip_step manual "mdbook is not installed"
+fi
+if command -v shellcheck >/dev/null && command -v actionlint >/dev/null; then
+    step scripts lint_scripts
+else
+    skip_step scripts "shellcheck or actionlint is not installed"
+fi
+step installer tests/packages/installer.sh
 step manifests tests/manifests.sh
 if [ $mode = gate ]; then
     step tests run_tests
@@ -117,7 +148,9 @@ step fuzzing "$target/debug/fuzz" --seed 1 --inputs 15000
 step fleets run_fleets
 if [ "$(id -u)" = 0 ]; then
     step "real Pods" "$target/debug/kubernetes-nodes"
+    step packages test_packages
 else
     skip_step "real Pods" "needs root"
+    skip_step packages "needs root"
 fi
 finish

@@ -24,7 +24,7 @@ installCrdsOnUpgrade:
   enabled: true
 
 controlPlane:
-  # kubernetes: resources are objects of this cluster. universal: they are kept in a Raft group, written with kumactl.
+  # kubernetes: resources are objects of this cluster. universal: they are kept in Raft or PostgreSQL, written with kumactl.
   environment: kubernetes
   # zone, or global with the environment universal.
   mode: zone
@@ -179,6 +179,19 @@ controlPlane:
       size: 10Gi
       # Default: the one of the cluster.
       className: ""
+
+# The environment universal uses PostgreSQL instead of Raft if controlPlane.envVars has KUMA_STORE_POSTGRES_HOST.
+# Put KUMA_STORE_POSTGRES_PASSWORD into controlPlane.secrets.
+postgres:
+  port: "5432"
+  tls:
+    # disable, verifyNone, verifyCa or verifyFull.
+    mode: disable
+    disableSSLSNI: false
+    # A Secret with the CA of the server in ca.crt.
+    caSecretName: ""
+    # A Secret with a client certificate in tls.crt and tls.key.
+    secretName: ""
 
 # The sidecar injector as Pods of its own. By default the control plane is the injector.
 injector:

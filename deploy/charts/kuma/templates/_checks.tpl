@@ -16,7 +16,7 @@
 {{- fail (printf "controlPlane.mode: expected zone or global, got %q" $cp.mode) }}
 {{- end }}
 {{- if and (eq $cp.mode "global") (ne $cp.environment "universal") }}
-{{- fail "controlPlane.mode: a global control plane keeps its resources in a Raft group: set controlPlane.environment to universal" }}
+{{- fail "controlPlane.mode: a global control plane keeps its resources in a Raft group or in PostgreSQL: set controlPlane.environment to universal" }}
 {{- end }}
 {{- if and $cp.kdsGlobalAddress (not (or (hasPrefix "grpcs://" $cp.kdsGlobalAddress) (hasPrefix "grpc://" $cp.kdsGlobalAddress))) }}
 {{- fail (printf "controlPlane.kdsGlobalAddress: expected grpcs://HOST:PORT, got %q" $cp.kdsGlobalAddress) }}
@@ -25,7 +25,17 @@
 {{- fail "controlPlane.zone: the global control plane knows a zone by its name, set one" }}
 {{- end }}
 {{- $tls := $cp.tls.general }}
-{{- if include "kuma.isUniversal" . }}
+{{- if include "kuma.usesPostgres" . }}
+{{- if $cp.raft.secretName }}
+{{- fail "controlPlane.raft.secretName: a PostgreSQL host is set too, remove one of the two stores" }}
+{{- end }}
+{{- if and $tls.certManager.enabled (not $tls.secretName) }}
+{{- fail "controlPlane.tls.general.certManager: with the environment universal, name a Secret in secretName instead" }}
+{{- end }}
+{{- if and (has .Values.postgres.tls.mode (list "verifyCa" "verifyFull")) (not .Values.postgres.tls.caSecretName) }}
+{{- fail "postgres.tls.caSecretName: this postgres.tls.mode needs a Secret with the CA of the server in ca.crt" }}
+{{- end }}
+{{- else if include "kuma.usesRaft" . }}
 {{- if not $tls.secretName }}
 {{- fail "controlPlane.tls.general.secretName: replicas of a Raft group need one certificate, name a Secret with tls.crt and tls.key" }}
 {{- end }}

@@ -52,10 +52,31 @@ KUMA_MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH: /var/run/secrets/kuma.io/zone-token/{{ 
 {{- if $cp.tls.kdsZoneClient.skipVerify }}
 KUMA_MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY: "true"
 {{- end }}
-{{- if include "kuma.isUniversal" . }}
+{{- if include "kuma.usesPostgres" . }}
+{{ include "kuma.controlPlane.postgresEnv" .Values.postgres }}
+{{- else if include "kuma.usesRaft" . }}
 {{ include "kuma.controlPlane.raftEnv" . }}
 {{- else }}
 {{ include "kuma.controlPlane.kubernetesEnv" . }}
+{{- end }}
+{{- end }}
+
+{{- define "kuma.controlPlane.postgresEnv" -}}
+KUMA_STORE_TYPE: postgres
+KUMA_STORE_POSTGRES_PORT: {{ .port | quote }}
+{{- /* A default must not turn off TLS that controlPlane.config has turned on. */}}
+{{- if ne .tls.mode "disable" }}
+KUMA_STORE_POSTGRES_TLS_MODE: {{ .tls.mode | quote }}
+{{- end }}
+{{- if .tls.disableSSLSNI }}
+KUMA_STORE_POSTGRES_TLS_DISABLE_SSLSNI: "true"
+{{- end }}
+{{- if .tls.caSecretName }}
+KUMA_STORE_POSTGRES_TLS_CA_PATH: /var/run/secrets/kuma.io/postgres-ca/ca.crt
+{{- end }}
+{{- if .tls.secretName }}
+KUMA_STORE_POSTGRES_TLS_CERT_PATH: /var/run/secrets/kuma.io/postgres-tls-cert/tls.crt
+KUMA_STORE_POSTGRES_TLS_KEY_PATH: /var/run/secrets/kuma.io/postgres-tls-cert/tls.key
 {{- end }}
 {{- end }}
 

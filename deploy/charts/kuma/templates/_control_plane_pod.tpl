@@ -62,6 +62,21 @@ spec:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   terminationGracePeriodSeconds: {{ $cp.terminationGracePeriodSeconds }}
+  {{- if include "kuma.usesPostgres" . }}
+  initContainers:
+    - name: migration
+      image: {{ include "kuma.image" (dict "root" . "image" $cp.image) }}
+      imagePullPolicy: {{ $cp.image.pullPolicy }}
+      args: [migrate, up, --config-file=/etc/kuma.io/kuma-control-plane/config.yaml]
+      env:
+        {{- include "kuma.controlPlane.env" . | nindent 8 }}
+      securityContext:
+        {{- toYaml $cp.containerSecurityContext | nindent 8 }}
+      resources:
+        {{- toYaml $cp.resources | nindent 8 }}
+      volumeMounts:
+        {{- include "kuma.controlPlane.mounts" . | nindent 8 }}
+  {{- end }}
   containers:
     - name: control-plane
       image: {{ include "kuma.image" (dict "root" . "image" $cp.image) }}
@@ -78,13 +93,15 @@ spec:
         - {name: http-api, containerPort: 5681}
         - {name: https-api, containerPort: 5682}
         - {name: dp-server, containerPort: 5678}
-        {{- if include "kuma.isUniversal" . }}
+        {{- if include "kuma.usesRaft" . }}
         - {name: replicas, containerPort: 5684}
+        {{- else }}
+        - {name: inter-cp, containerPort: 5683}
+        {{- end }}
         {{- if eq $cp.mode "global" }}
         - {name: kds, containerPort: 5685}
         {{- end }}
-        {{- else }}
-        - {name: inter-cp, containerPort: 5683}
+        {{- if not (include "kuma.isUniversal" .) }}
         - {name: admission, containerPort: {{ $cp.admissionServerPort }}}
         {{- end }}
       livenessProbe:
@@ -126,7 +143,14 @@ spec:
 {{- if include "kuma.kds.secret" . }}
 - {name: kds-client-tls-cert, mountPath: /var/run/secrets/kuma.io/kds-client-tls-cert, readOnly: true}
 {{- end }}
-{{- if include "kuma.isUniversal" . }}
+{{- if include "kuma.usesPostgres" . }}
+{{- if .Values.postgres.tls.caSecretName }}
+- {name: postgres-ca, mountPath: /var/run/secrets/kuma.io/postgres-ca, readOnly: true}
+{{- end }}
+{{- if .Values.postgres.tls.secretName }}
+- {name: postgres-tls-cert, mountPath: /var/run/secrets/kuma.io/postgres-tls-cert, readOnly: true}
+{{- end }}
+{{- else if include "kuma.usesRaft" . }}
 - {name: group, mountPath: /var/run/secrets/kuma.io/group, readOnly: true}
 {{- end }}
 {{- range $cp.extraConfigMaps }}
@@ -143,7 +167,7 @@ spec:
   configMap: {name: {{ include "kuma.controlPlane.name" . }}-config}
 - name: tmp
   emptyDir: {}
-{{- if not (include "kuma.isUniversal" .) }}
+{{- if not (include "kuma.usesRaft" .) }}
 - name: data
   emptyDir: {medium: Memory, sizeLimit: 16Mi}
 {{- end }}
@@ -168,7 +192,16 @@ spec:
 - name: kds-client-tls-cert
   secret: {secretName: {{ . }}}
 {{- end }}
-{{- if include "kuma.isUniversal" . }}
+{{- if include "kuma.usesPostgres" . }}
+{{- with .Values.postgres.tls.caSecretName }}
+- name: postgres-ca
+  secret: {secretName: {{ . }}, items: [{key: ca.crt, path: ca.crt}]}
+{{- end }}
+{{- with .Values.postgres.tls.secretName }}
+- name: postgres-tls-cert
+  secret: {secretName: {{ . }}}
+{{- end }}
+{{- else if include "kuma.usesRaft" . }}
 - name: group
   secret: {secretName: {{ $cp.raft.secretName }}}
 {{- end }}

@@ -55,6 +55,18 @@ app: {{ include "kuma.controlPlane.name" . }}
 {{ if eq .Values.controlPlane.environment "universal" }}true{{ end }}
 {{- end }}
 
+{{/* As with Kuma's chart, the host of the database is a variable or a setting of the control plane. */}}
+{{- define "kuma.usesPostgres" -}}
+{{- $cp := .Values.controlPlane }}
+{{- $isVariable := list $cp.envVars $cp.envVarEntries $cp.secrets | toYaml | contains "KUMA_STORE_POSTGRES_HOST" }}
+{{- $store := index ($cp.config | default "{}" | fromYaml | default dict) "store" | default dict }}
+{{- if and (include "kuma.isUniversal" .) (or $isVariable (index $store "postgres")) }}true{{ end }}
+{{- end }}
+
+{{- define "kuma.usesRaft" -}}
+{{ if and (include "kuma.isUniversal" .) (not (include "kuma.usesPostgres" .)) }}true{{ end }}
+{{- end }}
+
 {{/* All resources of kuma.io. */}}
 {{- define "kuma.resources" -}}
 - containerpatches

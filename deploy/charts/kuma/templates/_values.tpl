@@ -49,7 +49,9 @@ sections:
     insertRedirectInsteadOfAppend]
   values: [nameOverride, global, namespaceAllowList, skipRBAC, restartOnSecretChange, noHelmHooks, installCrdsOnUpgrade,
     controlPlane, injector, dataPlane, transparentProxy, meshes, meshZoneProxyDefaults, zoneProxyImage, kumactl,
-    hooks, cni, enabled]
+    hooks, cni, postgres, enabled]
+  values.postgres: [port, tls]
+  values.postgres.tls: [mode, disableSSLSNI, caSecretName, secretName]
   values.cni: [enabled, chained, netDir, binDir, confName, logLevel, namespace, nodeSelector, tolerations, affinity,
     podAnnotations, taintController, image, resources, podSecurityContext, containerSecurityContext]
   values.cni.image: [registry, repository, tag, imagePullPolicy]
@@ -132,7 +134,7 @@ aliases:
 successors:
   ingress: use meshes[].ingress
   egress: use meshes[].egress
-  postgres: there is no Postgres store; use controlPlane.raft
+  postgres.host: set KUMA_STORE_POSTGRES_HOST in controlPlane.envVars
   kubectl: the chart needs no kubectl image
   plugins: all kinds are always enabled
   experimental: delta xDS and native sidecars need no setting, and eBPF was removed

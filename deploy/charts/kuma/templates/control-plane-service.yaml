@@ -37,7 +37,7 @@ spec:
     - {name: global-zone-sync, port: 5685, appProtocol: grpc}
     {{- end }}
 {{- end }}
-{{- if include "kuma.isUniversal" . }}
+{{- if include "kuma.usesRaft" . }}
 ---
 # A name for each replica, also before it is ready: they find each other by these to become ready.
 apiVersion: v1

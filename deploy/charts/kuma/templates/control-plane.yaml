@@ -70,7 +70,7 @@ spec:
 {{- end }}
 ---
 apiVersion: apps/v1
-kind: {{ if include "kuma.isUniversal" . }}StatefulSet{{ else }}Deployment{{ end }}
+kind: {{ if include "kuma.usesRaft" . }}StatefulSet{{ else }}Deployment{{ end }}
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
@@ -81,7 +81,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- if include "kuma.isUniversal" . }}
+  {{- if include "kuma.usesRaft" . }}
   replicas: {{ $cp.replicas }}
   serviceName: {{ $name }}-replicas
   # All must be there before the first founds the group.
@@ -109,7 +109,7 @@ spec:
       {{- include "kuma.controlPlane.selector" . | nindent 6 }}
   template:
     {{- include "kuma.controlPlane.podTemplate" . | nindent 4 }}
-{{- if and $cp.autoscaling.enabled (not (include "kuma.isUniversal" .)) }}
+{{- if and $cp.autoscaling.enabled (not (include "kuma.usesRaft" .)) }}
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

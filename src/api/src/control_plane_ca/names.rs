@@ -1,9 +1,11 @@
 //! `/raft/names`: the names for which the certificates of all replicas are valid.
 
+use std::collections::BTreeSet;
+
 use identity::Action;
 use identity::x509::ServerCa;
-use serde::Deserialize;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::stored::{TITLE, change, in_use};
 use crate::request::call::Call;
@@ -12,22 +14,30 @@ use crate::response::errors::Problem;
 use crate::response::json;
 use crate::settings::ApiState;
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ServerNames {
+    names: BTreeSet<String>,
+}
+
 /// `GET /raft/names`: answers `{"names": ["cp.example.com"]}`.
 pub(crate) async fn list_names(call: Call) -> Answer {
     call.may(Action::ManageReplicas)?;
-    Ok(json::response(&json!({"names": in_use(&call.api, &*call.state().await?)?.names})))
+    Ok(json::response(&ServerNames { names: in_use(&call.api, &*call.state().await?)?.names }))
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct ServerNamesChange {
+    /// DNS names or IP addresses to add.
+    add: Vec<String>,
+    /// Those to remove.
+    remove: Vec<String>,
 }
 
 /// `POST /raft/names` with `{"add": [...], "remove": [...]}`: answers as `GET`.
 pub(crate) async fn change_names(call: Call) -> Answer {
-    #[derive(Default, Deserialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct Body {
-        add: Vec<String>,
-        remove: Vec<String>,
-    }
     call.may(Action::ManageReplicas)?;
-    let body: Body = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let body: ServerNamesChange = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
     let edit = |ca: &mut ServerCa| {
         for text in &body.remove {
             if !ServerCa::name(text).is_some_and(|name| ca.names.remove(&name)) {
@@ -36,7 +46,7 @@ pub(crate) async fn change_names(call: Call) -> Answer {
         }
         insert(ca, &body.add)
     };
-    Ok(json::response(&json!({"names": change(&call, edit).await?.names})))
+    Ok(json::response(&ServerNames { names: change(&call, edit).await?.names }))
 }
 
 /// Adds names to the certificates of all replicas. Returns `false` if these do not come from a CA of the group.
@@ -49,7 +59,8 @@ pub(crate) async fn add_names(call: &Call, hosts: &[String]) -> Result<bool, Pro
 
 /// The advertised hosts of the replicas that serve with the CA of the group.
 pub(crate) fn replica_hosts(api: &ApiState) -> Vec<String> {
-    let (Some(group), Ok(ca)) = (&api.group, in_use(api, &api.store.snapshot())) else { return Vec::new() };
+    let Ok(ca) = in_use(api, &api.store.snapshot()) else { return Vec::new() };
+    let Some(group) = &api.group else { return ca.replicas.into_values().filter_map(|replica| replica.host).collect() };
     group.status().replicas.iter().filter_map(|replica| ca.replicas.get(&replica.id)?.host.clone()).collect()
 }
 

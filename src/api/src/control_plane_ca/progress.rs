@@ -9,6 +9,7 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, MESH, ZONE};
 use model::{Key, Timestamp};
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use store::State;
@@ -23,7 +24,7 @@ const OFFLINE: &str = "it is offline";
 const UNSUPPORTED: &str = "it runs Kuma or an older version: give it the current kuma-cp.crt and restart it";
 
 /// Somebody who has not acknowledged the stage.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct Unacknowledged {
     name: String,
     /// Why it cannot; absent if its answer is on the way.
@@ -47,9 +48,13 @@ pub(super) async fn unacknowledged(api: &ApiState, state: &State, ca: &ServerCa)
 }
 
 async fn replicas(api: &ApiState, ca: &ServerCa) -> Vec<(String, Outcome)> {
-    let Some(group) = &api.group else { return Vec::new() };
-    let outcomes = group.vitals().await.into_iter().map(|replica| {
-        let outcome = match (ca.replicas.get(&replica.id), replica.unreachable) {
+    let replicas: Vec<_> = match &api.group {
+        Some(group) => group.vitals().await.into_iter().map(|it| (it.id, it.address, it.unreachable)).collect(),
+        // Without Raft, a replica that is offline stops being a member.
+        None => api.peers.iter().flat_map(|peers| peers.members()).map(|it| (it.id, it.address, None)).collect(),
+    };
+    let outcomes = replicas.into_iter().map(|(id, address, unreachable)| {
+        let outcome = match (ca.replicas.get(&id), unreachable) {
             (Some(record), _) if record.step == ca.step => Ok(true),
             (_, Some(_)) => Err(OFFLINE.to_owned()),
             (Some(_), None) => Ok(false),
@@ -57,7 +62,7 @@ async fn replicas(api: &ApiState, ca: &ServerCa) -> Vec<(String, Outcome)> {
                 Err("it has its own certificate (general.tlsCertFile), or runs an older version".to_owned())
             }
         };
-        (format!("replica {} {}", replica.id, replica.address).trim_end().to_owned(), outcome)
+        (format!("replica {id} {address}").trim_end().to_owned(), outcome)
     });
     outcomes.collect()
 }

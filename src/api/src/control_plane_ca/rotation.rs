@@ -1,14 +1,14 @@
 //! `/control-plane-ca`: the rotation of the CA. The client asks for each next stage, and every stage is safe to stay in.
 
 use identity::Action;
-use identity::x509::{CaStage, CaStep, ServerCa};
+use identity::x509::{CaStage, CaStep, CaUpdate, ServerCa};
 use model::Timestamp;
 use model::registry::CONFIG;
-use serde::Deserialize;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use store::Txn;
 
-use super::progress::unacknowledged;
+use super::progress::{Unacknowledged, unacknowledged};
 use super::stored::{CaAcknowledgement, TITLE, change, in_use};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -18,26 +18,39 @@ use crate::response::json;
 /// A transaction has a limited size, so more acknowledgements are deleted in several.
 const DELETIONS_MAX: usize = 1000;
 
-/// `GET /control-plane-ca`: answers `{"step": {"rotation", "stage"}, "update": {..}, "waitingFor": [{"name", "error"}]}`.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CaRotationStatus {
+    step: CaStep,
+    /// The CAs that clients should trust.
+    update: CaUpdate,
+    /// The replicas, proxies and zones that have not acknowledged the step.
+    waiting_for: Vec<Unacknowledged>,
+}
+
+/// `GET /control-plane-ca`.
 pub(crate) async fn status(call: Call) -> Answer {
     call.may(Action::ManageReplicas)?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
     let waiting_for = unacknowledged(&call.api, &state, &ca).await;
-    Ok(json::response(&json!({"step": ca.step, "update": ca.update(), "waitingFor": waiting_for})))
+    Ok(json::response(&CaRotationStatus { step: ca.step, update: ca.update(), waiting_for }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct CaAdvance {
+    /// The current `step`. Nothing changes if the rotation has left it.
+    from: CaStep,
+    /// Advances even if some have not acknowledged the step.
+    #[serde(default)]
+    force: bool,
 }
 
 /// `POST /control-plane-ca/advance` with `{"from": step, "force": false}`: goes to the next stage if the rotation is still in
 /// that step, and all have acknowledged it or `force` is set. Answers with the step afterwards.
 pub(crate) async fn advance(call: Call) -> Answer {
-    #[derive(Deserialize)]
-    struct Body {
-        from: CaStep,
-        #[serde(default)]
-        force: bool,
-    }
     call.may(Action::ManageReplicas)?;
-    let Body { from, force } = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let CaAdvance { from, force } = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
     if ca.step != from || !force && !unacknowledged(&call.api, &state, &ca).await.is_empty() {

@@ -101,7 +101,7 @@ pub(super) fn in_use(api: &ApiState, state: &State) -> Result<ServerCa, Problem>
              then replace the certificate and its key; all of these files are reloaded"
         ),
         (None, None) => format!(
-            "only a Raft group keeps a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",
+            "only raft and postgres keep a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",
             api.settings.store_type
         ),
     };

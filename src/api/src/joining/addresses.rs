@@ -41,7 +41,7 @@ pub(super) fn by_default(
         let unknown = "the control plane does not know how other machines reach it: use --address";
         hosts.push(local.into_iter().next().ok_or_else(|| Problem::invalid_field(TITLE, "addresses", unknown))?);
         warnings.push(format!("the token works only on the machine of the control plane, because {unknown}"));
-    } else if api.group.as_ref().is_some_and(|group| group.status().replicas.len() > 1) {
+    } else if api.store.epoch().is_none() && api.peers.as_ref().is_some_and(|peers| peers.members().len() > 1) {
         warnings.push("the token may lead to only one of the replicas: name all of them with --address".to_owned());
     }
     Ok(hosts.iter().map(|host| with_port(host, server.port())).collect())

@@ -1,5 +1,6 @@
 //! `/raft`: the Raft group. For administrators only.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -9,12 +10,14 @@ use bytes::{Bytes, BytesMut};
 use http::{HeaderValue, header};
 use identity::Action;
 use model::registry::MESH;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
 use super::ingress_replicas::{self, IngressReplicaStatus};
-use crate::replicas::replica_admin::{Group, GroupChange, GroupError, ReplicaVitals};
+use crate::openapi::operation::Payload;
+use crate::replicas::replica_admin::{Group, GroupChange, GroupError, GroupStatus, ReplicaVitals, RestoreSummary};
 use crate::request::body::Takes;
 use crate::request::call::Call;
 use crate::request::routes::{Answer, Routes};
@@ -27,18 +30,59 @@ const CHUNK_LEN: usize = 64 << 10;
 
 /// Adds the paths below `/raft`.
 pub(crate) fn add(routes: &mut Routes) {
-    routes.get("/raft", status);
-    routes.get("/raft/join-token", join_token);
-    routes.get("/raft/backup", backup);
-    routes.get("/raft/vitals", vitals);
-    routes.on(MethodFilter::POST, "/raft/restore", Takes::Backup, restore);
-    routes.post("/raft/settings", set);
-    routes.post("/raft/promote", |call| change_one(call, GroupChange::Promote));
-    routes.post("/raft/remove", |call| change_one(call, GroupChange::Remove));
-    routes.post("/raft/handover", |call| change_one(call, GroupChange::TransferLeadership));
-    routes.post("/raft/rotate-key", |call| change(call, GroupChange::RotateKey));
-    routes.post("/raft/rotate-join-token", |call| change(call, GroupChange::RotateJoinToken));
-    routes.post("/raft/rotate-authority", |call| change(call, GroupChange::RotateCa));
+    routes
+        .get("/raft", status)
+        .summary("Get the state of the Raft group")
+        .description("All paths below `/raft` need an administrator and the Raft store.")
+        .returns::<RaftStatus<'_>>();
+    routes
+        .get("/raft/join-token", join_token)
+        .summary("Get the token with which replicas join")
+        .returns::<ReplicaJoinToken>();
+    routes.get("/raft/backup", backup).summary("Download a backup").responds(Payload::Binary);
+    routes
+        .get("/raft/vitals", vitals)
+        .summary("Ask every replica for its state and latencies")
+        .returns::<ReplicaVitalsList>();
+    routes
+        .on(MethodFilter::POST, "/raft/restore", Takes::Backup, restore)
+        .summary("Restore the resources of a backup")
+        .query::<bool>("secrets", "Also restores secrets and MeshTrusts.")
+        .returns::<RestoreSummary>()
+        .accepts(Payload::Binary);
+    routes
+        .post("/raft/settings", set)
+        .summary("Change settings of the group")
+        .description("The body maps keys to their new values. All replicas restart.")
+        .body::<BTreeMap<String, String>>()
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/promote", |call| change_one(call, GroupChange::Promote))
+        .summary("Make a learner a voter")
+        .body::<ReplicaChoice>()
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/remove", |call| change_one(call, GroupChange::Remove))
+        .summary("Remove a replica permanently")
+        .body::<ReplicaChoice>()
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/handover", |call| change_one(call, GroupChange::TransferLeadership))
+        .summary("Transfer the leadership")
+        .body::<ReplicaChoice>()
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/rotate-key", |call| change(call, GroupChange::RotateKey))
+        .summary("Encrypt secrets with a new key")
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/rotate-join-token", |call| change(call, GroupChange::RotateJoinToken))
+        .summary("Replace the token with which replicas join")
+        .returns::<GroupStatus>();
+    routes
+        .post("/raft/rotate-authority", |call| change(call, GroupChange::RotateCa))
+        .summary("Replace the CA with which replicas authenticate each other")
+        .returns::<GroupStatus>();
 }
 
 /// The Raft group, if the user is an administrator.
@@ -46,29 +90,35 @@ fn group(call: &Call) -> Result<Arc<dyn Group>, Problem> {
     call.may(Action::ManageReplicas)?;
     let none = || {
         let store = &call.settings().store_type;
-        Problem::not_implemented(format!("a store of type {store} has no replicas (store.type)"))
+        let instead = match store.as_str() {
+            "postgres" => ": use pg_dump for backups, 'kumactl check' for replicas, and the configuration for settings",
+            _ => "",
+        };
+        Problem::not_implemented(format!("this needs a Raft group, but store.type is {store}{instead}"))
     };
     call.api.group.clone().ok_or_else(none)
 }
 
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct RaftStatus<'a> {
+    #[serde(flatten)]
+    group: GroupStatus,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ingress_replicas: Vec<IngressReplicaStatus<'a>>,
+}
+
 async fn status(call: Call) -> Answer {
-    #[derive(Serialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Body<'a> {
-        #[serde(flatten)]
-        group: super::replica_admin::GroupStatus,
-        #[serde(skip_serializing_if = "Vec::is_empty")]
-        ingress_replicas: Vec<IngressReplicaStatus<'a>>,
-    }
     let state = call.api.store.snapshot();
-    Ok(json::response(&Body { group: group(&call)?.status(), ingress_replicas: ingress_replicas::list(&state) }))
+    Ok(json::response(&RaftStatus { group: group(&call)?.status(), ingress_replicas: ingress_replicas::list(&state) }))
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ReplicaJoinToken {
+    token: String,
 }
 
 async fn join_token(call: Call) -> Answer {
-    #[derive(Serialize)]
-    struct Body {
-        token: String,
-    }
     let none = || {
         Problem::not_implemented(
             "this replica has no listener for others: restart it with KUMA_STORE_RAFT_LISTEN=<its IP address>:5684 \
@@ -77,17 +127,19 @@ async fn join_token(call: Call) -> Answer {
     };
     let token = group(&call)?.join_token().ok_or_else(none)?;
     call.confirm_token().await?;
-    Ok(json::response(&Body { token }))
+    Ok(json::response(&ReplicaJoinToken { token }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct ReplicaChoice {
+    /// The ID of the replica.
+    id: u64,
 }
 
 /// A change to one replica. The body is `{"id": 1}`.
 async fn change_one(call: Call, change: fn(u64) -> GroupChange) -> Answer {
-    #[derive(Deserialize)]
-    struct Named {
-        id: u64,
-    }
     let group = group(&call)?;
-    let named: Named =
+    let named: ReplicaChoice =
         serde_json::from_slice(&call.body).map_err(|e| Problem::bad_request(format_args!("id of a replica: {e}")))?;
     make(&*group, change(named.id)).await
 }
@@ -106,13 +158,14 @@ async fn set(call: Call) -> Answer {
     Ok(json::response(&group.status()))
 }
 
+#[derive(Serialize, JsonSchema)]
+struct ReplicaVitalsList {
+    items: Vec<ReplicaVitals>,
+}
+
 /// `GET /raft/vitals`: the state of every replica.
 async fn vitals(call: Call) -> Answer {
-    #[derive(Serialize)]
-    struct Body {
-        items: Vec<ReplicaVitals>,
-    }
-    Ok(json::response(&Body { items: group(&call)?.vitals().await }))
+    Ok(json::response(&ReplicaVitalsList { items: group(&call)?.vitals().await }))
 }
 
 /// `POST /raft/restore`: the body is a backup. With `secrets=true` its secrets replace the current ones.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -14,8 +15,18 @@ pub trait ReplicaPeers: Send + Sync + 'static {
     /// Sends a question to each of them. The replies arrive independently, at the latest after `timeout`.
     fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>>;
 
-    /// The number of replicas, including this one.
-    fn count(&self) -> usize;
+    /// All replicas. This one is missing until it has joined.
+    fn members(&self) -> Vec<PeerReplica>;
+}
+
+/// A replica of this control plane, with any store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerReplica {
+    pub id: u64,
+    /// `host:port` for other replicas; empty if it does not listen for them.
+    pub address: String,
+    /// Whether it is this process.
+    pub is_own: bool,
 }
 
 /// The Raft group, as seen by one of its replicas.
@@ -75,7 +86,7 @@ pub enum GroupChange {
 }
 
 /// Answer to `POST /raft/restore`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreSummary {
     /// The revision of the transaction, or the current one if nothing differed.
@@ -94,7 +105,7 @@ pub struct RestoreSummary {
 
 /// An item of `GET /raft/vitals`: the state of one replica. If it did not answer, only its identity and the
 /// reason are present.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaVitals {
     pub id: u64,
@@ -110,7 +121,7 @@ pub struct ReplicaVitals {
 }
 
 /// What a replica reports about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VitalsAnswer {
     pub version: String,
@@ -149,7 +160,7 @@ pub enum GroupError {
 }
 
 /// Answer to `GET /raft`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupStatus {
     /// The id of the replica that answers.
@@ -180,7 +191,7 @@ pub struct GroupStatus {
 }
 
 /// One replica of the group.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaStatus {
     pub id: u64,
@@ -194,7 +205,7 @@ pub struct ReplicaStatus {
 }
 
 /// Percentiles of the latest samples, in microseconds; zero without samples.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Latency {
     pub p50_us: u64,

@@ -44,8 +44,8 @@ impl api::ReplicaPeers for Noted {
         self.others.iter().map(ask).collect()
     }
 
-    fn count(&self) -> usize {
-        self.others.len() + 1
+    fn members(&self) -> Vec<api::replica_admin::PeerReplica> {
+        vec![api::replica_admin::PeerReplica::default(); self.others.len() + 1]
     }
 }
 
@@ -180,6 +180,6 @@ async fn others_and_other_stores_get_a_clear_no() {
     let answer = memory.local("GET /raft", None).await;
     assert_eq!(
         (answer.status, &answer.json()["detail"]),
-        (501, &json!("a store of type memory has no replicas (store.type)"))
+        (501, &json!("this needs a Raft group, but store.type is memory"))
     );
 }

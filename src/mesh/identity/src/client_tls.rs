@@ -22,6 +22,8 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 pub enum Trust {
     /// Only the certificate authorities in this PEM text.
     Pem(String),
+    /// The same, but the certificate may be for any host name.
+    PemForAnyName(String),
     /// The certificate authorities of the operating system.
     System,
     /// Any certificate. For development only, and only if the user asks for it.
@@ -76,9 +78,12 @@ pub fn server_verifier(trust: &Trust) -> Result<Arc<dyn ServerCertVerifier>, Cli
     let provider = Arc::new(aws_lc_rs::default_provider());
     Ok(match trust {
         Trust::Pem(pem) => Arc::new(PinningVerifier::new(pem, &provider)?),
+        Trust::PemForAnyName(pem) => {
+            Arc::new(PinningVerifier { checks_name: false, ..PinningVerifier::new(pem, &provider)? })
+        }
         Trust::System => {
             let webpki = Arc::new(rustls_platform_verifier::Verifier::new(provider)?);
-            Arc::new(PinningVerifier { roots: OnceLock::new(), webpki })
+            Arc::new(PinningVerifier { roots: OnceLock::new(), webpki, checks_name: true })
         }
         Trust::InsecureSkipVerify => Arc::new(AcceptAnyone(provider)),
     })
@@ -90,6 +95,7 @@ struct PinningVerifier {
     /// Those of the system are read when they are first needed: few servers have no valid path.
     roots: OnceLock<Vec<CertificateDer<'static>>>,
     webpki: Arc<dyn ServerCertVerifier>,
+    checks_name: bool,
 }
 
 impl PinningVerifier {
@@ -105,7 +111,7 @@ impl PinningVerifier {
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(store), Arc::clone(provider))
             .build()
             .map_err(|_| ClientTlsError::BadCa)?;
-        Ok(Self { roots: roots.into(), webpki })
+        Ok(Self { roots: roots.into(), webpki, checks_name: true })
     }
 
     fn is_valid_root(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
@@ -133,9 +139,15 @@ impl ServerCertVerifier for PinningVerifier {
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_) | CertificateError::UnknownIssuer | CertificateError::InvalidPurpose,
             )) if self.is_valid_root(end_entity, now) => {
-                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                if self.checks_name {
+                    verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                }
                 Ok(ServerCertVerified::assertion())
             }
+            // The name is checked last, so the path is valid.
+            Err(Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+            )) if !self.checks_name => Ok(ServerCertVerified::assertion()),
             outcome => outcome,
         }
     }

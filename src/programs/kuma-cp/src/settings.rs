@@ -5,12 +5,14 @@ mod components;
 mod from_tree;
 mod group;
 mod load;
+mod postgres;
 mod typed;
 mod validate;
 
 pub(crate) use client_limits::ClientLimits;
 pub(crate) use group::GroupSettings;
 pub(crate) use load::{Loaded, load};
+pub(crate) use postgres::postgres;
 pub(crate) use typed::{Listener, Mode, Settings, StoreSettings, ZoneServerSettings};
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! The reasons why a resource is not in effect. `docs/reference/reasons.md` lists a remedy for each.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 macro_rules! reasons {
     ($($(#[$attribute:meta])* $name:ident,)*) => {
         /// Why a resource is not in effect. The names are stable: the API, metrics and Kubernetes events use them.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
         pub enum UnappliedReason {
             $($(#[$attribute])* $name,)*
         }
@@ -67,6 +68,8 @@ reasons! {
     ZoneDisconnected,
     /// A replica cannot read changes from the Kubernetes API server, or no replica holds the Lease.
     KubernetesUnavailable,
+    /// A replica cannot use its PostgreSQL database.
+    DatabaseUnavailable,
     /// A proxy or zone is refused, although this control plane has signed its token.
     LockedOut,
     /// A token or certificate that is in use has expired.
@@ -97,6 +100,8 @@ reasons! {
     ClientRefused,
     /// Warning: a replica serves a certificate from before its group had a CA, so its clients may not trust the others.
     CertificateNotShared,
+    /// Warning: the PostgreSQL database has returned to an older state, after a restore or a failover.
+    WritesLost,
     /// A reason of a newer control plane.
     #[default]
     #[serde(other)]
@@ -111,6 +116,7 @@ impl UnappliedReason {
             Self::CredentialExpiring
                 | Self::ClientRefused
                 | Self::NoMatch
+                | Self::WritesLost
                 | Self::CertificateNotShared
                 | Self::HostnameSkipped
                 | Self::WaitingForTrust

@@ -8,7 +8,7 @@ use model::registry::CONFIG;
 use model::{Key, Labels, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use store::{State, Store, Txn};
+use store::{Change, State, Store, Txn};
 
 const PREFIX: &str = "cp-replica-";
 
@@ -31,6 +31,11 @@ pub(super) fn id(address: &str) -> u64 {
 
 pub(super) fn key(address: &str) -> Key {
     Key::global(CONFIG, &format!("{PREFIX}{}", id(address)))
+}
+
+/// Whether a replica has joined or left.
+pub(crate) fn changes_members(Change { key, before, after }: &Change) -> bool {
+    key.kind == CONFIG && key.name.starts_with(PREFIX) && before.is_some() != after.is_some()
 }
 
 /// All replicas, with the resources that hold them.

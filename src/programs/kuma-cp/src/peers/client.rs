@@ -4,17 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::ReplicaPeers;
-use api::replica_admin::ReplicaReply;
+use api::replica_admin::{PeerReplica, ReplicaReply};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::Value;
 use store::Store;
 use tokio::sync::watch;
+use zones::global::{GlobalInstances, LiveInstances};
 
 use super::catalog;
 
 /// The only path of a replica's server.
 pub(super) const PATH: &str = "/question";
+
+/// The question that a replica answers with its instance id.
+pub(super) const INSTANCE: &str = "instance";
+/// A replica that needs longer for an answer without work counts as unreachable.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whether this replica is in the catalog.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +33,7 @@ pub(super) struct Membership {
 
 /// The other replicas in the catalog.
 pub(super) struct CatalogPeers {
+    pub(super) instance_id: String,
     pub(super) store: Arc<dyn Store>,
     pub(super) membership: watch::Receiver<Membership>,
 }
@@ -51,8 +58,29 @@ impl ReplicaPeers for CatalogPeers {
         others.map(ask).collect()
     }
 
-    fn count(&self) -> usize {
-        catalog::entries(&self.store.snapshot()).count().max(1)
+    fn members(&self) -> Vec<PeerReplica> {
+        let own = self.membership.borrow().address.clone();
+        let member = |address: String| PeerReplica { id: catalog::id(&address), is_own: address == own, address };
+        catalog::entries(&self.store.snapshot()).map(|(entry, _)| member(entry.address)).collect()
+    }
+}
+
+impl GlobalInstances for CatalogPeers {
+    fn live(&self) -> BoxFuture<'_, LiveInstances> {
+        async {
+            // A replica that has just started cannot ask yet.
+            let mut membership = self.membership.clone();
+            tokio::time::timeout(PROBE_TIMEOUT, membership.wait_for(|own| own.client.is_some()).map(drop)).await.ok();
+            let mut live = LiveInstances { ids: [self.instance_id.clone()].into(), is_complete: true };
+            for reply in futures::future::join_all(self.ask(&INSTANCE.into(), PROBE_TIMEOUT)).await {
+                match reply.answer {
+                    Ok(Value::String(id)) => live.ids.extend([id]),
+                    Ok(_) | Err(_) => live.is_complete = false,
+                }
+            }
+            live
+        }
+        .boxed()
     }
 }
 
@@ -68,6 +96,5 @@ async fn send(request: reqwest::RequestBuilder) -> anyhow::Result<Value> {
 
 /// Whether a replica still runs at this address.
 pub(super) async fn is_running(client: &reqwest::Client, address: &str) -> bool {
-    const TIMEOUT: Duration = Duration::from_secs(2);
-    client.head(format!("https://{address}{PATH}")).timeout(TIMEOUT).send().await.is_ok()
+    client.head(format!("https://{address}{PATH}")).timeout(PROBE_TIMEOUT).send().await.is_ok()
 }

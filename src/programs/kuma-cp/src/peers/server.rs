@@ -37,7 +37,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Connects the API with the other replicas. The control plane is not ready, and so gets no proxies, until they can find it.
 pub(crate) fn start(settings: &Arc<Settings>, mut api: ApiState, context: &mut ServerContext) -> Arc<ApiState> {
     let membership = watch::Sender::new(Membership::default());
-    api.peers = Some(Arc::new(CatalogPeers { store: Arc::clone(&api.store), membership: membership.subscribe() }));
+    let (instance_id, store) = (context.instance_id.clone(), Arc::clone(&api.store));
+    let peers = Arc::new(CatalogPeers { instance_id, store, membership: membership.subscribe() });
+    context.instances = peers.clone();
+    api.peers = Some(peers);
     let api = Arc::new(api);
     let server = PeerServer {
         settings: Arc::clone(settings),
@@ -84,6 +87,7 @@ impl PeerServer {
         let port = server.address()?.port();
         let address =
             host.parse().map_or_else(|_| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
+        self.membership.send_modify(|own| own.address.clone_from(&address));
         let router = Router::new().route(client::PATH, post(answer)).with_state(Arc::clone(&self.api));
         let done = stop.child_token();
         let registered = async {
@@ -149,6 +153,9 @@ async fn answer(State(api): State<Arc<ApiState>>, request: Request) -> Result<St
         client.authenticated();
     }
     let body = read_body(request.into_body(), QUESTION_LEN_MAX).await.map_err(|_| StatusCode::BAD_REQUEST)?;
-    let question = serde_json::from_slice(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
+    let question: serde_json::Value = serde_json::from_slice(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
+    if question == client::INSTANCE {
+        return Ok(serde_json::json!(api.settings.instance_id).to_string());
+    }
     Ok(api::answer_replica(&api, &question).await.to_string())
 }

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use actors::ControlPlane;
 use api::replica_admin::Latency;
+use model::version::VERSION;
 use raft::RaftStore;
 use serde::{Deserialize, Serialize};
 use server::http::OpenConnections;
 use tokio_util::sync::CancellationToken;
 
 use crate::server::connection_balancer::{self, Balancer};
-use crate::version::VERSION;
 
 /// How often the payload is updated and the balance of proxies is checked.
 const INTERVAL: Duration = Duration::from_secs(2);

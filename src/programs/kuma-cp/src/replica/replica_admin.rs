@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use api::ApiState;
 use api::replica_admin::{
-    Group, GroupChange, GroupError, GroupStatus, Latency, ReplicaReply, ReplicaStatus, ReplicaVitals, RestoreSummary,
-    VitalsAnswer,
+    Group, GroupChange, GroupError, GroupStatus, Latency, PeerReplica, ReplicaReply, ReplicaStatus, ReplicaVitals,
+    RestoreSummary, VitalsAnswer,
 };
 use bytes::Bytes;
 use futures::FutureExt;
@@ -49,8 +49,9 @@ impl api::ReplicaPeers for RaftGroup {
         self.replica.ask_others(question, timeout).into_iter().map(|said| said.map(reply).boxed()).collect()
     }
 
-    fn count(&self) -> usize {
-        self.replica.status().members.len().max(1)
+    fn members(&self) -> Vec<PeerReplica> {
+        let GroupStatus { id: own, replicas, .. } = shown(&self.replica.status());
+        replicas.into_iter().map(|it| PeerReplica { id: it.id, address: it.address, is_own: it.id == own }).collect()
     }
 }
 

@@ -14,7 +14,7 @@ use server::tls_files::{ServedCertificate, TlsFiles};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use webhooks::ControlPlaneWebhooks;
-use zones::global::ConnectedZones;
+use zones::global::{ConnectedZones, GlobalInstances};
 
 use crate::readiness::{Part, Readiness};
 use crate::server::certificate_status::{CertificateStatus, REPLACE, ROTATE};
@@ -22,7 +22,7 @@ use crate::server::certificates::{self, server_config};
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::server::group_certificate::GroupCertificate;
 use crate::server::quorum::QuorumWatch;
-use crate::settings::{Listener, Settings};
+use crate::settings::{Listener, Settings, StoreSettings};
 use crate::zones::gone_instances::Instances;
 
 /// A server with a bound port. It serves when it is polled.
@@ -47,7 +47,7 @@ pub(crate) struct ServerContext {
     /// The zones that are connected to this instance.
     pub(crate) zones: ConnectedZones,
     /// The instances of this control plane, if it has zones.
-    pub(crate) instances: Arc<Instances>,
+    pub(crate) instances: Arc<dyn GlobalInstances>,
 }
 
 impl ServerContext {
@@ -128,7 +128,8 @@ impl ServerContext {
         api: &api::ApiState,
         settings: &Arc<Settings>,
     ) -> Result<()> {
-        let Some(group) = api.group.clone().filter(|_| settings.general_tls.is_none()) else { return Ok(()) };
+        let is_supplied = settings.general_tls.is_some() || matches!(settings.store, StoreSettings::Kubernetes { .. });
+        let Some(group) = api.peers.clone().filter(|_| !is_supplied) else { return Ok(()) };
         let (own, served) = GroupCertificate::open(Arc::clone(&api.store), group, Arc::clone(settings)).await?;
         self.tasks.spawn(self.drain.clone().run_until_cancelled_owned(own.run(Arc::clone(&served))));
         self.certificate_status.add(&served, ROTATE);

@@ -1,4 +1,4 @@
-//! The certificate that a replica issues to itself with the CA of its Raft group.
+//! The certificate that a replica issues to itself with the CA of its group: the replicas that share a Raft log or a database.
 //!
 //! Issuing needs only the local copy of the store, so a replica starts and renews without a quorum.
 
@@ -6,16 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::control_plane_ca;
-use api::replica_admin::Group;
+use api::{ReplicaPeers, control_plane_ca};
 use identity::x509::{CertificatePair, ServerCa, ServingReplica, leading_chain};
 use model::Timestamp;
-use model::registry::GLOBAL_SECRET;
+use model::registry::{CONFIG, GLOBAL_SECRET};
 use server::tls_files::{ServedCertificate, TlsFiles};
-use store::{CommitError, KindFilter, State, Store};
+use store::{Change, CommitError, Event, KindFilter, State, Store, Watch};
 
 use crate::server::certificates::{algorithm, has_pair, hostname, in_work_dir, own_hosts, write_pair};
-use crate::settings::{Mode, Settings};
+use crate::settings::{Mode, Settings, StoreSettings};
 
 /// How often the addresses of the machine and the expiry are checked, and a failed write is repeated.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,7 +24,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Keeps the served certificate, its files and the record of this replica in agreement with the stored CA.
 pub(crate) struct GroupCertificate {
     store: Arc<dyn Store>,
-    group: Arc<dyn Group>,
+    group: Arc<dyn ReplicaPeers>,
     settings: Arc<Settings>,
     /// The served chain and its key.
     pair: Option<CertificatePair>,
@@ -40,7 +39,7 @@ impl GroupCertificate {
     /// If the certificate in the work directory or the stored CA is unusable.
     pub(crate) async fn open(
         store: Arc<dyn Store>,
-        group: Arc<dyn Group>,
+        group: Arc<dyn ReplicaPeers>,
         settings: Arc<Settings>,
     ) -> Result<(Self, Arc<ServedCertificate>)> {
         let files = in_work_dir(&settings);
@@ -69,12 +68,12 @@ impl GroupCertificate {
     /// Follows the CA until the store stops.
     pub(crate) async fn run(mut self, served: Arc<ServedCertificate>) {
         let mut events =
-            self.store.watch(Some(self.store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET]));
+            self.store.watch(Some(self.store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
         loop {
             if let Err(error) = self.follow(&served).await {
                 tracing::warn!(error = format!("{error:#}"), "could not follow the CA of the group, will retry");
             }
-            if matches!(tokio::time::timeout(CHECK_INTERVAL, events.next()).await, Ok(None)) {
+            if matches!(tokio::time::timeout(CHECK_INTERVAL, next_change(&mut events)).await, Ok(None)) {
                 return;
             }
         }
@@ -134,9 +133,14 @@ impl GroupCertificate {
     /// Adds this replica to the CA, and removes those that have left. Returns whether its certificate is inherited.
     fn add_own(&self, ca: &mut ServerCa) -> bool {
         let inherited = self.pair.as_ref().is_some_and(|pair| ca.inherit(pair));
-        let status = self.group.status();
-        let Some(own) = status.replicas.iter().find(|replica| replica.id == status.id) else { return inherited };
-        ca.replicas.retain(|id, _| status.replicas.iter().any(|replica| replica.id == *id));
+        let members = self.group.members();
+        let Some(own) = members.iter().find(|member| member.is_own) else { return inherited };
+        // Without Raft, a replica is no member while it is stopped. Clients keep its address until a new one replaces it.
+        let keeps_stopped =
+            matches!(self.settings.store, StoreSettings::Postgres(_)) && ca.replicas.contains_key(&own.id);
+        let step = ca.step;
+        ca.replicas
+            .retain(|id, known| keeps_stopped && known.step == step || members.iter().any(|member| member.id == *id));
         let host = own.address.rsplit_once(':').and_then(|(host, _)| ServerCa::name(host));
         let is_new = ca.replicas.insert(own.id, ServingReplica { host, step: ca.step, inherited }).is_none();
         // Clients may use the name of one machine for the whole group, also after that machine was replaced. Half of the
@@ -146,6 +150,13 @@ impl GroupCertificate {
         }
         inherited
     }
+}
+
+/// Waits until the CA or the members may have changed; `None` when the store has stopped.
+async fn next_change(events: &mut Watch) -> Option<()> {
+    let matters = |change: &Change| change.key.kind == GLOBAL_SECRET || crate::peers::changes_members(change);
+    while matches!(events.next().await?, Event::Batch(batch) if !batch.changes.iter().any(matters)) {}
+    Some(())
 }
 
 fn stored(state: &State) -> Result<Option<ServerCa>> {

@@ -1,4 +1,4 @@
-//! Sends clients to other replicas while this one cannot reach a quorum of its group.
+//! Sends clients to other replicas while this one cannot reach a quorum of its group, or its database.
 //!
 //! It cannot know whether the others are down or only unreachable from here. So it still serves the clients that come back.
 
@@ -22,6 +22,11 @@ const CLOSE_AFTER: Duration = Duration::from_secs(10);
 const REPEAT_AFTER: Duration = Duration::from_secs(3);
 const REPEAT_AFTER_MAX: Duration = Duration::from_mins(5);
 
+/// Whether the store answers a read that needs its quorum or its database.
+pub(crate) async fn is_available(store: &dyn Store) -> bool {
+    matches!(timeout(PROBE_INTERVAL, store.caught_up()).await, Ok(Ok(_)))
+}
+
 /// Whether this replica has lost its quorum. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QuorumWatch(Arc<AtomicBool>);
@@ -42,7 +47,7 @@ impl QuorumWatch {
     pub(crate) async fn run(self, store: Arc<dyn Store>, servers: [OpenConnections; 2]) {
         let (mut close_at, mut pause) = (Instant::now() + CLOSE_AFTER, REPEAT_AFTER);
         loop {
-            let has_quorum = matches!(timeout(PROBE_INTERVAL, store.caught_up()).await, Ok(Ok(_)));
+            let has_quorum = is_available(&*store).await;
             let was_lost = self.0.swap(!has_quorum, Ordering::Relaxed);
             if has_quorum {
                 (close_at, pause) = (Instant::now() + CLOSE_AFTER, REPEAT_AFTER);
@@ -51,7 +56,7 @@ impl QuorumWatch {
                 if let closed @ 1.. = servers.iter().map(OpenConnections::abort_all).sum::<usize>() {
                     tracing::warn!(
                         closed,
-                        "no quorum: closed the connections of clients, so that they try other replicas"
+                        "no quorum or database: closed the connections of clients, so that they try other replicas"
                     );
                 }
             }

@@ -9,6 +9,7 @@ use controllers::LocalSources;
 use controllers::settings::LabelPropagation;
 use kubernetes_controllers::KubernetesControllerSettings;
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
+use model::version::VERSION;
 use settings::SettingsError;
 use xds::ViewSettings;
 use xds::bootstrap::BootstrapParams;
@@ -18,7 +19,6 @@ use zones::global::{GlobalSettings, ZoneAuthentication, ZoneTokenKeys};
 use zones::zone::{CredentialFile, GlobalTrust, ZoneSettings, ZoneToken};
 
 use super::typed::{Mode, Settings, StoreSettings};
-use crate::version::VERSION;
 
 impl Settings {
     /// After how long without a heartbeat the proxies of a replica count as disconnected.
@@ -89,7 +89,6 @@ impl Settings {
             config: tree.masked(),
             instance_id: instance_id.to_owned(),
             hostname: hostname.to_owned(),
-            version: VERSION.to_owned(),
         }
     }
 

@@ -108,10 +108,8 @@ fn store(tree: &SettingsTree, work_dir: &std::path::Path) -> Result<StoreSetting
                 renew_deadline: time("renewDeadline"),
             })
         }
-        other => Err(SettingsError::Invalid(format!(
-            "store.type {other} is not supported by this control plane, which needs no database: \
-             use raft (durable, replicated; the default) or memory"
-        ))),
+        "postgres" => super::postgres(tree).map(StoreSettings::Postgres),
+        other => Err(SettingsError::Invalid(format!("store.type: unknown type {other:?}"))),
     }
 }
 

@@ -67,9 +67,9 @@ fn unknown_keys_are_told_and_ignored() {
 fn what_cannot_be_used_is_refused() {
     for (yaml, variables, message) in [
         (
-            "store: {type: postgres}",
+            "store: {type: postgres, postgres: {tls: {mode: verifyFull}}}",
             vec![],
-            "store.type postgres is not supported by this control plane, which needs no database: use raft (durable, replicated; the default) or memory",
+            "store.postgres.tls.caPath: this tls.mode needs the CA of the server",
         ),
         (
             "general: {tlsCipherSuites: [TLS_NONE]}",

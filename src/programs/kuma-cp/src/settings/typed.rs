@@ -97,6 +97,8 @@ pub(crate) enum StoreSettings {
         /// Number of older entries that are kept for replicas that are slightly behind.
         entries_kept: u64,
     },
+    /// In a PostgreSQL database, which all replicas share.
+    Postgres(postgres_store::PostgresSettings),
     /// As objects of the cluster that the control plane runs in.
     Kubernetes {
         /// The namespace of the control plane.
@@ -219,7 +221,7 @@ impl Settings {
             StoreSettings::Kubernetes { system_namespace, .. } => {
                 Some(Namespace { name: system_namespace, is_system: true })
             }
-            StoreSettings::Memory | StoreSettings::Raft { .. } => None,
+            StoreSettings::Memory | StoreSettings::Raft { .. } | StoreSettings::Postgres(_) => None,
         }
     }
 

@@ -11,6 +11,7 @@ pub(super) type Function = fn(&[Value]) -> Result<Value, String>;
 /// All functions that need nothing but their arguments.
 pub(super) const FUNCTIONS: &[(&str, Function)] = &[
     ("append", append),
+    ("contains", |args| Ok(text(at(args, 1)).contains(&text(at(args, 0))).into())),
     ("deepCopy", |args| Ok(at(args, 0).clone())),
     ("default", |args| Ok(if is_empty(at(args, 1)) { at(args, 0) } else { at(args, 1) }.clone())),
     ("dict", dict),

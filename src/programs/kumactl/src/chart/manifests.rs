@@ -38,6 +38,11 @@ pub(crate) fn print_control_plane(flags: &ControlPlaneFlags) -> Result<()> {
     if flags.without_kubernetes_connection {
         eprintln!("Warning: --without-kubernetes-connection has no effect: this command never connects");
     }
+    if values["global"]["image"]["registry"] == "" {
+        eprintln!(
+            "Note: without --registry, each node needs the images of this release. They are in no public registry."
+        );
+    }
     for warning in warnings(&values)? {
         eprintln!("{warning}");
     }

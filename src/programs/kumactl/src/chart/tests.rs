@@ -94,6 +94,10 @@ fn values_add_what_they_ask_for() {
         ("--set controlPlane.tls.general.certManager.enabled=true", vec!["Certificate kuma-tls-cert"]),
         ("--set namespaceAllowList={a,b}", vec!["RoleBinding kuma-control-plane-workloads"]),
         ("--cni-enabled --cni-chained=false", vec!["DaemonSet kuma-cni-node", "ClusterRoleBinding kuma-cni"]),
+        (
+            "--set controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db --mode global",
+            vec!["Deployment kuma-control-plane"],
+        ),
         ("--set nameOverride=mesh", vec!["Deployment mesh-control-plane"]),
         (
             "--set controlPlane.environment=universal --mode global --tls-general-secret a --set controlPlane.raft.secretName=b",
@@ -175,7 +179,7 @@ fn values_without_effect_get_a_warning() {
         ("meshes[0].ingress.enable=true", "meshes[0].ingress.enable has no effect (did you mean enabled?)"),
         ("egress.replicas=2", "meshes[].egress"),
         ("cni.enabled=true", "set cni.chained=true"),
-        ("postgres.port=1", "controlPlane.raft"),
+        ("postgres.host=a", "KUMA_STORE_POSTGRES_HOST"),
     ] {
         assert!(warnings(setting).contains(expected), "{setting}: {}", warnings(setting));
     }
@@ -301,6 +305,7 @@ fn helm_makes_the_same_of_the_chart() {
         "cni.enabled=true,cni.chained=true,meshes[0].name=a,meshes[0].egress.enabled=true,zoneProxyImage.registry=b",
         "cni.enabled=true,cni.podAnnotations.a=1,cni.affinity.nodeAffinity.a=1",
         "controlPlane.environment=universal,controlPlane.mode=global,controlPlane.replicas=3,controlPlane.raft.secretName=a,controlPlane.tls.general.secretName=b",
+        "controlPlane.environment=universal,controlPlane.envVars.KUMA_STORE_POSTGRES_HOST=db,postgres.tls.mode=verifyFull,postgres.tls.caSecretName=ca,postgres.tls.secretName=client",
         "controlPlane.tls.kdsZoneClient.create=true,controlPlane.tls.kdsZoneClient.cert=x,controlPlane.hostNetwork=true,global.image.registry=a/b",
     ] {
         let output = std::process::Command::new(&helm)

@@ -1,0 +1,30 @@
+//! A store on PostgreSQL, in the tables of Kuma 3.0.
+//!
+//! Each replica has all resources in memory, and one connection. To write, it locks the only row of `store_head`, catches up,
+//! runs `State::apply`, and stores the changed rows and an entry of `store_log` in one SQL transaction. Other replicas read the
+//! log, so all have the same revisions. A notification only wakes them: losing one causes no gap.
+//!
+//! The log cannot be trusted after another program has written to the table, or after the server was restarted, replaced or
+//! restored. The first replica that notices *resets* it: it skips to an unused revision, and all replicas read the table again.
+
+mod connection;
+mod error;
+mod head;
+mod import;
+mod mirror;
+mod row;
+mod schema;
+mod session;
+mod settings;
+mod shared;
+mod store;
+mod tables;
+mod worker;
+
+pub use crate::error::PostgresError;
+pub use crate::import::import;
+pub use crate::row::{ResourceRow, read_rows};
+pub use crate::schema::migrate;
+pub use crate::settings::{PostgresSettings, PostgresTls};
+pub use crate::shared::AdoptionStep;
+pub use crate::store::PostgresStore;

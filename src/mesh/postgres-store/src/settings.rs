@@ -1,0 +1,80 @@
+//! How to reach the database: the section `store.postgres`.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use identity::client_tls::{Trust, client_config};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use crate::error::PostgresError;
+
+/// How to reach the database. `Display` and `Debug` show only its address.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PostgresSettings {
+    /// Host names or socket directories. The first server that accepts writes is used.
+    pub hosts: Vec<String>,
+    pub port: u16,
+    pub user: String,
+    pub password: String,
+    pub database: String,
+    /// For each host, including TLS and authentication.
+    pub connect_timeout: Duration,
+    pub tls: PostgresTls,
+    /// PEM files with the client certificate and its key.
+    pub client_certificate: Option<(PathBuf, PathBuf)>,
+    /// Whether the TLS handshake names the host.
+    pub sends_sni: bool,
+    /// Whether to accept the schema of a newer Kuma.
+    pub tolerates_newer_schema: bool,
+}
+
+/// How the server is authenticated. Paths are PEM files with CAs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PostgresTls {
+    /// No encryption.
+    Disable,
+    /// Encryption with any certificate.
+    VerifyNone,
+    /// The certificate must come from one of the CAs.
+    VerifyCa(PathBuf),
+    /// It must also be valid for the host.
+    VerifyFull(PathBuf),
+}
+
+impl PostgresSettings {
+    /// Reads the files, so each connection uses their current content.
+    pub(crate) fn tls_connector(&self) -> Result<MakeRustlsConnect, PostgresError> {
+        let trust = match &self.tls {
+            PostgresTls::Disable | PostgresTls::VerifyNone => Trust::InsecureSkipVerify,
+            PostgresTls::VerifyCa(path) => Trust::PemForAnyName(read(path, "caPath")?),
+            PostgresTls::VerifyFull(path) => Trust::Pem(read(path, "caPath")?),
+        };
+        let pair = match self.client_certificate.as_ref().filter(|_| self.tls != PostgresTls::Disable) {
+            Some((certificate, key)) => Some((read(certificate, "certPath")?, read(key, "keyPath")?)),
+            None => None,
+        };
+        let mut config = client_config(&trust, pair.as_ref().map(|(certificate, key)| (&**certificate, &**key)))
+            .map_err(|error| PostgresError::Setup(format!("{error} (store.postgres.tls)")))?;
+        config.enable_sni = self.sends_sni;
+        Ok(MakeRustlsConnect::new(config))
+    }
+}
+
+fn read(path: &Path, key: &str) -> Result<String, PostgresError> {
+    std::fs::read_to_string(path).map_err(|error| {
+        PostgresError::Setup(format!("could not read {}: {error} (store.postgres.tls.{key})", path.display()))
+    })
+}
+
+impl fmt::Display for PostgresSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}/{}", self.hosts.join(","), self.port, self.database)
+    }
+}
+
+impl fmt::Debug for PostgresSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,105 @@
+//! Crashes, restores and connections that go silent.
+
+use std::cell::{Cell, RefCell};
+
+use anyhow::Result;
+use postgres_store::{PostgresSettings, PostgresStore};
+use store::{CommitError, Event, GuardFailure, KindFilter, Store};
+use store_conformance::fixture::{commit, config, number, put, refused};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::fixture::{agree, migrated, open, until};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_crash_loses_no_acknowledged_write_and_a_restore_is_noticed() -> Result<()> {
+    let (server, settings) = migrated().await?;
+    server.sql("ALTER DATABASE kuma SET synchronous_commit = off").await?;
+    let (a, b) = (open(&settings).await?, open(&settings).await?);
+    let (acknowledged, next) = (RefCell::new(Vec::new()), Cell::new(0));
+    let write = async |store: &PostgresStore| loop {
+        let key = config(&next.replace(next.get() + 1).to_string());
+        match store.commit(put(key.clone(), number(1))).await {
+            Ok(_) => acknowledged.borrow_mut().push(key),
+            Err(_) => break,
+        }
+    };
+    let crash = async {
+        until("both write", async || next.get() > 100).await?;
+        server.crash().await
+    };
+    tokio::join!(crash, write(&a), write(&a), write(&b)).0?;
+    until("the outage is reported", async || a.outage().is_some() && !a.leadership().borrow().leads).await?;
+    assert!(matches!(a.commit(put(config("refused"), number(1))).await, Err(CommitError::Unavailable(_))));
+    server.start_again().await?;
+    agree(&settings, &[&a, &b]).await?;
+    assert!(acknowledged.take().iter().all(|key| b.snapshot().get(key).is_some()));
+    assert_eq!((a.lost_writes(), b.lost_writes()), (None, None));
+
+    server.run("pg_dump", &["--format=custom", "--file=dump"]).await?;
+    let lost = commit(&a, put(config("lost"), number(1))).await.revision;
+    b.consistent().await?;
+    let mut reader = b.watch(Some(lost), KindFilter::All);
+    server.run("dropdb", &["--force", "kuma"]).await?;
+    server.run("pg_restore", &["--create", "--dbname=postgres", "dump"]).await?;
+    let Some(Event::Snapshot(restored)) = reader.next().await else { panic!("expected a snapshot") };
+    assert!(restored.revision() > lost && restored.len() > 90 && restored.get(&config("lost")).is_none());
+    agree(&settings, &[&a, &b]).await?;
+    assert!(a.lost_writes().is_some() && b.lost_writes().is_some());
+    Ok(())
+}
+
+/// What happens to the request that writes a resource with this name.
+const NEVER_ARRIVES: &str = "never-arrives";
+const GETS_NO_ANSWER: &str = "gets-no-answer";
+
+async fn forward(mut client: TcpStream, port: u16) -> Result<()> {
+    let mut server = TcpStream::connect(("127.0.0.1", port)).await?;
+    let (mut request, mut answer, mut is_muted) = (vec![0; 1 << 16], vec![0; 1 << 16], false);
+    let has = |bytes: &[u8], text: &str| String::from_utf8_lossy(bytes).contains(text);
+    loop {
+        tokio::select! {
+            Ok(len @ 1..) = client.read(&mut request) => {
+                if has(&request[..len], NEVER_ARRIVES) {
+                    std::future::pending::<()>().await;
+                }
+                is_muted |= has(&request[..len], GETS_NO_ANSWER);
+                server.write_all(&request[..len]).await?;
+            }
+            Ok(len @ 1..) = server.read(&mut answer) => match is_muted {
+                true if has(&answer[..len], "COMMIT") => return Ok(()),
+                true => {}
+                false => client.write_all(&answer[..len]).await?,
+            },
+            else => return Ok(()),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_goes_silent_with_the_lock_is_replaced_and_fenced() -> Result<()> {
+    let (server, settings) = migrated().await?;
+    let (listener, port) = (TcpListener::bind("127.0.0.1:0").await?, server.port());
+    let faulty = PostgresSettings { port: listener.local_addr()?.port(), ..settings.clone() };
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            tokio::spawn(forward(client, port));
+        }
+    });
+    let (a, b) = (open(&faulty).await?, open(&settings).await?);
+    assert!(matches!(a.commit(put(config(GETS_NO_ANSWER), number(1))).await, Err(CommitError::Unknown)));
+    until("it reads its own write", async || a.snapshot().get(&config(GETS_NO_ANSWER)).is_some()).await?;
+
+    let term = a.leadership().wait_for(|now| now.leads).await?.term;
+    let (silent, replaced) = tokio::join!(a.commit(put(config(NEVER_ARRIVES), number(1))), async {
+        until("the other one leads", async || b.leadership().borrow().leads).await?;
+        assert!(a.outage().is_some() && !a.leadership().borrow().leads);
+        anyhow::Ok(commit(&b, put(config("meanwhile"), number(1))).await)
+    });
+    replaced?;
+    assert!(matches!(silent, Err(CommitError::Unknown)));
+    agree(&settings, &[&a, &b]).await?;
+    let fenced = refused(&a, put(config("fenced"), number(1)).require_term(term)).await;
+    assert!(matches!(fenced, GuardFailure::Term { .. }) && a.snapshot().len() == 2);
+    Ok(())
+}

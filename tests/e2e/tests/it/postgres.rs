@@ -1,0 +1,82 @@
+//! Replicas on PostgreSQL, with real proxies.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use sandbox::{
+    Calls, ControlPlaneProcess, ControlPlaneSettings, JoinRole, Postgres, Proxy, RunningWorkload, Sandbox, free_port,
+};
+use serde_json::Value;
+
+use crate::kumactl::Kumactl;
+use crate::status::{WAIT, expect};
+use crate::world::{SOON, allow_all, identity};
+
+pub(crate) async fn two_replicas(
+    sandbox: &Sandbox,
+    database: &Postgres,
+    mode: &str,
+) -> Result<(ControlPlaneProcess, ControlPlaneProcess)> {
+    let mut migrate = tokio::process::Command::new(sandbox.bin("kuma-cp"));
+    ensure!(migrate.args(["migrate", "up"]).envs(database.variables()).status().await?.success());
+    let mut settings = ControlPlaneSettings { variables: database.variables() };
+    settings.variables.push(("KUMA_MODE", mode.to_owned()));
+    let start = |name| ControlPlaneProcess::start(sandbox, name, settings.clone());
+    tokio::try_join!(start("one"), start("other"))
+}
+
+#[tokio::test]
+async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
+    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let (mut one, other) = two_replicas(&sandbox, &database, "zone").await?;
+    let kumactl = Kumactl::of(&sandbox, &one).await?;
+    one.apply(&identity("24h")).await?;
+    other.apply(&allow_all()).await?;
+    let (workload, port) = (RunningWorkload::start("backend").await?, free_port()?);
+    let role = JoinRole::Service { workload: "backend", address: "127.0.0.1", port, service_port: workload.port() };
+    let _backend = Proxy::join(&sandbox, &other, "backend-1", role).await?;
+    let client = Proxy::join(&sandbox, &one, "client-1", JoinRole::Client(&[format!("backend:{port}")])).await?;
+    client.call_until(SOON, |status, body| status == 200 && body.contains("spiffe://")).await?;
+    expect(&kumactl, WAIT, &allow_all(), 0, "has reached").await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "connected proxies: 2").await?;
+
+    let mut calls = Calls::start(client.outbound_port(0).context("no outbound")?, Duration::from_millis(20))?;
+    database.crash().await?;
+    expect(&kumactl, &["check"], &Value::Null, 1, "DatabaseUnavailable").await?;
+    assert!(other.apply(&identity("12h")).await.unwrap_err().to_string().contains("503"));
+    database.start_again().await?;
+    one.until("/faults", SOON, |faults| faults["total"] == 0 && faults["unknown"].is_null()).await?;
+    expect(&kumactl, &["rotate", "control-plane-ca"], &Value::Null, 0, "").await?;
+    calls.more(10, SOON).await?;
+    assert_eq!(calls.finish().into_iter().find_map(|call| call.answer.err()), None);
+
+    // A permission that cannot be read might deny this client.
+    for spec in ["{", r#"{"rules": [{"default": {"deny": 1}}]}"#] {
+        let insert = "INSERT INTO resources VALUES ('deny', 'default', 'MeshTrafficPermission', 0";
+        database.sql(&format!("UPDATE store_head SET lease_expires = NULL; {insert}, '{spec}')")).await?;
+        client.call_until(SOON, |status, _| status != 200).await?;
+        one.until("/faults", SOON, |faults| faults.to_string().contains("cannot read its row")).await?;
+        one.delete("/meshes/default/meshtrafficpermissions/deny").await?;
+        client.call_until(SOON, |status, _| status == 200).await?;
+    }
+    let shown = format!("{}{}", one.get("/config").await?, one.process().log());
+    assert!(!shown.contains(Postgres::PASSWORD));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> Result<()> {
+    let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
+    let (one, other) = two_replicas(&sandbox, &database, "global").await?;
+    // The token of one replica works at the other.
+    let zone = ControlPlaneProcess::join(&sandbox, "east", &one, other.zone_port()).await?;
+    database.run("pg_dump", &["--format=custom", "--file=dump"]).await?;
+    one.apply(&allow_all()).await?;
+    zone.until("/meshtrafficpermissions", SOON, |list| list["total"] == 1).await?;
+    database.run("dropdb", &["--force", "kuma"]).await?;
+    database.run("pg_restore", &["--create", "--dbname=postgres", "dump"]).await?;
+    zone.until("/meshtrafficpermissions", SOON, |list| list["total"] == 0).await?;
+    one.until("/faults", SOON, |faults| faults["unknown"].is_null() && faults.to_string().contains("WritesLost"))
+        .await?;
+    Ok(())
+}
