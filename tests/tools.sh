@@ -5,7 +5,10 @@ set -euo pipefail
 packages=(
     kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0
     etcd=3.4.16 coredns=1.8.4 cargo-nextest=0.9.132 cargo-deny=0.19.0
+    prometheus=2.34.0 mdbook=0.5.2 actionlint=1.7.12 shellcheck=0.11.0
 )
+# Arguments name other packages, for release.sh.
+[ $# = 0 ] || packages=("$@")
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kuma-tests
 prefix=$cache/tools-$(echo "${packages[*]}" | sha256sum | cut -c1-12)
 
@@ -15,7 +18,7 @@ exec 9>"$cache/lock"
 flock 9
 if [ ! -e "$prefix/.installed" ]; then
     if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
-        echo "Kubernetes and etcd are installed from conda-forge: put micromamba, mamba or conda on the PATH" >&2
+        echo "${packages[*]} are installed from conda-forge: put micromamba, mamba or conda on the PATH" >&2
         exit 1
     fi
     rm -rf "$prefix"

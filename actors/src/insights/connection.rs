@@ -103,7 +103,7 @@ fn version(metadata: &ProxyMetadata) -> Option<Version> {
             git_tag: kuma_dp.git_tag.clone(),
             git_commit: kuma_dp.git_commit.clone(),
             build_date: kuma_dp.build_date.clone(),
-            kuma_cp_compatible: is_compatible(env!("CARGO_PKG_VERSION"), &kuma_dp.version),
+            kuma_cp_compatible: is_compatible(model::version::VERSION, &kuma_dp.version),
         }),
         envoy: Some(EnvoyVersion {
             version: envoy.version.clone(),

@@ -40,7 +40,7 @@ impl Blob {
     }
 }
 
-/// Writes an image to a file, under a name as `registry.example.com/mesh/kuma-cp:3.0.0`. Gives its digest.
+/// Writes an image to a file, under a name as `registry.example.com/mesh/kuma-cp:0.1.0`. Gives its digest.
 ///
 /// # Errors
 /// When a file cannot be read or written.

@@ -4,6 +4,7 @@
 use axum::response::Response;
 use identity::Action;
 use model::{KdsFlags, Kind, Scope, registry};
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::request::call::Call;
@@ -15,15 +16,18 @@ use crate::server::gui;
 /// Name of the `Config` resource with the id of this group of control planes.
 const CLUSTER_ID: &str = "kuma-cluster-id";
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct Index<'a> {
+pub(crate) struct Index<'a> {
     cluster_id: String,
     gui: &'a str,
     hostname: &'a str,
     instance_id: &'a str,
     product: &'static str,
-    version: &'a str,
+    /// The version of this project. Kuma has no such field.
+    release: &'static str,
+    /// The compatible version of Kuma.
+    version: &'static str,
 }
 
 /// `GET /`: needs no credential.
@@ -37,7 +41,8 @@ pub(crate) async fn index(call: Call) -> Answer {
         hostname: &settings.hostname,
         instance_id: &settings.instance_id,
         product: "Kuma",
-        version: &settings.version,
+        release: model::version::RELEASE,
+        version: model::version::KUMA_VERSION,
     }))
 }
 
@@ -52,30 +57,31 @@ pub(crate) async fn config(call: Call) -> Answer {
     Ok(json::response_of(call.settings().config.to_string()))
 }
 
-#[derive(Serialize)]
-struct Versions<'a> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Versions<'a> {
     #[serde(rename = "kumaCp")]
     control_plane: &'a str,
 }
 
 /// `GET /versions`: used by clients of older releases.
-pub(crate) async fn versions(call: Call) -> Answer {
-    Ok(json::response(&Versions { control_plane: &call.settings().version }))
+pub(crate) async fn versions(_: Call) -> Answer {
+    Ok(json::response(&Versions { control_plane: model::version::KUMA_VERSION }))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct CurrentUser<'a> {
+    name: &'a str,
+    groups: &'a [String],
 }
 
 /// `GET /who-am-i`.
 pub(crate) async fn who_am_i(call: Call) -> Answer {
-    #[derive(Serialize)]
-    struct Body<'a> {
-        name: &'a str,
-        groups: &'a [String],
-    }
-    Ok(json::response(&Body { name: &call.user.name, groups: &call.user.groups }))
+    Ok(json::response(&CurrentUser { name: &call.user.name, groups: &call.user.groups }))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct Policy {
+struct PolicyType {
     name: &'static str,
     read_only: bool,
     path: &'static str,
@@ -87,13 +93,14 @@ struct Policy {
     is_outbound: bool,
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct PolicyTypes {
+    policies: Vec<PolicyType>,
+}
+
 /// `GET /policies`.
 pub(crate) async fn policies(call: Call) -> Answer {
-    #[derive(Serialize)]
-    struct Body {
-        policies: Vec<Policy>,
-    }
-    let policies = served().filter(|kind| kind.is_policy).map(|kind| Policy {
+    let policies = served().filter(|kind| kind.is_policy).map(|kind| PolicyType {
         name: kind.name,
         read_only: is_read_only(kind, call.settings()),
         path: kind.path,
@@ -104,17 +111,17 @@ pub(crate) async fn policies(call: Call) -> Answer {
         is_inbound: kind.has_rules,
         is_outbound: kind.has_to,
     });
-    Ok(json::response(&Body { policies: policies.collect() }))
+    Ok(json::response(&PolicyTypes { policies: policies.collect() }))
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct PolicyParts {
     has_rules_target_ref: bool,
     has_to_target_ref: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct ResourceType {
     include_in_federation: bool,
@@ -129,12 +136,13 @@ struct ResourceType {
     singular_display_name: &'static str,
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ResourceTypes {
+    resources: Vec<ResourceType>,
+}
+
 /// `GET /_resources`.
 pub(crate) async fn resources(call: Call) -> Answer {
-    #[derive(Serialize)]
-    struct Body {
-        resources: Vec<ResourceType>,
-    }
     let resources = served().map(|kind| ResourceType {
         include_in_federation: kind.kds.has(KdsFlags::GLOBAL_TO_ZONE) && !kind.read_only,
         name: kind.name,
@@ -151,7 +159,7 @@ pub(crate) async fn resources(call: Call) -> Answer {
         short_name: kind.short,
         singular_display_name: kind.singular,
     });
-    Ok(json::response(&Body { resources: resources.collect() }))
+    Ok(json::response(&ResourceTypes { resources: resources.collect() }))
 }
 
 /// The kinds that the REST API serves, by name.
@@ -161,12 +169,13 @@ pub(crate) fn served() -> impl Iterator<Item = Kind> {
     kinds.into_iter()
 }
 
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct WriteResult<'a> {
+    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    warnings: &'a [String],
+}
+
 /// An empty object, or the warnings of a write.
 pub(crate) fn done(warnings: &[String]) -> Response {
-    #[derive(Serialize)]
-    struct Body<'a> {
-        #[serde(skip_serializing_if = "<[String]>::is_empty")]
-        warnings: &'a [String],
-    }
-    json::response(&Body { warnings })
+    json::response(&WriteResult { warnings })
 }

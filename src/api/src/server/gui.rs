@@ -58,7 +58,7 @@ fn render(settings: &Settings, base: &str) -> String {
     let config = PageConfig {
         base_gui_path: base,
         api_url: api,
-        version: &settings.version,
+        version: model::version::KUMA_VERSION,
         product: "Kuma",
         mode: settings.mode_name(),
         environment: "universal",

@@ -33,7 +33,7 @@ pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
 pub use document::json_size::parsed_json_len;
 pub use identifiers::kri::Kri;
-pub use identifiers::{address, kri, names, sni, spiffe};
+pub use identifiers::{address, kri, names, sni, spiffe, version};
 pub use jiff::Timestamp;
 pub use key::Key;
 pub use meta::{Labels, Meta};

@@ -1,8 +1,10 @@
 //! The log of `kuma-cp` and `kuma-dp`: Kuma's console format, on standard error or in rotating files.
+//! Also their status in systemd.
 
 mod line;
 mod rate;
 mod rotate;
+mod service_state;
 mod spans;
 
 use std::path::Path;
@@ -17,6 +19,7 @@ use tracing_subscriber::{Layer, Registry};
 pub use line::ConsoleLine;
 use rate::LimitedLines;
 pub use rotate::{Limits, RotatingFile};
+pub use service_state::ServiceState;
 
 /// Starts the log of a server: what `filter` lets pass is written to `writer`, at a limited rate for each statement.
 ///

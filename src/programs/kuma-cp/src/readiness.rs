@@ -1,7 +1,12 @@
-//! Whether the control plane is ready, for `/ready`.
+//! Whether the control plane is ready, for `/ready` and for systemd.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+use logging::ServiceState;
+use store::Store;
+
+use crate::server::quorum::is_available;
 
 /// Parts register themselves and report when they serve. The control plane is ready when all parts serve.
 #[derive(Debug, Default)]
@@ -30,6 +35,22 @@ impl Readiness {
     /// The parts that do not serve yet.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
         self.parts.iter().filter(|(_, flag)| !flag.load(Ordering::Relaxed)).map(|(name, _)| *name).collect()
+    }
+
+    /// Keeps the status in systemd current, forever. As for `/ready`, a replica that serves its last state is ready.
+    pub(crate) async fn report_to_systemd(self: Arc<Self>, store: Arc<dyn Store>) {
+        while ServiceState::is_watched() {
+            let missing = self.missing();
+            let (state, text) = if !missing.is_empty() {
+                (ServiceState::Waiting, format!("Waiting for: {}", missing.join(", ")))
+            } else if is_available(&*store).await {
+                (ServiceState::Ready, "Ready".to_owned())
+            } else {
+                (ServiceState::Ready, "Degraded: no quorum or no database, so writes fail".to_owned())
+            };
+            state.report(&text);
+            tokio::time::sleep(state.check_interval()).await;
+        }
     }
 }
 

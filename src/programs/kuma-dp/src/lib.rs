@@ -21,13 +21,12 @@ mod metrics;
 mod otel;
 mod run;
 mod settings;
-mod version;
 mod wait;
 
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::Parser;
+use command_docs::Documented;
 
 pub use dns::answer_from;
 
@@ -36,7 +35,7 @@ use crate::settings::flags::{Cli, Command};
 /// The program `kuma-dp`.
 pub fn main() -> ExitCode {
     credentials::command_line::hide_token();
-    let cli = Cli::try_parse().unwrap_or_else(|error| settings::removed::with_successor(error).exit());
+    let cli = Cli::from_command_line().unwrap_or_else(|error| settings::removed::with_successor(error).exit());
     match execute(cli) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -71,8 +70,9 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
         Command::Leave(flags) => runtime.block_on(joining::leave_command::run(&flags)),
         Command::Redirect(flags) => joining::agent::install_rules(flags.state_dir.as_deref()),
         Command::Wait(flags) => runtime.block_on(wait::run(&flags)),
+        Command::Docs(command) => Ok(command.run::<Cli>()?),
         Command::Version { detailed } => {
-            version::print(detailed);
+            println!("{}", model::version::output("kuma-dp", detailed));
             Ok(())
         }
         Command::ExecEnvoy { .. } => Ok(()),

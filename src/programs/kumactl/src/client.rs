@@ -10,6 +10,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use failover::{AddressList, ConnectFailure, Connector, SendError};
 use hyper::body::Bytes;
 use identity::client_tls::{Trust, client_config};
+use model::version::VERSION;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
@@ -18,7 +19,6 @@ use serde_json::Value;
 use self::tunnel::Tunnel;
 pub(crate) use self::tunnel::{ADMIN_TOKEN, ClusterAddress};
 use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};
-use crate::version::VERSION;
 
 /// Timeout for uploads.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);

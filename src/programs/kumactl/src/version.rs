@@ -1,10 +1,9 @@
 //! The version of kumactl, and whether it matches the control plane.
 
+use model::version::{KUMA_VERSION, describe, output};
 use serde_json::Value;
 
 use crate::client::Client;
-
-pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const PRODUCT: &str = "Kuma";
 
@@ -18,9 +17,9 @@ pub(crate) async fn check(client: &Client) {
         Ok(index) => {
             let text = |field: &str| index.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
             let (product, version) = (text("product"), text("version"));
-            if (version != VERSION || product != PRODUCT) && !version.contains("preview") {
+            if (version != KUMA_VERSION || product != PRODUCT) && !version.contains("preview") {
                 eprintln!(
-                    "WARNING: You are using kumactl version {VERSION} for {PRODUCT}, but the server returned version: \
+                    "WARNING: You are using kumactl version {KUMA_VERSION} for {PRODUCT}, but the server returned version: \
                      {product} for {version}"
                 );
             }
@@ -32,14 +31,8 @@ pub(crate) async fn check(client: &Client) {
 pub(crate) async fn print(client: anyhow::Result<Client>, detailed: bool) {
     if detailed {
         println!("Client: ");
-        println!("Product:       {PRODUCT}");
-        println!("Version:       {VERSION}");
-        println!("Git Tag:       v{VERSION}");
-        println!("Git Commit:    unknown");
-        println!("Build Date:    unknown");
-    } else {
-        println!("Client: {PRODUCT} {VERSION}");
     }
+    println!("{}", output("Client", detailed));
     let index = match client {
         Ok(client) => client.get_json("/").await,
         Err(error) => Err(error),
@@ -47,9 +40,15 @@ pub(crate) async fn print(client: anyhow::Result<Client>, detailed: bool) {
     match index {
         Err(error) => eprintln!("Unable to connect to control plane: {error:#}"),
         Ok(index) if detailed => print!("Server: {}", crate::output::indent(&index.to_string())),
-        Ok(index) => {
-            let text = |field: &str| index.get(field).and_then(Value::as_str).unwrap_or_default();
-            println!("Server: {} {}", text("product"), text("version"));
-        }
+        Ok(index) => println!("Server: {}", of_server(&index)),
+    }
+}
+
+/// The version of a control plane, ours or Kuma's, from its response to `GET /`.
+pub(crate) fn of_server(index: &Value) -> String {
+    let text = |field: &str| index[field].as_str().unwrap_or("unknown");
+    match index["release"].as_str() {
+        Some(release) => describe(release, text("version")),
+        None => format!("{} {}", text("product"), text("version")),
     }
 }

@@ -40,8 +40,9 @@ pub(crate) struct ConnectionMonitor {
 impl ConnectionMonitor {
     /// Runs until `stop`. It sends nothing while the stream is open and the token stays the same.
     pub(crate) async fn run(self, closed: watch::Receiver<StreamClosed>, stop: CancellationToken) -> Result<()> {
-        let both = futures::future::join(self.explain_outages(closed), self.report_tokens());
-        stop.run_until_cancelled(Box::pin(both)).await;
+        let status = self.readiness.report_to_systemd(self.admin.as_ref());
+        let all = futures::future::join3(self.explain_outages(closed), self.report_tokens(), status);
+        stop.run_until_cancelled(Box::pin(all)).await;
         Ok(())
     }
 

@@ -2,10 +2,13 @@
 
 use std::ffi::OsStr;
 use std::ops::Range;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use serde::Serialize;
+
+use crate::machine::own_path;
 
 /// The versions of Envoy that this kuma-dp was made for. Earlier ones have CVE-2026-73548.
 const MADE_FOR: Range<[u32; 3]> = [1, 39, 1]..[1, 41, 0];
@@ -27,14 +30,17 @@ impl Version {
 }
 
 /// Finds the executable: the configured path (searched in `PATH` if it has no slash), then `envoy` beside kuma-dp.
+/// With the default path, `envoy`, the Envoy of the release comes first.
 ///
 /// # Errors
 /// When there is none, with the places that were looked at.
 pub(crate) fn find(configured: &str) -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let beside = std::env::current_exe().ok().and_then(|exe| Some(exe.parent()?.join("envoy")));
+    let beside = own_path().ok().and_then(|exe| Some(exe.parent()?.join("envoy")));
     let candidates = candidates(configured, &path, beside.clone());
-    match candidates.iter().find(|path| is_executable(path)) {
+    let prefix = own_path().ok().and_then(|exe| exe.ancestors().nth(2)).filter(|_| configured == "envoy");
+    let packaged = prefix.map(|prefix| prefix.join("libexec/kuma/envoy")).filter(|envoy| has_our_owner(envoy));
+    match packaged.iter().chain(&candidates).find(|path| is_executable(path)) {
         Some(path) => Ok(path.clone()),
         None => {
             let looked_at: Vec<_> = std::iter::once(PathBuf::from(configured)).chain(beside).collect();
@@ -45,7 +51,7 @@ pub(crate) fn find(configured: &str) -> Result<PathBuf> {
 
 /// Finds another program of this release: beside kuma-dp, or else in `PATH`.
 pub(super) fn find_sibling(name: &str) -> Option<PathBuf> {
-    let beside = std::env::current_exe().ok().map(|exe| exe.with_file_name(name));
+    let beside = own_path().ok().map(|exe| exe.with_file_name(name));
     let in_path = candidates(name, &std::env::var_os("PATH").unwrap_or_default(), None);
     beside.into_iter().chain(in_path).find(|path| is_executable(path))
 }
@@ -62,8 +68,14 @@ fn candidates(configured: &str, path: &OsStr, beside: Option<PathBuf>) -> Vec<Pa
     candidates
 }
 
+/// Whether the packaged Envoy and its two directories belong to root or to the owner of kuma-dp. For
+/// `/tmp/bin/kuma-dp`, anyone could create them.
+fn has_our_owner(envoy: &Path) -> bool {
+    let owner = |path: &Path| path.symlink_metadata().ok().map(|metadata| metadata.uid());
+    envoy.ancestors().take(3).all(|path| [Some(0), own_path().ok().and_then(owner)].contains(&owner(path)))
+}
+
 fn is_executable(path: &Path) -> bool {
-    use std::os::unix::fs::PermissionsExt;
     std::fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
 }
 

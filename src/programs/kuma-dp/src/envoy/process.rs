@@ -1,6 +1,7 @@
 //! The Envoy process.
 
 use std::ffi::OsString;
+use std::os::unix::fs::FileTypeExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -67,8 +68,9 @@ impl Invocation {
     /// # Errors
     /// When it cannot be started.
     pub(crate) fn spawn(&self, streams: StreamLog) -> Result<EnvoyProcess> {
-        let myself = std::env::current_exe().context("could not find my own executable")?;
-        let mut child = Command::new(myself)
+        // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
+        let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
+        let mut child = Command::new(crate::machine::own_path()?)
             .arg("exec-envoy")
             .arg(std::process::id().to_string())
             .arg("--")
@@ -78,12 +80,18 @@ impl Invocation {
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
             // Ours may be a file with a join token.
             .stdin(Stdio::null())
+            .stdout(if is_socket { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("could not start {}", self.binary.display()))?;
         let stderr = child.stderr.take().context("could not read the log of Envoy")?;
-        Ok(EnvoyProcess { child, log: tokio::spawn(log::pass_on(stderr, tokio::io::stderr(), streams)) })
+        let stdout = child.stdout.take();
+        let access_log = async move { tokio::io::copy(&mut stdout?, &mut tokio::io::stdout()).await.ok() };
+        let log = tokio::spawn(async move {
+            tokio::join!(log::pass_on(stderr, tokio::io::stderr(), streams), access_log);
+        });
+        Ok(EnvoyProcess { child, log })
     }
 }
 

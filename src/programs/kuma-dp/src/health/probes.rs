@@ -18,6 +18,7 @@ use axum::response::{IntoResponse, Response};
 use http_body_util::Full;
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use model::version::VERSION;
 use prost::Message;
 use server::http::{HttpServer, ReadBodyError, read_body};
 use tokio::time::{sleep, timeout};
@@ -29,7 +30,6 @@ use super::http_probe::HttpProbe;
 use super::probe_connection::Dialer;
 use crate::log::RepeatFilter;
 use crate::settings::Settings;
-use crate::version::VERSION;
 
 /// What the names of headers begin with that are for this proxy.
 const PREFIX: &str = "x-kuma-probes-";

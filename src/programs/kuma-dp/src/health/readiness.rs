@@ -11,13 +11,14 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode};
 use axum::routing::any;
+use logging::ServiceState;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::envoy_state::{EnvoyState, ReadyAnswer};
 use super::server;
-use crate::envoy::admin::AdminAddress;
+use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::machine::is_ipv6;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
@@ -66,6 +67,7 @@ impl Readiness {
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Release);
+        ServiceState::Stopping.report("Draining");
     }
 
     /// The DNS server has its configuration.
@@ -76,6 +78,29 @@ impl Readiness {
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
     pub(crate) fn set_outage(&self, why: Option<String>) {
         self.outage.send_replace(why);
+    }
+
+    /// Keeps the status in systemd current until the proxy terminates.
+    pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
+        while ServiceState::is_watched() {
+            let mut is_ready = self.state().await.0.is_success();
+            // `state` asks Envoy only on a Unix socket.
+            if let (None, Some(admin)) = (&self.envoy, admin) {
+                is_ready &= admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success());
+            }
+            if self.terminating.load(Ordering::Acquire) {
+                return;
+            }
+            let outage = self.outage.borrow().clone();
+            let (state, text) = match (is_ready, outage) {
+                (true, None) => (ServiceState::Ready, "Ready".to_owned()),
+                (true, Some(why)) => (ServiceState::Ready, format!("Degraded: gets no configuration changes: {why}")),
+                (false, None) => (ServiceState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
+                (false, Some(why)) => (ServiceState::Waiting, format!("Waiting for the control plane: {why}")),
+            };
+            state.report(&text);
+            tokio::time::sleep(state.check_interval()).await;
+        }
     }
 
     /// The state, and in a second line the cause of an outage.

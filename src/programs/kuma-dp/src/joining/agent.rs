@@ -1,6 +1,9 @@
 //! Runs and stops a joined proxy: `kuma-dp run` with the settings of a state directory, and the renewal of its token.
 
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use join::Membership;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
+use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -15,6 +19,8 @@ use super::proxy::JoinedProxy;
 use super::state::StateDir;
 use super::systemd::SystemdUnit;
 use super::{account, network, redirect};
+use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
+use crate::machine::private_files::PRIVATE;
 use crate::run::RenewalLink;
 use crate::settings::flags::RunFlags;
 
@@ -67,6 +73,16 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,
         () = join::keep_renewed(load, save, &outdated) => anyhow::bail!("the renewal of the token has ended"),
     }
+}
+
+/// Starts [`run`] in a process that outlives this one. It gets its own session, so it has no access to the terminal.
+pub(super) fn spawn(state: &StateDir, log_level: &str) -> Result<Child> {
+    let log = private_files::open(&state.log_file(), File::options().append(true).mode(PRIVATE))
+        .with_context(|| format!("could not open {}", state.log_file().display()))?;
+    let mut command = Command::new("setsid");
+    command.arg(std::env::current_exe()?).args(["run", "--log-level", log_level, "--state-dir"]).arg(state.path());
+    command.env_remove(JOIN_TOKEN_VARIABLE).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    command.spawn().context("--background: could not run setsid; install util-linux, or use --foreground")
 }
 
 fn complete(mut flags: RunFlags, state: &StateDir, proxy: &JoinedProxy, membership: &Membership) -> RunFlags {

@@ -27,7 +27,7 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     let token = read_token(&flags)?;
     let state = StateDir::create(flags.state.state_dir.as_deref())?;
     let setup_lock = state.lock_setup()?;
-    let (unit, as_unit) = (SystemdUnit::of(&state), !flags.foreground && systemd::is_available());
+    let (unit, as_unit) = (SystemdUnit::of(&state), !flags.foreground && !flags.background && systemd::is_available());
     if as_unit {
         unit.check()?;
     }
@@ -39,11 +39,11 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     let _reservations = act_as(user.filter(|_| !as_unit), claim).await?;
     proxy.check()?;
     preflight::check_programs(&proxy, former.as_ref(), user).await?;
-    let unit_text = user.filter(|_| as_unit).map(|user| systemd::unit_text(&state, &proxy, user)).transpose()?;
+    let drop_in = user.filter(|_| as_unit).map(|user| systemd::drop_in(&state, &proxy, user)).transpose()?;
     state.prepare(user).with_context(|| format!("could not prepare {}", state.path().display()))?;
 
     let (membership, is_new) = act_as(user, obtain_membership(&state, &token, &proxy)).await?;
-    let keeps_running = is_running && !is_new && former.as_ref() == Some(&proxy) && unit.installed() == unit_text;
+    let keeps_running = is_running && !is_new && former.as_ref() == Some(&proxy) && unit.installed() == drop_in;
     if !keeps_running {
         agent::stop(&state).await?;
         act_as(user, async { state.save_membership(&membership) }).await?;
@@ -53,14 +53,23 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
         state.save_proxy(&proxy)?;
     }
     println!("Joined mesh {} in zone {} as {}.", proxy.mesh(), membership.zone.escape_debug(), proxy.name);
-    match &unit_text {
+    match &drop_in {
         Some(text) => unit.start(text).with_context(|| next_steps(&state, &proxy))?,
         None => unit.remove()?,
     }
     drop(setup_lock);
     if as_unit || keeps_running {
         report::line("Runs as", if as_unit { &unit.name } else { "another process, which was already running" });
-        return wait_for_other_process(&state, &proxy, user, flags.timeout).await;
+        wait_for_other_process(&state, &proxy, user, flags.timeout).await?;
+        return if as_unit { unit.until_active(flags.timeout).await } else { Ok(()) };
+    }
+    if flags.background {
+        let (mut child, log) = (agent::spawn(&state, log_level)?, state.log_file());
+        report::line("Runs as", &format!("a background process that logs to {}", log.display()));
+        return tokio::select! {
+            ready = wait_for_other_process(&state, &proxy, user, flags.timeout) => ready,
+            status = child.wait() => bail!("the proxy has stopped ({}); see {}", status?, log.display()),
+        };
     }
     report::line("Runs as", "this process, until you stop it; the same command starts it again");
     let progress = async {

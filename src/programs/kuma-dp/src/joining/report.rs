@@ -105,7 +105,8 @@ async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port
         &format!("{application} is {} ({protocol})", if is_up { "reachable" } else { "NOT reachable" }),
     );
     let direct = SocketAddr::new(proxy.address, application.port());
-    if !proxy.flags.transparent_proxy && port != direct.port() && accepts(direct).await {
+    if !proxy.flags.transparent_proxy && !proxy.address.is_loopback() && port != direct.port() && accepts(direct).await
+    {
         let remedy = "let the application listen only on 127.0.0.1, and repeat this command";
         line("Warning", &format!("{direct} is open without mTLS and permissions; {remedy}"));
     }

@@ -25,6 +25,8 @@ const DIRECTORY_OF_ROOT: &str = "/var/lib/kuma-dp";
 const SETTINGS: &str = "proxy.json";
 const CREDENTIALS: &str = "credentials";
 const WORK: &str = "work";
+/// The output of a proxy that was started with `--background`.
+const LOG: &str = "proxy.log";
 /// Locked while the proxy runs.
 const PROXY_LOCK: &str = "proxy.lock";
 /// Locked while `join` or `leave` makes changes. It also marks the directory as ours.
@@ -67,7 +69,7 @@ impl StateDir {
         &self.path
     }
 
-    /// The name of the systemd unit and of the user. Each proxy of a machine has its own.
+    /// The name of the user, from which that of the systemd unit follows. Each proxy of a machine has its own.
     pub(super) fn instance(&self) -> String {
         if Path::new(DIRECTORY_OF_ROOT).canonicalize().is_ok_and(|default| default == self.path) {
             return "kuma-dp".to_owned();
@@ -77,6 +79,10 @@ impl StateDir {
 
     pub(super) fn work_dir(&self) -> PathBuf {
         self.path.join(WORK)
+    }
+
+    pub(super) fn log_file(&self) -> PathBuf {
+        self.path.join(LOG)
     }
 
     pub(super) fn token_file(&self) -> PathBuf {
@@ -201,7 +207,7 @@ impl StateDir {
     /// Deletes the rest. The directory stays if it is a mount point or has files of others.
     pub(super) fn remove(self) -> Result<()> {
         for path in
-            [SETTINGS, PROXY_LOCK, SETUP_LOCK].map(|name| self.path.join(name)).iter().filter(|path| path.exists())
+            [SETTINGS, LOG, PROXY_LOCK, SETUP_LOCK].map(|name| self.path.join(name)).iter().filter(|path| path.exists())
         {
             std::fs::remove_file(path).with_context(|| format!("could not delete {}", path.display()))?;
         }

@@ -1,7 +1,12 @@
-//! The systemd unit of a joined proxy.
+//! The systemd unit of a joined proxy: the unit of the package, and a drop-in with the user and the state directory.
+//!
+//! On a machine without the package, `join` installs a copy of that unit.
 
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::unistd::{User, geteuid};
@@ -10,15 +15,23 @@ use super::account;
 use super::proxy::JoinedProxy;
 use super::state::StateDir;
 use crate::machine::private_files::write_public;
-use crate::machine::run_program;
+use crate::machine::{own_path, run_program};
 
-/// The first line of our units. Others are never changed.
-const HEADER: &str = "# Written by `kuma-dp join`. Make changes with `systemctl edit`.";
+const DIRECTORY: &str = "/etc/systemd/system";
+/// Packages install this as `kuma-dp.service` and `kuma-dp@.service`. Its first line identifies it in all releases.
+const UNIT: &str = concat!(
+    include_str!("../../../../../deploy/packages/systemd/kuma-dp.service"),
+    include_str!("../../../../../deploy/packages/systemd/shared.conf"),
+);
+/// Sorts before the `override.conf` of `systemctl edit`. `deploy/packages/services.sh` finds joined proxies by it.
+const DROP_IN: &str = "10-join.conf";
 
 /// The unit of a state directory. It may not exist.
 pub(super) struct SystemdUnit {
     pub(super) name: String,
-    path: PathBuf,
+    /// Where the unit is if no package has it.
+    copy: PathBuf,
+    drop_ins: PathBuf,
 }
 
 /// Whether systemd runs, and we may install units.
@@ -28,67 +41,100 @@ pub(super) fn is_available() -> bool {
 
 impl SystemdUnit {
     pub(super) fn of(state: &StateDir) -> Self {
-        let name = format!("{}.service", state.instance());
-        Self { path: Path::new("/etc/systemd/system").join(&name), name }
+        let name = format!("{}.service", state.instance().replace("kuma-dp-", "kuma-dp@"));
+        let directory = Path::new(DIRECTORY);
+        Self { copy: directory.join(&name), drop_ins: directory.join(format!("{name}.d")), name }
     }
 
-    /// The text that `join` has installed.
+    /// The drop-in that `join` has installed.
     pub(super) fn installed(&self) -> Option<String> {
-        std::fs::read_to_string(&self.path).ok().filter(|text| text.starts_with(HEADER))
+        std::fs::read_to_string(self.drop_ins.join(DROP_IN)).ok()
     }
 
-    /// Checks that the unit can be written, and replaces none of the operator.
+    /// The file that defines the unit.
+    fn file(&self) -> Result<Option<PathBuf>> {
+        let loaded = systemctl(&["show", "--property=FragmentPath", "--value", &self.name])?;
+        Ok([self.copy.clone(), loaded.trim().into()].into_iter().find(|path| path.exists()))
+    }
+
+    /// Checks that the drop-in can be written, and takes over no proxy of the operator.
     pub(super) fn check(&self) -> Result<()> {
-        let found = systemctl(&["show", "--property=FragmentPath", "--value", &self.name])?;
-        ensure!(
-            self.installed().is_some() || !(self.path.exists() || Path::new(found.trim()).exists()),
-            "the unit {} was not written by `kuma-dp join`: remove it, or choose another --state-dir",
-            self.name
-        );
-        tempfile::tempfile_in(self.path.with_file_name(""))
-            .with_context(|| format!("could not write {}; use --foreground", self.path.display()))?;
+        if self.installed().is_none() {
+            let variables = Path::new("/etc/kuma").join(&self.name).with_extension("env");
+            for path in self.file()?.into_iter().chain([variables]).filter(|path| path.exists()) {
+                let remedy = "stop that unit and remove the file, or choose another --state-dir";
+                ensure!(is_our_unit(&path), "{} is already set up by {}: {remedy}", self.name, path.display());
+            }
+        }
+        tempfile::tempfile_in(DIRECTORY)
+            .with_context(|| format!("could not write to {DIRECTORY}; use --foreground"))?;
         Ok(())
     }
 
-    /// Writes, enables and starts the unit. A running proxy is not restarted.
-    pub(super) fn start(&self, text: &str) -> Result<()> {
-        write_public(&self.path, text.as_bytes())?;
+    /// Writes the drop-in, enables the unit and begins its start. A running proxy is not restarted.
+    pub(super) fn start(&self, drop_in: &str) -> Result<()> {
+        std::fs::create_dir_all(&self.drop_ins)?;
+        std::fs::set_permissions(&self.drop_ins, Permissions::from_mode(0o755))?;
+        write_public(&self.drop_ins.join(DROP_IN), drop_in.as_bytes())?;
+        if self.file()?.is_none() {
+            write_public(&self.copy, UNIT.as_bytes())?;
+        }
         systemctl(&["daemon-reload"])?;
         systemctl(&["enable", &self.name])?;
-        // Otherwise a power failure could lose the link that enables it.
-        std::fs::File::open(self.path.with_file_name("multi-user.target.wants"))?.sync_all()?;
-        systemctl(&["start", &self.name]).map(drop)
+        // Otherwise a power failure could lose the directory of the drop-in, or the link that enables the unit.
+        for directory in [".", "multi-user.target.wants"] {
+            File::open(Path::new(DIRECTORY).join(directory))?.sync_all()?;
+        }
+        systemctl(&["start", "--no-block", &self.name]).map(drop)
     }
 
-    /// Drains and stops the proxy, if the unit is installed.
+    /// Waits until systemd knows that the proxy is ready.
+    pub(super) async fn until_active(&self, timeout: Duration) -> Result<()> {
+        let start = tokio::process::Command::new("systemctl").args(["start", &self.name]).kill_on_drop(true).status();
+        let is_active = matches!(tokio::time::timeout(timeout, start).await, Ok(Ok(status)) if status.success());
+        ensure!(is_active, "{0} is not active; see `journalctl -u {0}`", self.name);
+        Ok(())
+    }
+
+    /// Drains and stops the proxy, if `join` has set up the unit.
     pub(super) fn stop(&self) -> Result<()> {
-        if self.installed().is_some() && is_available() {
+        if self.installed().is_some() && is_available() && self.file()?.is_some() {
             systemctl(&["stop", &self.name])?;
         }
         Ok(())
     }
 
-    /// Removes the stopped unit, if it is installed.
+    /// Disables the stopped unit, and deletes what `join` has written. The drop-in goes last, so this can be repeated.
     pub(super) fn remove(&self) -> Result<()> {
-        if self.installed().is_some() {
-            systemctl(&["disable", &self.name])?;
-            // Fails unless the unit has failed.
-            systemctl(&["reset-failed", &self.name]).ok();
-            std::fs::remove_file(&self.path).with_context(|| format!("could not delete {}", self.path.display()))?;
-            if is_available() {
-                systemctl(&["daemon-reload"])?;
-            }
+        if self.installed().is_none() {
+            return Ok(());
+        }
+        // Fails unless the unit has failed.
+        systemctl(&["reset-failed", &self.name]).ok();
+        let link = Path::new(DIRECTORY).join("multi-user.target.wants").join(&self.name);
+        let (link, copy) = (link.is_symlink().then_some(link), is_our_unit(&self.copy).then(|| self.copy.clone()));
+        for path in [link, copy, Some(self.drop_ins.join(DROP_IN))].into_iter().flatten() {
+            std::fs::remove_file(&path).with_context(|| format!("could not delete {}", path.display()))?;
+        }
+        // Fails if the operator has added a drop-in.
+        std::fs::remove_dir(&self.drop_ins).ok();
+        if is_available() {
+            systemctl(&["daemon-reload"])?;
         }
         Ok(())
     }
 }
 
-/// The text of a unit. With `KillMode=mixed` only kuma-dp gets SIGTERM, so that it can drain Envoy.
-pub(super) fn unit_text(state: &StateDir, proxy: &JoinedProxy, user: &User) -> Result<String> {
-    let (program, directory) = (quoted(&std::env::current_exe()?)?, quoted(state.path())?);
+fn is_our_unit(path: &Path) -> bool {
+    std::fs::read_to_string(path).is_ok_and(|text| text.lines().next() == UNIT.lines().next())
+}
+
+/// The text of the drop-in. An empty assignment removes that of the unit.
+pub(super) fn drop_in(state: &StateDir, proxy: &JoinedProxy, user: &User) -> Result<String> {
+    let (program, directory) = (quoted(own_path()?)?, quoted(state.path())?);
     let mut optional = String::new();
     if proxy.flags.transparent_proxy {
-        account::check_cannot_replace(user, &std::env::current_exe()?)?;
+        account::check_cannot_replace(user, own_path()?)?;
         optional.push_str(&format!("ExecStartPre=+{program} redirect --state-dir {directory}\n"));
     }
     if proxy.readiness_port < 1024 || proxy.sockets().iter().any(|(socket, _)| socket.port() < 1024) {
@@ -96,27 +142,18 @@ pub(super) fn unit_text(state: &StateDir, proxy: &JoinedProxy, user: &User) -> R
     }
     let (name, user) = (&proxy.name, &user.name);
     Ok(format!(
-        "{HEADER}
+        "# Written by `kuma-dp join`. Make changes with `systemctl edit`.
 [Unit]
 Description=Kuma data plane proxy {name}
-Wants=network-online.target
-After=network-online.target
+AssertPathExists=
 RequiresMountsFor={directory}
-StartLimitIntervalSec=0
 
 [Service]
 User={user}
-{optional}ExecStart={program} run --state-dir {directory}
-Restart=always
-RestartSec=2
-KillMode=mixed
-LimitNOFILE=1048576
-NoNewPrivileges=yes
-ProtectSystem=full
+EnvironmentFile=
+{optional}ExecStart=
+ExecStart={program} run --state-dir {directory}
 ReadWritePaths={directory}
-
-[Install]
-WantedBy=multi-user.target
 "
     ))
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgAction, Args, Parser, Subcommand};
+use command_docs::{DocsCommand, Documented};
 use model::go::boolean;
 
 use super::Settings;
@@ -12,12 +13,16 @@ use crate::go_duration;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
 #[derive(Debug, Parser)]
-#[command(name = "kuma-dp", about = "Universal control plane for Envoy-based service meshes: the data plane agent")]
+#[command(name = "kuma-dp", about = "Run the proxy (Envoy) that connects a workload to a mesh")]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) log: LogFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Documented for Cli {
+    const EXAMPLES: &'static str = include_str!("../../examples.txt");
 }
 
 /// What the log looks like.
@@ -58,7 +63,7 @@ pub(crate) enum Command {
         #[arg(short = 'a', long)]
         detailed: bool,
     },
-    /// Waits for the data plane proxy (Envoy) to be ready
+    /// Wait for the data plane proxy (Envoy) to be ready
     Wait(WaitFlags),
     /// Starts Envoy so that it is killed when kuma-dp ends
     #[command(hide = true)]
@@ -69,6 +74,8 @@ pub(crate) enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         command: Vec<std::ffi::OsString>,
     },
+    #[command(flatten)]
+    Docs(DocsCommand),
 }
 
 /// `kuma-dp wait`.
@@ -261,5 +268,16 @@ mod tests {
         assert_eq!(settings.dataplane_runtime.resource_vars["tags"], "a,b");
         assert!(!settings.dns.enabled);
         assert_eq!(settings.dataplane.drain_time, Duration::from_secs(5));
+    }
+
+    #[test]
+    fn cli_reference_is_current() {
+        let page = expect_test::expect_file!["../../../../../docs/reference/cli/kuma-dp.md"];
+        page.assert_eq(&command_docs::reference_page::<Cli>());
+    }
+
+    #[test]
+    fn every_command_has_valid_examples() {
+        assert_eq!(command_docs::problems::<Cli>(), [""; 0]);
     }
 }

@@ -29,9 +29,12 @@ pub(crate) struct JoinFlags {
     pub(crate) name: Option<String>,
     #[command(flatten)]
     pub(crate) state: StateFlags,
-    /// Run the proxy in this process, not as a systemd unit. Implied without root or systemd
+    /// Run the proxy in this process, not as a systemd unit. The default without root or systemd
     #[arg(long)]
     pub(crate) foreground: bool,
+    /// Run the proxy as a background process, and return when it is ready. For trials: nothing restarts it
+    #[arg(long, conflicts_with = "foreground")]
+    pub(crate) background: bool,
     /// Existing user that runs the proxy and nothing else [default: a new system user, if one is needed]
     #[arg(long)]
     pub(crate) user: Option<String>,
