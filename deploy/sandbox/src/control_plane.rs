@@ -39,6 +39,7 @@ pub struct ControlPlaneProcess {
     /// Where zones connect to a global one.
     zone_port: u16,
     diagnostics_port: u16,
+    mads_port: u16,
     http: reqwest::Client,
 }
 
@@ -138,6 +139,7 @@ impl ControlPlaneProcess {
             told_port: dp_port,
             zone_port,
             diagnostics_port,
+            mads_port,
             http,
         })
     }
@@ -210,6 +212,11 @@ impl ControlPlaneProcess {
     /// The base URL that agents connect to.
     pub fn dp_server(&self) -> String {
         format!("https://localhost:{}", self.told_port)
+    }
+
+    /// The base URL at which Prometheus discovers proxies.
+    pub fn mads(&self) -> String {
+        format!("http://127.0.0.1:{}", self.mads_port)
     }
 
     /// The URL of the metrics.

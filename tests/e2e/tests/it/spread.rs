@@ -74,7 +74,7 @@ impl Crowd {
             let control_plane = &self.replicas.get(*place)?.control_plane;
             for ty in ["Cluster", "ClusterLoadAssignment", "Listener"] {
                 let label = format!("v3.{ty}\"");
-                sent += control_plane.metric("xds_responses_sent_bytes", &label).await?;
+                sent += control_plane.metric("xds_responses_sent_bytes_sum", &label).await?;
             }
         }
         Ok(sent)

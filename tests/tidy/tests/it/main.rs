@@ -6,6 +6,7 @@ mod docs;
 mod imports;
 mod length;
 mod levels;
+mod metrics;
 mod ratchet;
 mod references;
 mod sources;

@@ -52,7 +52,8 @@ pub(super) const STORE: MetricGroup = MetricGroup {
         counter("store_errors_total", "Transactions and consistent reads that failed for another reason.")
             .by(&[("reason", &["no_leader", "unavailable", "unknown", "stopped", "refused"])])
             .zeroed(),
-        gauge("raft_has_leader", "1 if this replica knows a leader, otherwise 0."),
+        gauge("raft_has_leader", "1 if this replica knows a leader, otherwise 0.")
+            .by(&[("role", &["voter", "learner"])]),
         gauge("raft_term", "The current term. It grows with each election."),
         gauge("raft_voters", "Voting replicas of the group."),
         gauge("raft_replica_lag_entries", "Log entries that the replica with this address lacks. Only on the leader.")

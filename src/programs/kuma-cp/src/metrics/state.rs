@@ -68,7 +68,8 @@ fn add_zones(scrape: &mut MetricScrape, state: &State, api: &ApiState) {
 
 fn add_group(scrape: &mut MetricScrape, api: &ApiState) {
     let Some(group) = api.group.as_ref().map(|group| group.status()) else { return };
-    scrape.sample("raft_has_leader", &[], group.leader.is_some().into());
+    let role = if group.role == "learner" { "learner" } else { "voter" };
+    scrape.sample("raft_has_leader", &[role], group.leader.is_some().into());
     scrape.sample("raft_term", &[], group.term as f64);
     scrape.sample("raft_voters", &[], group.replicas.iter().filter(|replica| replica.role != "learner").count() as f64);
     for replica in group.replicas.iter().filter(|replica| group.leader == Some(group.id) && replica.id != group.id) {

@@ -1,0 +1,211 @@
+# Alert rules for Prometheus, for all stores. `runbook` is the place in the manual that says what to do.
+groups:
+  - name: kuma-control-plane
+    rules:
+      - alert: KumaControlPlaneDown
+        expr: absent(up{job="kuma-control-plane"} == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus reaches no control plane."
+          runbook: docs/operate/monitoring.md#kumacontrolplanedown
+
+      - alert: KumaReplicaDown
+        expr: up{job="kuma-control-plane"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.instance }} does not answer."
+          runbook: docs/operate/monitoring.md#kumareplicadown
+
+      - alert: KumaReplicaRestarting
+        expr: changes(process_start_time_seconds{job="kuma-control-plane"}[30m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.instance }} keeps restarting."
+          runbook: docs/operate/monitoring.md#kumareplicarestarting
+
+      - alert: KumaNoLeader
+        expr: max by (zone) (leader{job="kuma-control-plane"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The control plane {{ $labels.zone }} has no leader."
+          runbook: docs/operate/monitoring.md#kumanoleader
+
+      - alert: KumaFileDescriptorsLow
+        expr: process_open_fds{job="kuma-control-plane"} / process_max_fds{job="kuma-control-plane"} > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.instance }} uses over 80% of its file descriptors."
+          runbook: docs/operate/monitoring.md#kumafiledescriptorslow
+
+      - alert: KumaRequestsRejected
+        expr: increase(sum by (zone, instance) (queue_rejected_total{job="kuma-control-plane"})[15m:30s]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.instance }} is overloaded and rejects requests."
+          runbook: docs/operate/monitoring.md#kumarequestsrejected
+
+      - alert: KumaQuotaExceeded
+        expr: increase(sum by (zone, instance) (quota_refusals_total{job="kuma-control-plane"})[15m:30s]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A quota refuses writes in {{ $labels.zone }}."
+          runbook: docs/operate/monitoring.md#kumaquotaexceeded
+
+      - alert: KumaComponentPanicked
+        expr: increase(actor_panics_total{job="kuma-control-plane"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A component ({{ $labels.actor }}) of the replica {{ $labels.instance }} has panicked."
+          runbook: docs/operate/monitoring.md#kumacomponentpanicked
+
+  - name: kuma-store
+    rules:
+      - alert: KumaVoterMissing
+        expr: |
+          max by (zone) (raft_voters{job="kuma-control-plane"})
+            > count by (zone) (raft_has_leader{job="kuma-control-plane", role="voter"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A voter of the Raft group of {{ $labels.zone }} is down or is not scraped."
+          runbook: docs/operate/monitoring.md#kumavotermissing
+
+      - alert: KumaReplicaCutOff
+        expr: |
+          raft_has_leader{job="kuma-control-plane"} == 0
+            and on (zone) leader{job="kuma-control-plane"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica {{ $labels.instance }} cannot reach the leader of {{ $labels.zone }}."
+          runbook: docs/operate/monitoring.md#kumareplicacutoff
+
+      - alert: KumaStoreUnavailable
+        expr: |
+          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"KubernetesUnavailable|DatabaseUnavailable"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The control plane {{ $labels.zone }} cannot use its store ({{ $labels.reason }})."
+          runbook: docs/operate/monitoring.md#kumastoreunavailable
+
+      - alert: KumaStoreErrors
+        expr: sum by (zone, reason) (rate(store_errors_total{job="kuma-control-plane"}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Operations of the store of {{ $labels.zone }} keep failing ({{ $labels.reason }})."
+          runbook: docs/operate/monitoring.md#kumastoreerrors
+
+      - alert: KumaStoreSlow
+        expr: histogram_quantile(0.9, sum by (zone, le) (rate(store_bucket{job="kuma-control-plane"}[5m]))) > 2.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.zone }} is slow."
+          runbook: docs/operate/monitoring.md#kumastoreslow
+
+      - alert: KumaWritesLost
+        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="WritesLost"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The database of {{ $labels.zone }} has lost writes."
+          runbook: docs/operate/monitoring.md#kumawriteslost
+
+  - name: kuma-zones
+    rules:
+      - alert: KumaZoneOffline
+        expr: max by (zone_name) (kds_zone_active_connections{job="kuma-control-plane"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The zone {{ $labels.zone_name }} is not connected to the global control plane."
+          runbook: docs/operate/monitoring.md#kumazoneoffline
+
+      - alert: KumaGlobalUnreachable
+        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="ZoneDisconnected"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The zone {{ $labels.zone }} cannot connect to its global control plane."
+          runbook: docs/operate/monitoring.md#kumaglobalunreachable
+
+  - name: kuma-proxies
+    rules:
+      - alert: KumaConfigurationRejected
+        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="RejectedByEnvoy"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Proxies in {{ $labels.zone }} reject their configuration."
+          runbook: docs/operate/monitoring.md#kumaconfigurationrejected
+
+      - alert: KumaResourcesNotApplied
+        expr: |
+          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", severity="error",
+            reason!~"KubernetesUnavailable|DatabaseUnavailable|RejectedByEnvoy|NoCertificate|CertificateNotRenewed|ZoneDisconnected"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Resources in {{ $labels.zone }} are not in effect ({{ $labels.reason }})."
+          runbook: docs/operate/monitoring.md#kumaresourcesnotapplied
+
+      - alert: KumaCertificatesNotIssued
+        expr: |
+          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"NoCertificate|CertificateNotRenewed"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Proxies in {{ $labels.zone }} get no certificate ({{ $labels.reason }})."
+          runbook: docs/operate/monitoring.md#kumacertificatesnotissued
+
+      - alert: KumaCredentialExpiring
+        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="CredentialExpiring"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A token or certificate in {{ $labels.zone }} expires soon."
+          runbook: docs/operate/monitoring.md#kumacredentialexpiring
+
+      - alert: KumaProxiesOffline
+        expr: |
+          sum by (zone, mesh) (mesh_dataplanes{job="kuma-control-plane", zone!="Global", status="offline"})
+            / sum by (zone, mesh) (mesh_dataplanes{job="kuma-control-plane"}) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 20% of the proxies of the mesh {{ $labels.mesh }} in {{ $labels.zone }} are offline."
+          runbook: docs/operate/monitoring.md#kumaproxiesoffline
+
+      - alert: KumaPropagationSlow
+        expr: |
+          histogram_quantile(0.9, sum by (zone, le) (rate(xds_propagation_seconds_bucket{job="kuma-control-plane"}[5m]))) > 10
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Changes take over 10 seconds to reach proxies in {{ $labels.zone }}."
+          runbook: docs/operate/monitoring.md#kumapropagationslow
+
+      - alert: KumaInjectionFailing
+        expr: |
+          increase(sum by (instance) (sidecar_injection_total{job=~"kuma-control-plane|kuma-injector", result="failed"})[15m:30s]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses Pods, because it cannot add their sidecar."
+          runbook: docs/operate/monitoring.md#kumainjectionfailing
+
+      - alert: KumaServiceErrors
+        expr: |
+          sum by (zone, mesh, envoy_http_conn_manager_prefix) (rate(envoy_http_downstream_rq_xx{
+            job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"kri_.*", envoy_response_code_class="5"}[5m]))
+            / sum by (zone, mesh, envoy_http_conn_manager_prefix) (rate(envoy_http_downstream_rq_xx{
+            job="kuma-dataplanes", envoy_http_conn_manager_prefix=~"kri_.*"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 5% of the requests from {{ $labels.zone }} to {{ $labels.envoy_http_conn_manager_prefix }} fail."
+          runbook: docs/operate/monitoring.md#kumaserviceerrors

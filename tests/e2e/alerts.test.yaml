@@ -1,0 +1,251 @@
+# For `promtool test rules`. Each mesh is healthy for 30 minutes, and then has a fault.
+rule_files:
+  - ../../deploy/monitoring/alerts.yaml
+evaluation_interval: 5m
+
+tests:
+  - name: KumaControlPlaneDown
+    interval: 1m
+    input_series:
+      - series: up{job="kuma-control-plane", zone="east"}
+        values: 1x29 0x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaControlPlaneDown"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaControlPlaneDown"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaReplicaDown
+    interval: 1m
+    input_series:
+      - series: up{job="kuma-control-plane", zone="east"}
+        values: 1x29 0x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaReplicaDown"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaReplicaDown"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaReplicaRestarting
+    interval: 1m
+    input_series:
+      - series: process_start_time_seconds{job="kuma-control-plane", zone="east"}
+        values: 1x9 2x19 3+1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaReplicaRestarting"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaReplicaRestarting"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaNoLeader
+    interval: 1m
+    input_series:
+      - series: leader{job="kuma-control-plane", zone="east"}
+        values: 1x29 0x30
+      - series: leader{job="kuma-control-plane", zone="east", instance="b"}
+        values: 0x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaNoLeader"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaNoLeader"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaFileDescriptorsLow
+    interval: 1m
+    input_series:
+      - series: process_open_fds{job="kuma-control-plane", zone="east"}
+        values: 10x29 90x30
+      - series: process_max_fds{job="kuma-control-plane", zone="east"}
+        values: 100x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaFileDescriptorsLow"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaFileDescriptorsLow"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaRequestsRejected
+    interval: 1m
+    input_series:
+      - series: queue_rejected_total{job="kuma-control-plane", zone="east"}
+        values: 0x60
+      - series: queue_rejected_total{job="kuma-control-plane", zone="east", queue="api"}
+        values: _x45 1x15
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaRequestsRejected"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaRequestsRejected"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaQuotaExceeded
+    interval: 1m
+    input_series:
+      - series: quota_refusals_total{job="kuma-control-plane", zone="east"}
+        values: 0x60
+      - series: quota_refusals_total{job="kuma-control-plane", zone="east", tenant="shop"}
+        values: _x45 1x15
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaQuotaExceeded"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaQuotaExceeded"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaComponentPanicked
+    interval: 1m
+    input_series:
+      - series: actor_panics_total{job="kuma-control-plane", zone="east", actor="mesh"}
+        values: 0x44 1x15
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaComponentPanicked"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaComponentPanicked"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaVoterMissing
+    interval: 1m
+    input_series:
+      - series: raft_voters{job="kuma-control-plane", zone="east"}
+        values: 1x29 2x30
+      - series: raft_has_leader{job="kuma-control-plane", zone="east", role="voter"}
+        values: 1x60
+      - series: raft_has_leader{job="kuma-control-plane", zone="east", role="learner"}
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaVoterMissing"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaVoterMissing"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaReplicaCutOff
+    interval: 1m
+    input_series:
+      - series: raft_has_leader{job="kuma-control-plane", zone="east"}
+        values: 1x9 0x50
+      - series: leader{job="kuma-control-plane", zone="east"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaReplicaCutOff"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaReplicaCutOff"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaStoreUnavailable
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="DatabaseUnavailable", severity="error"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaStoreUnavailable"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaStoreUnavailable"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaStoreErrors
+    interval: 1m
+    input_series:
+      - series: store_errors_total{job="kuma-control-plane", zone="east", reason="unknown"}
+        values: 0x9 1x19 2+1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaStoreErrors"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaStoreErrors"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaStoreSlow
+    interval: 1m
+    input_series:
+      - series: store_bucket{job="kuma-control-plane", zone="east", le="0.1"}
+        values: 0+10x29 290x30
+      - series: store_bucket{job="kuma-control-plane", zone="east", le="10"}
+        values: 0+10x60
+      - series: store_bucket{job="kuma-control-plane", zone="east", le="+Inf"}
+        values: 0+10x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaStoreSlow"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaStoreSlow"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaWritesLost
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="WritesLost", severity="warning"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaWritesLost"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaWritesLost"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaZoneOffline
+    interval: 1m
+    input_series:
+      - series: kds_zone_active_connections{job="kuma-control-plane", zone="east", zone_name="west"}
+        values: 1x29 0x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaZoneOffline"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaZoneOffline"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaGlobalUnreachable
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="ZoneDisconnected", severity="error"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaGlobalUnreachable"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaGlobalUnreachable"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaConfigurationRejected
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="RejectedByEnvoy", severity="error"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaConfigurationRejected"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaConfigurationRejected"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaResourcesNotApplied
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="MissingSecret", severity="error"}
+        values: 0x29 1x30
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="NoMatch", severity="warning"}
+        values: 1x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaResourcesNotApplied"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaResourcesNotApplied"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaCertificatesNotIssued
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CertificateNotRenewed", severity="error"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaCredentialExpiring
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CredentialExpiring", severity="warning"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaProxiesOffline
+    interval: 1m
+    input_series:
+      - series: mesh_dataplanes{job="kuma-control-plane", zone="east", status="offline"}
+        values: 1x29 4x30
+      - series: mesh_dataplanes{job="kuma-control-plane", zone="east", status="online"}
+        values: 9x29 6x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaProxiesOffline"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaProxiesOffline"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaPropagationSlow
+    interval: 1m
+    input_series:
+      - series: xds_propagation_seconds_bucket{job="kuma-control-plane", zone="east", le="0.1"}
+        values: 0+10x29 290x30
+      - series: xds_propagation_seconds_bucket{job="kuma-control-plane", zone="east", le="30"}
+        values: 0+10x60
+      - series: xds_propagation_seconds_bucket{job="kuma-control-plane", zone="east", le="+Inf"}
+        values: 0+10x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaPropagationSlow"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaPropagationSlow"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaInjectionFailing
+    interval: 1m
+    input_series:
+      - series: sidecar_injection_total{job="kuma-control-plane", zone="east", result="failed"}
+        values: 0x60
+      - series: sidecar_injection_total{job="kuma-control-plane", zone="east", result="failed", reason="config_error"}
+        values: _x45 1x15
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaInjectionFailing"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaInjectionFailing"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaServiceErrors
+    interval: 1m
+    input_series:
+      - series: envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix="kri_a", envoy_response_code_class="2"}
+        values: 0+100x60
+      - series: envoy_http_downstream_rq_xx{job="kuma-dataplanes", envoy_http_conn_manager_prefix="kri_a", envoy_response_code_class="5"}
+        values: 0+1x29 40+20x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaServiceErrors"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaServiceErrors"})', exp_samples: [{labels: "{}", value: 1}]}

@@ -1,0 +1,192 @@
+//! The scrape configurations, dashboards and alerts of `deploy/monitoring` work with real control planes and proxies.
+
+use anyhow::{Context, Result, ensure};
+use hyper::Method;
+use sandbox::{
+    ControlPlaneProcess, Postgres, Proxy, ProxySettings, Replicas, RunningWorkload, Sandbox, Upstream, free_port,
+    global_settings, zone_settings,
+};
+use serde_json::{Value, json};
+use test_cluster::TestCluster;
+
+use crate::nack::patch;
+use crate::prometheus::{Prometheus, alert_rules, dashboard_queries, is_installed, project_file, selectors, shipped};
+use crate::status::resource;
+use crate::world::{SOON, allow, identity};
+
+/// `prometheus.yaml` with the addresses of a zone and its global control plane.
+fn config_of_machines(replicas: &[&ControlPlaneProcess], global: Option<&ControlPlaneProcess>) -> Result<Value> {
+    let mut config = shipped("prometheus.yaml")?;
+    let targets = replicas.iter().copied().chain(global).map(|it| format!("127.0.0.1:{}", it.asked_ports()[2]));
+    config["scrape_configs"][0]["static_configs"][0]["targets"] = targets.collect();
+    let servers = replicas.iter().map(|it| json!({"server": it.mads(), "refresh_interval": "1s"}));
+    config["scrape_configs"][1]["kuma_sd_configs"] = servers.collect();
+    Ok(config)
+}
+
+/// A global control plane, the zone east with three replicas and two proxies, and their Prometheus.
+struct Monitored {
+    prometheus: Prometheus,
+    client: Proxy,
+    _backend: Proxy,
+    east: Replicas,
+    global: ControlPlaneProcess,
+}
+
+impl Monitored {
+    async fn start(sandbox: &Sandbox, workload: &RunningWorkload) -> Result<Self> {
+        let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
+        let mut metric = shipped("mesh-metric.yaml")?;
+        metric["spec"]["default"]["backends"][0]["prometheus"]["port"] = free_port()?.into();
+        for resource in [identity("24h"), metric, allow("Prefix", "spiffe://default.east.mesh.local")] {
+            global.apply(&resource).await?;
+        }
+        let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
+        let east = Replicas::of_three(sandbox, &settings.variables).await?;
+        let replicas: Vec<_> = east.iter().map(|(_, replica)| &replica.control_plane).collect();
+        let prometheus = Prometheus::start(sandbox, config_of_machines(&replicas, Some(&global))?)?;
+
+        let backend = ProxySettings::service("default", "backend-1", "backend", workload.port());
+        let backend = Proxy::start(sandbox, replicas[0], &ProxySettings { address: "127.0.0.2", ..backend }).await?;
+        let upstream = Upstream { kind: "MeshService", name: "backend".to_owned(), port: backend.inbound_port() };
+        let client = ProxySettings::client("default", "client-1", "client", vec![upstream]);
+        let client = Proxy::start(sandbox, replicas[1], &client).await?;
+        Ok(Self { prometheus, client, _backend: backend, east, global })
+    }
+
+    /// Causes denied and failed requests and a rejected configuration, so that every query has something to show.
+    async fn every_query_has_data(&mut self) -> Result<()> {
+        let Self { prometheus, client, global, .. } = self;
+        global.apply(&allow("Exact", "spiffe://default.east.mesh.local/workload/nobody")).await?;
+        client.call_until(SOON, |status, _| status == 403).await?;
+        global.apply(&allow("Prefix", "spiffe://default.east.mesh.local")).await?;
+        let abort = json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 500, "percentage": 50}}]}}]});
+        global.apply(&resource("MeshFaultInjection", "abort", abort)).await?;
+        global.apply(&patch("no-address")).await?;
+
+        let mut queries = dashboard_queries("control-plane", |row| row != "Kubernetes")?;
+        queries.extend(dashboard_queries("services", |_| true)?);
+        queries.extend(alert_rules()?.iter().filter_map(|rule| rule["expr"].as_str()).flat_map(selectors));
+        queries.insert(r#"ALERTS{alertname="KumaServiceErrors"}"#.to_owned());
+        let mut seconds = 10;
+        let activity = async || {
+            seconds += 1;
+            let to = json!({"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": format!("{seconds}s")}});
+            global.apply(&resource("MeshTimeout", "changing", json!({"to": [to]}))).await.unwrap();
+            for _ in 0..5 {
+                drop(client.call("/").await);
+            }
+        };
+        prometheus.until_all(queries, activity).await
+    }
+}
+
+#[tokio::test]
+async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
+    if !is_installed("prometheus") {
+        return Ok(());
+    }
+    let (sandbox, workload) = (Sandbox::new().await?, RunningWorkload::start("backend").await?);
+    let mut mesh = Box::pin(Monitored::start(&sandbox, &workload)).await?;
+    mesh.client.call_until(SOON, |status, _| status == 200).await?;
+    mesh.prometheus.until("sum(up) == 6 and count(up) == 6").await?;
+    mesh.prometheus.until_healthy().await?;
+
+    mesh.every_query_has_data().await?;
+    let Monitored { prometheus, east, global, .. } = &mut mesh;
+    prometheus.until_firing("KumaConfigurationRejected", r#"zone="east""#).await?;
+    global.delete("/meshes/default/meshproxypatches/patch").await?;
+    prometheus.until(r#"absent(ALERTS{alertname="KumaConfigurationRejected"})"#).await?;
+
+    for follower in east.followers().await? {
+        east.at(follower)?.control_plane.process().kill().await?;
+    }
+    prometheus.until_firing("KumaNoLeader", r#"zone="east""#).await?;
+    prometheus.until_firing("KumaReplicaDown", "").await?;
+    prometheus.until_firing("KumaVoterMissing", r#"zone="east""#).await?;
+    prometheus.until_firing("KumaZoneOffline", r#"zone_name="east""#).await?;
+
+    // Nothing stays of the former leader and of a deleted zone.
+    test_cluster::eventually("the zone is deleted", async || global.delete("/zones/east").await.is_ok()).await?;
+    let stale = "raft_replica_lag_entries or kds_zone_active_connections or metrics_undeclared";
+    prometheus.until(&format!("absent({stale}) and sum(up{{job='kuma-control-plane'}}) == 2")).await
+}
+
+/// Creates a Pod that claims to run on this machine.
+async fn run_pod(cluster: &TestCluster, metadata: Value, container: &str, ports: Value) -> Result<()> {
+    let pods = "/api/v1/namespaces/kuma-system/pods";
+    let status = format!("{pods}/{}/status", metadata["name"].as_str().context("no name")?);
+    let spec = json!({"containers": [{"name": container, "image": "none", "ports": ports}]});
+    let mut pod = cluster.request(Method::POST, pods, &json!({"metadata": metadata, "spec": spec})).await?;
+    pod["status"]["phase"] = "Running".into();
+    pod["status"]["podIP"] = "127.0.0.1".into();
+    cluster.request(Method::PUT, &status, &pod).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn prometheus_finds_pods_and_reports_a_lost_api_server() -> Result<()> {
+    if !is_installed("prometheus") {
+        return Ok(());
+    }
+    let Some(mut cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
+    let sandbox = Sandbox::of_control_planes()?;
+    cluster.create_namespace("kuma-system", json!({})).await?;
+    cluster.create_namespace("shop", json!({"kuma.io/sidecar-injection": "enabled"})).await?;
+    cluster.install_definitions().await?;
+    let control_plane = crate::status_on_kubernetes::start(&sandbox, &cluster, "kuma-cp", &[]).await?;
+    let ports = |port: u16| json!([{"name": "diagnostics", "containerPort": port}, {"containerPort": 1}]);
+    run_pod(&cluster, json!({"name": "cp"}), "control-plane", ports(control_plane.asked_ports()[2])).await?;
+    run_pod(&cluster, json!({"name": "injector", "labels": {"app": "kuma-injector"}}), "injector", ports(2)).await?;
+    run_pod(&cluster, json!({"name": "web"}), "kuma-sidecar", json!([])).await?;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]}});
+    cluster.request(Method::POST, "/api/v1/namespaces/shop/services", &service).await?;
+
+    let mut config = shipped("prometheus-kubernetes.yaml")?;
+    for job in config["scrape_configs"].as_array_mut().context("no jobs")? {
+        job["kubernetes_sd_configs"][0]["kubeconfig_file"] = json!(cluster.kubeconfig()?);
+    }
+    let mut prometheus = Prometheus::start(&sandbox, config)?;
+    prometheus.until(r#"up{job="kuma-dataplanes", instance="127.0.0.1:5670", dataplane="web.kuma-system"}"#).await?;
+    prometheus.until(r#"up{job="kuma-injector"} and on () count(up) == 3"#).await?;
+    let queries = dashboard_queries("control-plane", |row| ["Replicas", "Kubernetes"].contains(&row))?;
+    prometheus.until_all(queries, async || drop(control_plane.get("/meshes").await)).await?;
+    prometheus.until_healthy().await?;
+
+    cluster.stop_api_server().await?;
+    prometheus.until_firing("KumaStoreUnavailable", r#"reason="KubernetesUnavailable""#).await?;
+    prometheus.until_firing("KumaNoLeader", "").await
+}
+
+#[tokio::test]
+async fn prometheus_reports_a_lost_database() -> Result<()> {
+    if !is_installed("prometheus") {
+        return Ok(());
+    }
+    let (sandbox, database) = (Sandbox::of_control_planes()?, Postgres::start().await?);
+    let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
+    let mut prometheus = Prometheus::start(&sandbox, config_of_machines(&[&one, &other], None)?)?;
+    prometheus.until("sum(up) == 2 and sum(leader) == 1 and sum(store_count) > 0").await?;
+    prometheus.until_healthy().await?;
+    database.crash().await?;
+    prometheus.until_firing("KumaStoreUnavailable", r#"reason="DatabaseUnavailable""#).await?;
+    prometheus.until_firing("KumaNoLeader", "").await
+}
+
+#[test]
+fn each_alert_has_a_runbook_and_fires_after_its_delay() -> Result<()> {
+    let tests = project_file("tests/e2e/alerts.test.yaml");
+    for rule in alert_rules()? {
+        let name = rule["alert"].as_str().context("no name")?;
+        let runbook = rule["annotations"]["runbook"].as_str().and_then(|link| link.split_once('#'));
+        let (page, anchor) = runbook.with_context(|| format!("{name} has no runbook"))?;
+        assert_eq!(anchor, name.to_lowercase());
+        assert!(std::fs::read_to_string(project_file(page))?.contains(&format!("### {name}\n")), "{page} lacks {name}");
+        assert!(std::fs::read_to_string(&tests)?.contains(&format!("\"{name}\"")), "{name} has no test");
+    }
+    if is_installed("promtool") {
+        let output = std::process::Command::new("promtool").args(["test", "rules"]).arg(tests).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+    }
+    Ok(())
+}
