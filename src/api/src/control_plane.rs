@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use actors::ConnectedProxy;
 use model::{Key, Unapplied, UnappliedReason, registry};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::Revision;
 use xds::MeshView;
@@ -57,7 +58,7 @@ pub type UnappliedSource = Arc<dyn Fn() -> Vec<Unapplied> + Send + Sync>;
 pub type ExpirySource = Arc<dyn Fn() -> Vec<model::Expiry> + Send + Sync>;
 
 /// Something that is not in effect: an item of `GET /faults`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct UnappliedStatus {
     /// The zone; only set by a global control plane.
@@ -94,7 +95,7 @@ impl From<&Unapplied> for UnappliedStatus {
 }
 
 /// The key of a resource, as the API shows it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct NamedResource {
     #[serde(rename = "type")]
     pub kind: String,
@@ -122,7 +123,7 @@ impl NamedResource {
 }
 
 /// Which proxies run a revision.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PropagationStatus {
     /// Whether every mesh has processed the revision. Until then the counts are not final.
@@ -138,7 +139,7 @@ pub struct PropagationStatus {
 }
 
 /// A proxy that has not answered yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PendingProxyStatus {
     /// Its zone; only a global control plane tells it.
@@ -152,7 +153,7 @@ pub struct PendingProxyStatus {
 }
 
 /// A proxy that rejected part of its configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RejectingProxyStatus {
     /// Its zone; only a global control plane tells it.

@@ -9,13 +9,32 @@ use model::kri::display_name;
 use model::labels::{NAMESPACE, ORIGIN, Site, ZONE};
 use model::names::DNS_NAME_LEN_MAX;
 use model::{Key, Kind, Labels, Resource, registry};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use store::State;
 
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ServiceHostnames {
+    /// Null instead of an empty list, as in Kuma.
+    items: Option<Vec<ServiceHostname>>,
+    total: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ServiceHostname {
+    hostname: String,
+    zones: Vec<HostnameZone>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct HostnameZone {
+    name: String,
+}
 
 /// `GET /meshes/{mesh}/{kind}/{name}/_hostnames`.
 pub(crate) async fn hostnames(call: Call) -> Answer {
@@ -34,17 +53,12 @@ pub(crate) async fn hostnames(call: Call) -> Answer {
             }
         }
     }
-    let items: Vec<_> = found
-        .iter()
-        .map(|(hostname, zones)| {
-            let zones: Vec<_> = zones.iter().map(|zone| json!({ "name": zone })).collect();
-            json!({ "hostname": hostname, "zones": zones })
-        })
-        .collect();
-    let total = items.len();
-    // Kuma returns null instead of an empty list.
-    let items = if items.is_empty() { Value::Null } else { Value::Array(items) };
-    Ok(json::response(&json!({ "items": items, "total": total })))
+    let total = found.len();
+    let items = found.into_iter().map(|(hostname, zones)| ServiceHostname {
+        hostname,
+        zones: zones.into_iter().map(|name| HostnameZone { name }).collect(),
+    });
+    Ok(json::response(&ServiceHostnames { items: (total > 0).then(|| items.collect()), total }))
 }
 
 /// The generators that are tried. Zones can send very many, so those of other zones than that of the service come last.

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::response::Response;
 use model::kinds::dataplane::{Dataplane, InboundState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_insight::{DataplaneStat, DpVersions, MeshInsight, MeshMtlsStat, ResourceStat};
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Meta, Resource, Scope, Spec, Timestamp, document, registry};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use store::State;
 
 use crate::meta;
@@ -23,6 +23,60 @@ use crate::response::{json, paging};
 /// Proxies and zones choose the names of versions and backends. Further ones, and longer ones, count as unknown.
 const NAMES_MAX: usize = 256;
 const NAME_LEN_MAX: usize = 512;
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct GlobalInsight {
+    created_at: String,
+    dataplanes: HealthCounts,
+    meshes: Total,
+    policies: Total,
+    /// By kind.
+    resources: BTreeMap<String, Total>,
+    services: ServiceCounts,
+    zones: ZoneCounts,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct GlobalInsights {
+    creation_time: String,
+    /// By kind.
+    resources: BTreeMap<&'static str, Total>,
+    r#type: &'static str,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Total {
+    total: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct HealthCounts {
+    offline: u32,
+    online: u32,
+    partially_degraded: u32,
+    total: u32,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ServiceCounts {
+    external: Total,
+    internal: HealthCounts,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ZoneCounts {
+    control_planes: OnlineCounts,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct OnlineCounts {
+    online: usize,
+    total: usize,
+}
 
 /// `GET /mesh-insights`.
 pub(crate) async fn mesh_insights(call: Call) -> Answer {
@@ -143,12 +197,12 @@ impl Health {
 pub(crate) async fn global_insights(call: Call) -> Answer {
     let state = call.state().await?;
     let kinds = meta::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind));
-    let resources: BTreeMap<_, _> = kinds.map(|kind| (kind.name, json!({ "total": state.count(kind) }))).collect();
-    Ok(answer(&json!({
-        "type": "GlobalInsights",
-        "creationTime": Timestamp::now().to_string(),
-        "resources": resources,
-    })))
+    let resources: BTreeMap<_, _> = kinds.map(|kind| (kind.name, Total { total: state.count(kind) })).collect();
+    Ok(json::response(&GlobalInsights {
+        creation_time: Timestamp::now().to_string(),
+        resources,
+        r#type: "GlobalInsights",
+    }))
 }
 
 /// `GET /global-insight`.
@@ -157,28 +211,22 @@ pub(crate) async fn global_insight(call: Call) -> Answer {
     let insights: Vec<_> = state.of_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
     let dataplanes = insights.iter().filter_map(|insight| insight.dataplanes).fold(DataplaneStat::default(), add);
     let resources = resources(&state, &insights);
-    let policies: u64 = meta::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind) as u64).sum();
+    let policies: usize = meta::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind)).sum();
     let zones = state.count(registry::ZONE);
     let online =
         state.of_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
-    Ok(answer(&json!({
-        "createdAt": Timestamp::now().to_string(),
-        "dataplanes": full(dataplanes),
-        "meshes": { "total": insights.len() },
-        "policies": { "total": policies },
-        "resources": resources,
-        "services": {
-            "external": { "total": state.count(registry::MESH_EXTERNAL_SERVICE) },
-            "internal": full(services(&state)),
+    Ok(json::response(&GlobalInsight {
+        created_at: Timestamp::now().to_string(),
+        dataplanes: full(dataplanes),
+        meshes: Total { total: insights.len() },
+        policies: Total { total: policies },
+        resources,
+        services: ServiceCounts {
+            external: Total { total: state.count(registry::MESH_EXTERNAL_SERVICE) },
+            internal: full(services(&state)),
         },
-        "zones": {
-            "controlPlanes": { "online": online.count(), "total": zones },
-        },
-    })))
-}
-
-fn answer(body: &Value) -> Response {
-    json::response(body)
+        zones: ZoneCounts { control_planes: OnlineCounts { online: online.count(), total: zones } },
+    }))
 }
 
 fn add(a: DataplaneStat, b: DataplaneStat) -> DataplaneStat {
@@ -191,24 +239,24 @@ fn add(a: DataplaneStat, b: DataplaneStat) -> DataplaneStat {
 }
 
 /// All counts, including zeros.
-fn full(stat: DataplaneStat) -> Value {
+fn full(stat: DataplaneStat) -> HealthCounts {
     let DataplaneStat { total, online, offline, partially_degraded } = stat;
-    json!({ "total": total, "online": online, "offline": offline, "partiallyDegraded": partially_degraded })
+    HealthCounts { offline, online, partially_degraded, total }
 }
 
 /// Counts by kind, inside and outside meshes, without zeros.
-fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Value> {
-    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total> {
+    let mut totals: BTreeMap<String, usize> = BTreeMap::new();
     for (kind, stat) in insights.iter().flat_map(|insight| &insight.resources) {
-        *totals.entry(kind.clone()).or_default() += u64::from(stat.total);
+        *totals.entry(kind.clone()).or_default() += stat.total as usize;
     }
     let left_out = [registry::GLOBAL_SECRET, registry::MESH, registry::ZONE, registry::CONFIG];
     for kind in meta::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind)) {
         if !left_out.contains(&kind) {
-            totals.insert(kind.name.to_owned(), state.count(kind) as u64);
+            totals.insert(kind.name.to_owned(), state.count(kind));
         }
     }
-    totals.into_iter().filter(|(_, total)| *total > 0).map(|(kind, total)| (kind, json!({ "total": total }))).collect()
+    totals.into_iter().filter(|(_, total)| *total > 0).map(|(kind, total)| (kind, Total { total })).collect()
 }
 
 /// Counts of services by the state of their proxies.

@@ -5,14 +5,50 @@ use std::collections::BTreeMap;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::MeshIdentityStatus;
-use model::registry;
-use serde_json::{Map, Value, json};
+use model::{Labels, registry};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::dataplane_view::DataplaneView;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DataplaneLayout<'a> {
+    inbounds: Vec<LayoutPort>,
+    kri: String,
+    labels: Option<&'a Labels>,
+    listeners: Vec<LayoutListener>,
+    /// The ports of all services that the proxy can call.
+    outbounds: Vec<LayoutPort>,
+    /// Absent without a MeshIdentity that is ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    spiffe_id: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct LayoutPort {
+    kri: String,
+    port: u32,
+    protocol: String,
+    /// The name in Envoy's configuration and statistics.
+    proxy_resource_name: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct LayoutListener {
+    kri: String,
+    port: u32,
+    /// The name in Envoy's configuration and statistics.
+    proxy_resource_name: String,
+    /// `ZoneIngress` or `ZoneEgress`.
+    r#type: &'static str,
+}
 
 /// `GET …/dataplanes/{name}/_layout`.
 pub(crate) async fn layout(call: Call) -> Answer {
@@ -21,19 +57,14 @@ pub(crate) async fn layout(call: Call) -> Answer {
     let title = "Failed to build MeshContext".to_owned();
     call.mesh(&state).map_err(|problem| Problem { title, ..problem })?;
     let view = DataplaneView::of(&call, &state, "Failed to retrieve Dataplane")?;
-    let own_labels = Some(&view.resource().meta.labels).filter(|labels| !labels.is_empty());
-    let mut body = Map::new();
-    body.insert("kri".to_owned(), json!(view.kri().to_string()));
-    body.insert("labels".to_owned(), json!(own_labels));
-    body.insert("inbounds".to_owned(), inbounds(&view));
-    body.insert("listeners".to_owned(), listeners(&view));
-    body.insert("outbounds".to_owned(), outbounds(&view));
-    if has_identity(&view)
-        && let Some(id) = view.mesh.spiffe_id_of(&view.entry)
-    {
-        body.insert("spiffeId".to_owned(), json!(id));
-    }
-    Ok(json::response(&body))
+    Ok(json::response(&DataplaneLayout {
+        inbounds: inbounds(&view),
+        kri: view.kri().to_string(),
+        labels: Some(&view.resource().meta.labels).filter(|labels| !labels.is_empty()),
+        listeners: listeners(&view),
+        outbounds: outbounds(&view),
+        spiffe_id: view.mesh.spiffe_id_of(&view.entry).filter(|_| has_identity(&view)),
+    }))
 }
 
 /// Whether the MeshIdentity that selects the proxy is ready.
@@ -43,20 +74,20 @@ fn has_identity(view: &DataplaneView) -> bool {
     ready.is_some_and(|ready| ready.status == ConditionStatus::True)
 }
 
-fn inbounds(view: &DataplaneView) -> Value {
+fn inbounds(view: &DataplaneView) -> Vec<LayoutPort> {
     let shown = view.dataplane().inbounds().iter().map(|inbound| {
         let section = inbound.section_name();
-        json!({
-            "kri": view.kri().with_section(&section).to_string(),
-            "port": inbound.port,
-            "protocol": inbound.protocol,
-            "proxyResourceName": xds::names::inbound(&section),
-        })
+        LayoutPort {
+            kri: view.kri().with_section(&section).to_string(),
+            port: inbound.port,
+            protocol: inbound.protocol.clone(),
+            proxy_resource_name: xds::names::inbound(&section),
+        }
     });
     shown.collect()
 }
 
-fn listeners(view: &DataplaneView) -> Value {
+fn listeners(view: &DataplaneView) -> Vec<LayoutListener> {
     let shown = view.dataplane().listeners().iter().filter_map(|listener| {
         let section = listener.section_name();
         let (kind, name) = match listener.kind {
@@ -64,23 +95,26 @@ fn listeners(view: &DataplaneView) -> Value {
             ListenerType::ZoneEgress => ("ZoneEgress", xds::names::zone_egress(&section)),
             ListenerType::Unspecified => return None,
         };
-        Some(json!({
-            "kri": view.kri().with_section(&section).to_string(),
-            "port": listener.port,
-            "proxyResourceName": name,
-            "type": kind,
-        }))
+        Some(LayoutListener {
+            kri: view.kri().with_section(&section).to_string(),
+            port: listener.port,
+            proxy_resource_name: name,
+            r#type: kind,
+        })
     });
     shown.collect()
 }
 
 /// The ports of all destinations that the proxy can call, by identifier.
-fn outbounds(view: &DataplaneView) -> Value {
+fn outbounds(view: &DataplaneView) -> Vec<LayoutPort> {
     let ports = view.mesh.reachable_ports(&view.entry).into_iter();
     let shown: BTreeMap<_, _> =
         ports.map(|(destination, port)| (destination.port_kri(port).to_string(), port)).collect();
-    let shown = shown.into_iter().map(|(kri, port)| {
-        json!({ "kri": kri, "port": port.number, "protocol": port.protocol.as_str(), "proxyResourceName": kri })
+    let shown = shown.into_iter().map(|(kri, port)| LayoutPort {
+        kri: kri.clone(),
+        port: port.number.into(),
+        protocol: port.protocol.as_str().to_owned(),
+        proxy_resource_name: kri,
     });
     shown.collect()
 }

@@ -1,12 +1,14 @@
 //! The proxies that a policy or a service selects, and the policies that select a proxy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
-use model::{Key, Kind, Kri, Resource, registry};
+use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use store::{Query, State};
 
 use super::dataplane_view::DataplaneView;
@@ -18,6 +20,42 @@ use crate::response::errors::Problem;
 use crate::response::{json, paging};
 
 const TITLE: &str = "Could not retrieve policy";
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct SelectedDataplanes<'a> {
+    items: Vec<summary::ResourceNames<'a>>,
+    /// The URL of the next page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
+    total: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct SelectingPolicies {
+    items: Vec<PoliciesByKind>,
+    kind: &'static str,
+    total: usize,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PoliciesByKind {
+    matched_policies: BTreeMap<&'static str, Vec<PolicyMetadata>>,
+    r#type: &'static str,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PolicyMetadata {
+    creation_time: String,
+    kri: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    labels: Option<Labels>,
+    mesh: String,
+    modification_time: String,
+    name: String,
+    r#type: &'static str,
+}
 
 /// `…/{policy}/{name}/_resources/dataplanes`: proxies that its top-level `targetRef` selects.
 pub(crate) async fn of_policy(call: Call, kind: Kind) -> Answer {
@@ -69,11 +107,8 @@ fn page(call: &Call, state: &State, matches: impl Fn(&Resource) -> bool) -> Answ
     };
     let page = state.list(&query, |dataplane| filters.admit(dataplane) && matches(dataplane));
     let items: Vec<_> = page.items.iter().map(|dataplane| summary::meta(dataplane)).collect();
-    let mut body = json!({ "items": items, "total": page.total });
-    if let Some(offset) = page.next {
-        body["next"] = json!(paging::next_url(call, offset));
-    }
-    Ok(json::response(&body))
+    let next = page.next.map(|offset| paging::next_url(call, offset));
+    Ok(json::response(&SelectedDataplanes { items, next, total: page.total }))
 }
 
 /// `…/dataplanes/{name}/policies`: the older form of the policies that select a proxy.
@@ -81,33 +116,30 @@ pub(crate) async fn policies_of(call: Call) -> Answer {
     let state = call.state().await?;
     call.mesh(&state)?;
     let view = DataplaneView::of(&call, &state, "Could not retrieve Dataplane")?;
-    let mut matched = serde_json::Map::new();
+    let mut matched = BTreeMap::new();
     for kind in policy_kinds() {
         let Some(rules) = view.rules(kind) else { continue };
         if !rules.policies.is_empty() {
             let policies = rules.policies.iter().map(|policy| older_meta(&policy.resource));
-            matched.insert(kind.name.to_owned(), policies.collect());
+            matched.insert(kind.name, policies.collect());
         }
     }
     let items = match matched.is_empty() {
         true => Vec::new(),
-        false => vec![json!({ "type": "dataplane", "matchedPolicies": matched })],
+        false => vec![PoliciesByKind { matched_policies: matched, r#type: "dataplane" }],
     };
-    Ok(json::response(&json!({ "kind": "SidecarDataplane", "total": items.len(), "items": items })))
+    Ok(json::response(&SelectingPolicies { kind: "SidecarDataplane", total: items.len(), items }))
 }
 
-fn older_meta(policy: &Resource) -> Value {
-    let key = &policy.key;
-    let mut shown = json!({
-        "type": key.kind.name,
-        "mesh": &*key.mesh,
-        "name": &*key.name,
-        "creationTime": policy.meta.creation_time.to_string(),
-        "modificationTime": policy.meta.modification_time.to_string(),
-        "kri": Kri::of(policy).to_string(),
-    });
-    if !policy.meta.labels.is_empty() {
-        shown["labels"] = json!(policy.meta.labels);
+fn older_meta(policy: &Resource) -> PolicyMetadata {
+    let (key, meta) = (&policy.key, &policy.meta);
+    PolicyMetadata {
+        creation_time: meta.creation_time.to_string(),
+        kri: Kri::of(policy).to_string(),
+        labels: (!meta.labels.is_empty()).then(|| meta.labels.clone()),
+        mesh: key.mesh.to_string(),
+        modification_time: meta.modification_time.to_string(),
+        name: key.name.to_string(),
+        r#type: key.kind.name,
     }
-    shown
 }

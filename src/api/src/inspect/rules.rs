@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::kinds::matches::Match;
 use model::registry;
 use policy::outbound::matches_hash::matches_hash;
 use policy::{InboundKey, InboundRule, InboundRules, ResourceRule, ResourceRules, Rules};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::dataplane_view::DataplaneView;
-use super::{policy_kinds, summary};
+use super::policy_kinds;
+use super::summary::{self, PolicyItem, ResourceNames};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::json::{self, Items};
@@ -25,54 +28,82 @@ pub(crate) async fn rules(call: Call) -> Answer {
     let routes = all.iter().find(|rules| rules.kind == registry::MESH_HTTP_ROUTE);
     let matches = routes.map(|routes| http_matches(&routes.to)).unwrap_or_default();
     json::bounded_response(&AllRules {
-        http_matches: Items(|| matches.iter().map(|(hash, matched)| json!({ "hash": hash, "match": matched }))),
+        http_matches: Items::new(|| matches.iter().map(|(hash, matched)| HashedMatches { hash, r#match: matched })),
         resource: summary::meta(view.resource()),
-        rules: Items(|| all.iter().filter_map(|rules| of_kind(&view, rules))),
+        rules: Items::new(|| all.iter().filter_map(|rules| of_kind(&view, rules))),
     })
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct AllRules<M, R> {
-    http_matches: M,
-    resource: Value,
-    rules: R,
+pub(super) struct AllRules<'a> {
+    /// The matches of all HTTP routes.
+    http_matches: Items<'a, HashedMatches<'a>>,
+    /// The Dataplane.
+    resource: ResourceNames<'a>,
+    /// The rules of each kind of policy.
+    rules: Items<'a, RulesOfKind<'a>>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+struct HashedMatches<'a> {
+    hash: &'a str,
+    /// The `matches` of a rule of a MeshHTTPRoute.
+    r#match: &'a Value,
+}
+
+/// Each `conf` is the merged `default` of policies of this `type`.
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-struct RulesOfKind<I, P, T> {
-    inbound_rules: I,
+struct RulesOfKind<'a> {
+    inbound_rules: Items<'a, RulesOfInbound<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    proxy_rule: Option<P>,
-    to_resource_rules: T,
+    proxy_rule: Option<ProxyRule<'a>>,
+    to_resource_rules: Items<'a, ToRule<'a>>,
     r#type: &'static str,
-    warnings: [(); 0],
+    warnings: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct ProxyRule<'a, O> {
+#[derive(Serialize, JsonSchema)]
+struct ProxyRule<'a> {
     conf: &'a Value,
-    origin: O,
+    origin: Items<'a, ResourceNames<'a>>,
 }
 
-#[derive(Serialize)]
-struct RulesOfInbound<R> {
-    inbound: Value,
-    rules: R,
+#[derive(Serialize, JsonSchema)]
+struct RulesOfInbound<'a> {
+    inbound: InboundName<'a>,
+    rules: Items<'a, MatchedRule<'a>>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ToRule<'a, O> {
+#[derive(Serialize, JsonSchema)]
+struct InboundName<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<&'a str>,
+    port: u32,
+    tags: (),
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MatchedRule<'a> {
     conf: [&'a Value; 1],
-    origin: O,
-    resource_meta: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    r#match: Option<&'a Match>,
+    origin: [PolicyItem<'a>; 1],
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ToRule<'a> {
+    conf: [&'a Value; 1],
+    origin: Items<'a, PolicyItem<'a>>,
+    /// The destination.
+    resource_meta: ResourceNames<'a>,
     resource_section_name: &'a str,
 }
 
 /// The rules of one kind; `None` when there are none.
-fn of_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<impl Serialize + 'a> {
+fn of_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<RulesOfKind<'a>> {
     let mut inbounds: Vec<_> = rules.inbound.iter().filter(|(_, rules)| !rules.rules.is_empty()).collect();
     inbounds.sort_by_key(|(key, _)| (key.port, &key.address));
     let mut to: Vec<_> = rules.to.iter().map(|(_, rule)| &**rule).collect();
@@ -82,45 +113,42 @@ fn of_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<impl Seriali
     }
     let of_inbound = move |(key, rules): (&'a InboundKey, &'a Arc<InboundRules>)| RulesOfInbound {
         inbound: inbound(view, key),
-        rules: Items(|| rules.rules.iter().map(inbound_rule)),
+        rules: Items::new(|| rules.rules.iter().map(inbound_rule)),
     };
     Some(RulesOfKind {
-        inbound_rules: Items(move || inbounds.clone().into_iter().map(of_inbound)),
+        inbound_rules: Items::new(move || inbounds.clone().into_iter().map(of_inbound)),
         proxy_rule: rules.proxy.as_ref().map(|proxy| ProxyRule {
             conf: proxy.conf.value(),
-            origin: Items(|| proxy.origin.iter().map(|policy| summary::meta(&policy.resource))),
+            origin: Items::new(|| proxy.origin.iter().map(|policy| summary::meta(&policy.resource))),
         }),
-        to_resource_rules: Items(move || to.clone().into_iter().map(to_rule)),
+        to_resource_rules: Items::new(move || to.clone().into_iter().map(to_rule)),
         r#type: rules.kind.name,
-        warnings: [],
+        warnings: Vec::new(),
     })
 }
 
 /// An inbound by port, and by name if it has one. Listeners of zone proxies have only a port.
-fn inbound(view: &DataplaneView, key: &InboundKey) -> Value {
+fn inbound<'a>(view: &'a DataplaneView, key: &InboundKey) -> InboundName<'a> {
     let networking = view.dataplane().networking.as_ref();
-    let mut shown = json!({ "port": key.port, "tags": null });
     let named = networking.and_then(|n| {
         n.inbound.iter().find(|inbound| inbound.port == key.port && *n.inbound_address(inbound) == *key.address)
     });
-    if let Some(inbound) = named.filter(|inbound| !inbound.name.is_empty()) {
-        shown["name"] = json!(inbound.name);
-    }
-    shown
+    let name = named.map(|inbound| inbound.name.as_str()).filter(|name| !name.is_empty());
+    InboundName { name, port: key.port, tags: () }
 }
 
-fn inbound_rule(rule: &InboundRule) -> Value {
-    let mut shown = json!({ "conf": [rule.conf.value()], "origin": [summary::rule_origin(&rule.origin)] });
-    if let Some(matched) = &rule.matched {
-        shown["match"] = json!(matched);
+fn inbound_rule(rule: &InboundRule) -> MatchedRule<'_> {
+    MatchedRule {
+        conf: [rule.conf.value()],
+        r#match: rule.matched.as_ref(),
+        origin: [summary::rule_origin(&rule.origin)],
     }
-    shown
 }
 
-fn to_rule(rule: &ResourceRule) -> impl Serialize + '_ {
+fn to_rule(rule: &ResourceRule) -> ToRule<'_> {
     ToRule {
         conf: [rule.conf.value()],
-        origin: Items(|| rule.origin.iter().map(summary::rule_origin)),
+        origin: Items::new(|| rule.origin.iter().map(summary::rule_origin)),
         resource_meta: summary::meta(&rule.resource),
         resource_section_name: &rule.section,
     }

@@ -2,28 +2,51 @@
 
 use std::collections::BTreeSet;
 
-use model::Resource;
+use model::{Labels, Resource};
 use policy::{Policy, RuleOrigin};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ResourceNames<'a> {
+    labels: &'a Labels,
+    mesh: &'a str,
+    name: &'a str,
+    r#type: &'static str,
+}
+
+/// A policy that contributes to a configuration.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PolicyOrigin {
+    kri: String,
+}
+
+/// An item of `to` or `rules` in a policy.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct PolicyItem<'a> {
+    resource_meta: ResourceNames<'a>,
+    rule_index: usize,
+}
 
 /// The names of a resource.
-pub(super) fn meta(resource: &Resource) -> Value {
+pub(super) fn meta(resource: &Resource) -> ResourceNames<'_> {
     let key = &resource.key;
-    json!({ "type": key.kind.name, "mesh": &*key.mesh, "name": &*key.name, "labels": resource.meta.labels })
+    ResourceNames { labels: &resource.meta.labels, mesh: &key.mesh, name: &key.name, r#type: key.kind.name }
 }
 
 /// A policy that contributes to a rule.
-pub(super) fn policy_origin(policy: &Policy) -> Value {
-    json!({ "kri": policy.kri.to_string() })
+pub(super) fn policy_origin(policy: &Policy) -> PolicyOrigin {
+    PolicyOrigin { kri: policy.kri.to_string() }
 }
 
 /// The policies that contribute, without duplicates, in order.
-pub(super) fn policy_origins<'a>(origins: impl Iterator<Item = &'a RuleOrigin>) -> Vec<Value> {
+pub(super) fn policy_origins<'a>(origins: impl Iterator<Item = &'a RuleOrigin>) -> Vec<PolicyOrigin> {
     let mut seen = BTreeSet::new();
     origins.filter(|origin| seen.insert(&origin.policy.kri)).map(|origin| policy_origin(&origin.policy)).collect()
 }
 
 /// The item of a policy that a rule comes from.
-pub(super) fn rule_origin(origin: &RuleOrigin) -> Value {
-    json!({ "resourceMeta": meta(&origin.policy.resource), "ruleIndex": origin.rule_index })
+pub(super) fn rule_origin(origin: &RuleOrigin) -> PolicyItem<'_> {
+    PolicyItem { resource_meta: meta(&origin.policy.resource), rule_index: origin.rule_index }
 }

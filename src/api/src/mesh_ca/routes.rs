@@ -13,6 +13,7 @@ use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Resource, Timestamp};
+use schemars::JsonSchema;
 use serde::Serialize;
 use store::{State, Txn};
 
@@ -27,7 +28,7 @@ const TITLE: &str = "Could not rotate the CA";
 const SKIP_DURATION_S: i64 = 600;
 
 /// The progress of a rotation.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct MeshRotationReport<'a> {
     /// The last requested rotation, as a Unix time; 0 if the Mesh has none.
     rotation: i64,
@@ -37,7 +38,7 @@ struct MeshRotationReport<'a> {
     obstacles: Vec<String>,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, JsonSchema)]
 struct ZoneProgress {
     /// The earliest stage that is in progress.
     stage: Option<TrustStage>,
@@ -45,9 +46,26 @@ struct ZoneProgress {
     outdated: bool,
 }
 
+#[derive(Serialize, JsonSchema)]
+struct MeshRotationStart {
+    /// Identifies the rotation, as a Unix time.
+    rotation: i64,
+    /// Whether this request started it.
+    started: bool,
+}
+
 pub(crate) fn add(routes: &mut Routes) {
-    routes.get("/meshes/{mesh}/_ca-rotation", progress);
-    routes.post("/meshes/{mesh}/_ca-rotation", request);
+    routes
+        .get("/meshes/{mesh}/_ca-rotation", progress)
+        .summary("Get the progress of the rotation of a mesh CA")
+        .query::<i64>("rotation", "The rotation to report on; by default the last one.")
+        .returns::<MeshRotationReport<'_>>();
+    routes
+        .post("/meshes/{mesh}/_ca-rotation", request)
+        .summary("Start to replace the CAs of a mesh")
+        .query::<bool>("resume", "Starts no new rotation.")
+        .query::<bool>("skipUnreachable", "Continues without zones and proxies that do not acknowledge.")
+        .returns::<MeshRotationStart>();
 }
 
 /// Reports on the rotation in the parameter `rotation`, or on the last one.
@@ -99,7 +117,7 @@ async fn request(call: Call) -> Answer {
         let committed = call.api.store.commit(call.authorize(txn)?).await;
         committed.map_err(|error| Problem::from_commit(TITLE, &mesh.key, &error))?;
     }
-    Ok(json::response(&serde_json::json!({"rotation": rotation, "started": started})))
+    Ok(json::response(&MeshRotationStart { rotation, started }))
 }
 
 /// The zone of a MeshTrust, if this is a global control plane.

@@ -29,7 +29,7 @@ pub(super) struct PreviewReport {
     pub(super) complete: bool,
     /// The outcome of each write, in the order of the request.
     pub(super) resources: Vec<WriteOutcome>,
-    /// Other resources that this control plane would create, delete, or change in more than their status. Secrets are left out.
+    /// Other resources that this control plane would create, delete, or change in more than their status. Secrets and insights are left out.
     pub(super) derived: Excerpt<WriteOutcome>,
     /// The effects on proxies.
     #[serde(flatten)]

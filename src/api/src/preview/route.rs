@@ -14,7 +14,7 @@ use zones::link::ProposedCopies;
 
 use super::effects::{self, EffectsError};
 use super::report::{MeshPreview, PreviewReport, PreviewRequest, WriteAction, WriteOutcome, ZoneEffects};
-use super::writes::{DraftWrites, Verb, outcome};
+use super::writes::{DraftWrites, Verb, is_object, outcome};
 use crate::control_plane::{NamedResource, UnappliedStatus};
 use crate::request::body::Takes;
 use crate::request::call::Call;
@@ -44,6 +44,11 @@ async fn preview(call: Call) -> Answer {
     let parse =
         move || check_parsed_size(&body).and_then(|()| serde_json::from_slice(&body).map_err(|e| e.to_string()));
     let PreviewRequest { apply, delete } = call.compute(parse).await?.map_err(Problem::bad_request)?;
+    if call.api.preview.objects.is_none() && apply.iter().chain(&delete).any(is_object) {
+        return Err(Problem::not_implemented(
+            "Kubernetes objects need a control plane on Kubernetes: send type, mesh, name and spec",
+        ));
+    }
     let (mut writes, mut resources) = (DraftWrites::new(&call, call.state().await?), Vec::new());
     for (verb, documents) in [(Verb::Apply, apply), (Verb::Delete, delete)] {
         for document in documents {
@@ -97,8 +102,9 @@ fn report(
         .map(|kind| format!("the effect of a {kind} on zones: a preview sends them no keys or certificates"));
     effects.not_covered.extend(withheld);
     let written: BTreeSet<_> = resources.iter().map(|it| &it.resource).collect();
-    let derived =
-        changes.iter().filter(|it| !it.key.kind.admin_only && !written.contains(&NamedResource::from(&it.key)));
+    let derived = changes.iter().filter(|it| {
+        !it.key.kind.admin_only && !it.key.kind.read_only && !written.contains(&NamedResource::from(&it.key))
+    });
     let derived =
         Excerpt::of(derived.map(outcome).filter(|it| it.action != WriteAction::Unchanged).collect::<Vec<_>>());
     let revision = draft.base().revision().0;

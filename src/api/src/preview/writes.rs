@@ -66,9 +66,7 @@ impl<'a> DraftWrites<'a> {
     }
 
     fn key(&self, document: &Value, named: &NamedResource) -> Result<Option<Key>, Problem> {
-        if is_object(document) {
-            let remedy = "Kubernetes objects need a control plane on Kubernetes: send type, mesh, name and spec";
-            let objects = self.call.api.preview.objects.as_ref().ok_or_else(|| Problem::malformed(remedy))?;
+        if let Some(objects) = self.call.api.preview.objects.as_ref().filter(|_| is_object(document)) {
             return objects.key(document).map_err(|why| refused(&why));
         }
         let kind = crate::meta::served().find(|kind| kind.name == named.kind).ok_or_else(|| {
@@ -135,7 +133,8 @@ impl<'a> DraftWrites<'a> {
     }
 }
 
-fn is_object(document: &Value) -> bool {
+/// Whether a document has the form of Kubernetes.
+pub(super) fn is_object(document: &Value) -> bool {
     document.get("kind").is_some()
 }
 

@@ -4,10 +4,11 @@ use model::Key;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::dataplane_insight::{DataplaneInsight, FEATURE_REPLICA};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
+use schemars::JsonSchema;
 use serde::Serialize;
 use store::State;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct IngressReplicaStatus<'a> {
     mesh: &'a str,
     name: &'a str,

@@ -1,5 +1,6 @@
 //! The answer to `GET /propagation`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::Revision;
 
@@ -11,7 +12,7 @@ use crate::status::impact::Impact;
 use crate::zones::zone_question::ZoneRefusal;
 
 /// Which proxies run a revision, over all replicas and zones.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PropagationTotal {
     /// The requested revision, or the newest.
@@ -39,7 +40,7 @@ pub(crate) struct PropagationTotal {
 }
 
 /// A resource that a zone did not take.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RefusalOfZone {
     pub(crate) zone: String,
     #[serde(flatten)]

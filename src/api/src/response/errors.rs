@@ -7,6 +7,7 @@ use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
 use model::{Key, Violation, Violations, shortened};
+use schemars::JsonSchema;
 use serde::Serialize;
 use server::limits::PoolError;
 use store::{CommitError, GuardFailure, ReadError};
@@ -186,26 +187,26 @@ fn named(key: &Key) -> String {
     format!("type=\"{}\" name=\"{}\" mesh=\"{}\"", key.kind, key.name, key.mesh)
 }
 
-#[derive(Serialize)]
-struct Parameter<'a> {
+#[derive(Serialize, JsonSchema)]
+struct InvalidParameter<'a> {
     field: &'a str,
     reason: &'a str,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct Cause<'a> {
     field: &'a str,
     message: &'a str,
 }
 
-#[derive(Serialize)]
-struct ErrorBody<'a> {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ErrorBody<'a> {
     r#type: &'static str,
     status: u16,
     title: &'a str,
     detail: &'a str,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    invalid_parameters: Vec<Parameter<'a>>,
+    invalid_parameters: Vec<InvalidParameter<'a>>,
     /// Copy of `detail` for older clients.
     details: &'a str,
     /// Copy of `invalid_parameters` for older clients.
@@ -230,7 +231,10 @@ impl From<Problem> for Response {
             status: problem.status,
             title: &problem.title,
             detail: &problem.detail,
-            invalid_parameters: violations.iter().map(|v| Parameter { field: &v.field, reason: &v.message }).collect(),
+            invalid_parameters: violations
+                .iter()
+                .map(|v| InvalidParameter { field: &v.field, reason: &v.message })
+                .collect(),
             details: &problem.detail,
             causes: violations.iter().map(|v| Cause { field: &v.field, message: &v.message }).collect(),
         };

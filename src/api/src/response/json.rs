@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, header};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Serialize, Serializer};
 
 use crate::response::errors::Problem;
@@ -78,8 +79,8 @@ fn line(out: &mut String, depth: usize) {
 }
 
 /// A JSON response with this text.
-pub(crate) fn response_of(text: String) -> Response {
-    let mut response = Response::new(Body::from(text));
+pub(crate) fn response_of(text: impl Into<Body>) -> Response {
+    let mut response = Response::new(text.into());
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
 }
@@ -98,15 +99,33 @@ pub(crate) fn response(value: &impl Serialize) -> Response {
 }
 
 /// A list whose items are made while it is written.
-pub(crate) struct Items<F>(pub(crate) F);
+pub(crate) struct Items<'a, T>(Box<dyn Fn() -> BoxedIterator<'a, T> + 'a>);
 
-impl<F, I> Serialize for Items<F>
-where
-    F: Fn() -> I,
-    I: IntoIterator<Item: Serialize>,
-{
+type BoxedIterator<'a, T> = Box<dyn Iterator<Item = T> + 'a>;
+
+impl<'a, T> Items<'a, T> {
+    pub(crate) fn new<I: Iterator<Item = T> + 'a>(items: impl Fn() -> I + 'a) -> Self {
+        Self(Box::new(move || Box::new(items())))
+    }
+}
+
+impl<T: Serialize> Serialize for Items<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0())
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Items<'_, T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        Vec::<T>::schema_name()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        Vec::<T>::json_schema(generator)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Who did not answer.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Who did not answer, so that nothing is known of its proxies.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub(crate) enum Silent {
     /// A replica of a control plane.

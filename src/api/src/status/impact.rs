@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::{Change, Key, UnappliedReason, registry};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use xds::{MeshView, Touched};
 
@@ -14,7 +15,7 @@ use crate::control_plane::{RunningControlPlane, UnappliedStatus};
 use crate::settings::ApiState;
 
 /// The impact of a write on one replica, or the sum of several.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Impact {
     /// Number of affected proxies that are connected.
@@ -36,7 +37,7 @@ pub(crate) struct Impact {
 }
 
 /// The name of a proxy's Dataplane.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct ProxyName {
     /// Only set by a global control plane.
     #[serde(default, skip_serializing_if = "String::is_empty")]

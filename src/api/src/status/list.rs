@@ -2,6 +2,7 @@
 
 use controllers::identities::zone_trust;
 use model::{Key, Scope, Unapplied, UnappliedReason, registry};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::State;
 
@@ -11,7 +12,7 @@ use crate::settings::ApiState;
 use crate::zones::zone_question::{ZoneRefusal, ZoneVitals};
 
 /// What is not in effect: the body of `GET /faults`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct UnappliedList {
     /// The number of `items`.
     pub(super) total: usize,

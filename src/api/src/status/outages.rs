@@ -9,12 +9,13 @@ use model::kinds::mesh_service::{
 use model::labels::MANAGED_BY;
 use model::registry::{MESH, MESH_SERVICE};
 use model::{Key, Resource};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::State;
 use xds::MeshView;
 
 /// The outages that one replica sees, or the sum of several.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Outages {
     /// Meshes whose services have or had Dataplanes, and that have no connected proxy.
@@ -26,7 +27,7 @@ pub(crate) struct Outages {
 }
 
 /// A mesh or a service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Outage {
     /// Only set by a global control plane.

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use model::kinds::zone::Zone;
 use model::kinds::zone_insight::{KdsSubscription, ZoneInsight};
 use model::registry;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::replicas::replica_admin::ReplicaReply;
@@ -45,17 +46,17 @@ pub(crate) async fn vitals_of_all(api: &ApiState) -> VitalsOfAll {
     all
 }
 
-#[derive(Serialize)]
-struct Body {
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ZoneSummaries {
     total: usize,
-    items: Vec<Item>,
+    items: Vec<ZoneSummary>,
     /// Replicas that did not answer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unknown: Vec<Silent>,
 }
 
-#[derive(Serialize)]
-struct Item {
+#[derive(Serialize, JsonSchema)]
+struct ZoneSummary {
     name: String,
     /// Whether other zones may use its services.
     enabled: bool,
@@ -90,8 +91,8 @@ pub(crate) async fn zone_vitals(call: Call) -> Answer {
         let since =
             last.and_then(|last: &KdsSubscription| if online { last.connect_time } else { last.disconnect_time });
         let enabled = zone.spec::<Zone>().is_none_or(Zone::is_enabled);
-        Item { name, enabled, online, unconfirmed, since: since.map(|time| time.0.to_string()), vitals }
+        ZoneSummary { name, enabled, online, unconfirmed, since: since.map(|time| time.0.to_string()), vitals }
     });
     let items: Vec<_> = items.collect();
-    Ok(json::response(&Body { total: items.len(), items, unknown }))
+    Ok(json::response(&ZoneSummaries { total: items.len(), items, unknown }))
 }

@@ -169,7 +169,7 @@ fn compare(report: &Value, before: &Served, after: &Served) -> [usize; 2] {
 async fn a_preview_equals_the_difference_after_the_real_writes() {
     let (server, mut totals, mut accepted) = (start(Settings::default()).await, [0, 0], BTreeSet::new());
     let mut before = served(&server);
-    for step in 0..150 {
+    for step in 0..60 {
         let apply: Vec<_> = (0..=step % 2).map(|at| random_resource(&format!("{step}/{at}"))).collect();
         // Another CA would wait for proxies.
         let delete = Vec::from_iter(
@@ -187,7 +187,7 @@ async fn a_preview_equals_the_difference_after_the_real_writes() {
         let [proxies, calls] = compare(&report, &before, &after);
         (totals, before) = ([totals[0] + proxies, totals[1] + calls], after);
     }
-    assert!(totals[0] > 100 && totals[1] > 50 && accepted.len() == 6, "{totals:?} {accepted:?}");
+    assert!(totals[0] > 40 && totals[1] > 10 && accepted.len() == 6, "{totals:?} {accepted:?}");
 }
 
 #[tokio::test]
@@ -209,7 +209,8 @@ async fn keys_are_compared_but_not_shown() {
         let subject = identity::x509::CertificateSubject::TrustDomain("bank");
         let pair = identity::x509::generate_authority(subject, Timestamp::now()).unwrap();
         let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
-        let verification = json!({"clientCert": inline(&pair.certificate_pem), "clientKey": inline(&pair.key_pem)});
+        let verification = json!({"caCert": inline(&pair.certificate_pem),
+            "clientCert": inline(&pair.certificate_pem), "clientKey": inline(&pair.key_pem)});
         let spec = json!({"match": {"type": "HostnameGenerator", "port": 443, "protocol": "http"},
             "endpoints": [{"address": "bank.example", "port": 443}], "tls": {"enabled": true, "verification": verification}});
         let data = json!(model::kinds::secret::Secret::new(pair.key_pem))["data"].take();

@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
+use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -29,6 +30,10 @@ pub enum DecodeError {
 pub struct Codec {
     /// The schema of a spec; `None` for kinds without one.
     pub shape: fn() -> Option<&'static Schema>,
+    /// The JSON Schema of a spec, for documentation.
+    pub describe: fn(&mut SchemaGenerator) -> schemars::Schema,
+    /// The JSON Schema of a status.
+    pub describe_status: fn(&mut SchemaGenerator) -> schemars::Schema,
     /// Fills the structural defaults of the schema into a raw spec.
     pub default: fn(&mut Value),
     /// Checks a raw, defaulted spec against the schema (Kuma's OpenAPI validation).
@@ -147,6 +152,8 @@ pub fn no_stored_status(_: &str) -> Result<Spec, DecodeError> {
 /// A codec that keeps any JSON as it is: for kinds whose typed spec is not known to this build.
 pub const OPAQUE: Codec = Codec {
     shape: || None,
+    describe: Value::json_schema,
+    describe_status: Value::json_schema,
     default: |_| {},
     schema: |_| Violations::new(),
     decode: decode::<Value>,

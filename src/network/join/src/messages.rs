@@ -5,6 +5,7 @@
 
 use identity::token::JoinGrant;
 use jiff::Timestamp;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::token::{JoinToken, MemberSecret};
@@ -60,7 +61,7 @@ pub struct MemberCredential {
 }
 
 /// The body of `POST /tokens/join`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenRequest {
     pub grant: JoinGrant,
@@ -75,7 +76,7 @@ pub struct JoinTokenRequest {
 }
 
 /// Its response.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 pub struct JoinTokenResponse {
     /// The text of a [`JoinToken`].
     pub token: String,
@@ -83,7 +84,7 @@ pub struct JoinTokenResponse {
 }
 
 /// The body of `POST /tokens/revoke`.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum RevokeRequest {
     /// A zone that has joined, by its name.
@@ -97,7 +98,7 @@ pub enum RevokeRequest {
 }
 
 /// Its response.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RevokeResponse {
     /// What was revoked, for people.
     pub revoked: String,

@@ -38,34 +38,42 @@ pub(crate) struct Entry {
     /// Its environment variable without `KUMA_`; empty if it has none.
     pub(crate) env: &'static str,
     pub(crate) holds: Holds,
+    /// Markdown for the manual; empty only if the setting has no effect.
+    pub(crate) description: &'static str,
+}
+
+impl Entry {
+    const fn about(self, description: &'static str) -> Self {
+        Self { description, ..self }
+    }
 }
 
 const fn text(path: &'static str, env: &'static str, default: &'static str) -> Entry {
-    Entry { path, env, holds: Holds::Text(default) }
+    Entry { path, env, holds: Holds::Text(default), description: "" }
 }
 
 const fn flag(path: &'static str, env: &'static str, default: bool) -> Entry {
-    Entry { path, env, holds: Holds::Flag(default) }
+    Entry { path, env, holds: Holds::Flag(default), description: "" }
 }
 
 const fn number(path: &'static str, env: &'static str, default: i64) -> Entry {
-    Entry { path, env, holds: Holds::Number(default) }
+    Entry { path, env, holds: Holds::Number(default), description: "" }
 }
 
 const fn time(path: &'static str, env: &'static str, default: &'static str) -> Entry {
-    Entry { path, env, holds: Holds::Time(default) }
+    Entry { path, env, holds: Holds::Time(default), description: "" }
 }
 
 const fn list(path: &'static str, env: &'static str, default: &'static [&'static str]) -> Entry {
-    Entry { path, env, holds: Holds::List(default) }
+    Entry { path, env, holds: Holds::List(default), description: "" }
 }
 
 const fn map(path: &'static str, env: &'static str, default: &'static [(&'static str, &'static str)]) -> Entry {
-    Entry { path, env, holds: Holds::Map(default) }
+    Entry { path, env, holds: Holds::Map(default), description: "" }
 }
 
 const fn structs(path: &'static str, default: &'static str) -> Entry {
-    Entry { path, env: "", holds: Holds::Structs(default) }
+    Entry { path, env: "", holds: Holds::Structs(default), description: "" }
 }
 
 pub(crate) fn keys() -> impl Iterator<Item = &'static Entry> {

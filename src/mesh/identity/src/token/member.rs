@@ -10,6 +10,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use model::kinds::config::Config;
 use model::registry::CONFIG;
 use model::{Change, Key, Resource, Timestamp};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -23,7 +24,7 @@ pub fn short_hash(bytes: impl AsRef<[u8]>) -> String {
 }
 
 /// What the holder of a join token may become.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum JoinGrant {
     /// The control plane of a zone.

@@ -1,11 +1,12 @@
 //! How a client changes its trusted certificates when the CA of its control plane is rotated.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::inspect::{certificates, is_issued_by};
 
 /// What a control plane tells its clients. It only adds and removes its own CAs, so a file may hold others as well.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CaUpdate {
     /// Grows whenever clients have to change something; 0 before the first rotation.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use model::Timestamp;
 use rustls_pki_types::DnsName;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::authority::{Authority, CertificateSubject, cross_sign, generate_authority};
@@ -24,7 +25,7 @@ const BACKDATED_S: i64 = 24 * 3600;
 const RETIRED_MAX: usize = 16;
 
 /// What a rotation waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum CaStage {
     /// Clients add the new CA.
@@ -38,7 +39,7 @@ pub enum CaStage {
 }
 
 /// A stage of one rotation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CaStep {
     /// How many rotations were started.
     pub rotation: u64,

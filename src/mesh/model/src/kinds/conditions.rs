@@ -1,5 +1,6 @@
 //! Conditions: what the control plane observed of a resource.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::text_enum::text_enum;
@@ -18,16 +19,16 @@ text_enum! {
 }
 
 /// One condition; there is at most one of a type.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Condition {
-    /// Its type, as `Ready`.
+    /// The type of the condition, such as `Ready`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Whether it holds.
+    /// Whether the condition is true.
     pub status: ConditionStatus,
-    /// One word for programs.
+    /// A machine-readable reason for the status.
     pub reason: String,
-    /// A sentence for people; may be empty.
+    /// A human-readable explanation. It may be empty.
     pub message: String,
 }
 
@@ -48,7 +49,7 @@ impl Condition {
 }
 
 /// A status of conditions alone: the observability policies.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConditionsStatus {
     /// The conditions, in the order in which they were found.

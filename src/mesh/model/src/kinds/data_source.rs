@@ -25,19 +25,19 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecureDataSource {
-    /// Which branch counts.
+    /// Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
     #[serde(rename = "type")]
     pub kind: DataSourceType,
-    /// For `File`.
+    /// A file on the control plane, below its setting `general.dataSourceDirectory`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileSource>,
-    /// For `Secret`.
+    /// A Secret of the same mesh.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<SecretRef>,
-    /// For `EnvVar`.
+    /// An environment variable of the control plane.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub env_var: Option<EnvVarSource>,
-    /// For `InsecureInline`.
+    /// A value in this resource. Do not use it for private keys in production.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub insecure_inline: Option<InlineSource>,
 }
@@ -45,7 +45,7 @@ pub struct SecureDataSource {
 /// A file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FileSource {
-    /// Its absolute path.
+    /// The absolute path of the file.
     pub path: String,
 }
 
@@ -62,21 +62,21 @@ text_enum! {
 pub struct SecretRef {
     /// Always `Secret`.
     pub kind: SecretRefKind,
-    /// Its name.
+    /// The name of the Secret.
     pub name: String,
 }
 
 /// An environment variable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EnvVarSource {
-    /// Its name.
+    /// The name of the variable.
     pub name: String,
 }
 
 /// An inline value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct InlineSource {
-    /// The value.
+    /// The value as plain text.
     pub value: String,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -19,8 +20,8 @@ pub const AGENT_ID: &str = "agentId";
 /// Among the `features` in the node metadata of a zone ingress that is served by a replica on its machine.
 pub const FEATURE_REPLICA: &str = "feature-replica";
 
-/// Spec of a DataplaneInsight.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The connections, versions and certificate of a proxy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneInsight {
     /// Connections of the proxy, oldest first.
@@ -29,10 +30,10 @@ pub struct DataplaneInsight {
     /// Its certificate.
     #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
     pub mtls: Option<DataplaneMtls>,
-    /// What it said of itself at its start.
+    /// The metadata that the proxy sent when it connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<Arc<Map<String, Value>>>,
-    /// What it made of its OpenTelemetry environment.
+    /// The OpenTelemetry configuration that results from the environment of the proxy.
     #[serde(alias = "open_telemetry", skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OpenTelemetryInsight>,
 }
@@ -56,7 +57,7 @@ impl DataplaneInsight {
 }
 
 /// One connection of a proxy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySubscription {
     /// Its identifier.
@@ -71,13 +72,13 @@ pub struct DiscoverySubscription {
     /// When it was closed.
     #[serde(alias = "disconnect_time", skip_serializing_if = "Option::is_none")]
     pub disconnect_time: Option<ProtoTime>,
-    /// What was exchanged.
+    /// Statistics of the configuration updates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<DiscoverySubscriptionStatus>,
     /// What the proxy runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Version>,
-    /// Grows while the stream lives.
+    /// A counter that increases while the connection is open.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub generation: u32,
 }
@@ -90,10 +91,10 @@ impl DiscoverySubscription {
 }
 
 /// What a subscription exchanged.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySubscriptionStatus {
-    /// When something was last exchanged.
+    /// The time of the last update.
     #[serde(alias = "last_update_time", skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<ProtoTime>,
     /// All types together.
@@ -114,22 +115,25 @@ pub struct DiscoverySubscriptionStatus {
 }
 
 /// Counters of one type.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoveryServiceStats {
     /// Responses that were sent.
     #[serde(alias = "responses_sent", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_sent: u64,
     /// Responses that were acknowledged.
     #[serde(alias = "responses_acknowledged", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_acknowledged: u64,
     /// Responses that were rejected.
     #[serde(alias = "responses_rejected", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_rejected: u64,
 }
 
 /// What a proxy runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Version {
     /// kuma-dp.
@@ -138,13 +142,13 @@ pub struct Version {
     /// Envoy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub envoy: Option<EnvoyVersion>,
-    /// Other things, by name.
+    /// The versions of other components, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub dependencies: BTreeMap<String, String>,
 }
 
 /// A version of kuma-dp.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KumaDpVersion {
     /// Version number.
@@ -159,13 +163,13 @@ pub struct KumaDpVersion {
     /// When it was built.
     #[serde(alias = "build_date", skip_serializing_if = "String::is_empty")]
     pub build_date: String,
-    /// Whether it goes with the control plane.
+    /// Whether the version is compatible with the control plane.
     #[serde(alias = "kuma_cp_compatible", skip_serializing_if = "is_default")]
     pub kuma_cp_compatible: bool,
 }
 
 /// A version of Envoy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EnvoyVersion {
     /// Version number.
@@ -174,38 +178,38 @@ pub struct EnvoyVersion {
     /// Full build tag.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub build: String,
-    /// Whether it goes with kuma-dp.
+    /// Whether the version is compatible with kuma-dp.
     #[serde(alias = "kuma_dp_compatible", skip_serializing_if = "is_default")]
     pub kuma_dp_compatible: bool,
 }
 
 /// The certificate of a proxy.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneMtls {
-    /// When it expires.
+    /// When the certificate expires.
     #[serde(alias = "certificate_expiration_time", skip_serializing_if = "Option::is_none")]
     pub certificate_expiration_time: Option<ProtoTime>,
-    /// When it was made.
+    /// When the certificate was issued.
     #[serde(alias = "last_certificate_regeneration", skip_serializing_if = "Option::is_none")]
     pub last_certificate_regeneration: Option<ProtoTime>,
-    /// How many were made.
+    /// The number of certificates that were issued.
     #[serde(
         alias = "certificate_regenerations",
         deserialize_with = "proto_json::u32",
         skip_serializing_if = "is_default"
     )]
     pub certificate_regenerations: u32,
-    /// Who issued it.
+    /// The issuer of the certificate.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub issued_backend: String,
-    /// Whom the proxy trusts.
+    /// The issuers that the proxy trusts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub supported_backends: Vec<String>,
 }
 
 /// What a proxy made of its OpenTelemetry environment.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OpenTelemetryInsight {
     /// By backend.
@@ -214,7 +218,7 @@ pub struct OpenTelemetryInsight {
 }
 
 /// One backend, by signal.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OpenTelemetryBackendInsight {
     /// Its name.
@@ -232,7 +236,7 @@ pub struct OpenTelemetryBackendInsight {
 }
 
 /// One signal of a backend.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OpenTelemetrySignal {
     /// Whether it is sent.
@@ -241,10 +245,10 @@ pub struct OpenTelemetrySignal {
     /// Whether the environment may define it.
     #[serde(alias = "env_allowed", skip_serializing_if = "is_default")]
     pub env_allowed: bool,
-    /// Whether the environment says something of it.
+    /// Whether the environment has variables for the signal.
     #[serde(alias = "env_input_present", skip_serializing_if = "is_default")]
     pub env_input_present: bool,
-    /// What came of it.
+    /// The resulting state of the signal.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub state: String,
     /// What the environment overrides.

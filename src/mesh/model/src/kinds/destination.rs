@@ -1,5 +1,6 @@
 //! What MeshService, MeshExternalService and MeshMultiZoneService share in their statuses.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::conditions::Condition;
@@ -8,7 +9,7 @@ use super::conditions::Condition;
 pub const HOSTNAME_GENERATOR_ORIGIN: &str = "HostnameGenerator";
 
 /// A hostname under which a destination is reached.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Address {
     /// The hostname.
@@ -22,7 +23,7 @@ pub struct Address {
 }
 
 /// The name of a HostnameGenerator.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostnameGeneratorRef {
     /// Its stored name.
@@ -30,7 +31,7 @@ pub struct HostnameGeneratorRef {
 }
 
 /// What one generator made of a destination that it selects.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostnameGeneratorStatus {
     /// The generator.
@@ -41,7 +42,7 @@ pub struct HostnameGeneratorStatus {
 }
 
 /// A virtual IP address.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Vip {
     /// The address.

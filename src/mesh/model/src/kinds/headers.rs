@@ -30,14 +30,14 @@ text_enum! {
 /// A match of a header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeaderMatch {
-    /// How it is compared; absent means equal.
+    /// How the header is compared.
     #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Exact"))]
     pub kind: Option<HeaderMatchType>,
-    /// Its name.
+    /// The name of the header, in lower case.
     #[schemars(length(min = 1, max = 256), pattern(NAME_PATTERN))]
     pub name: String,
-    /// Its value, the beginning of it or an expression.
+    /// The value, prefix or RE2 regular expression. Omit it for `Present` and `Absent`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub value: String,
 }
@@ -63,10 +63,10 @@ impl HeaderMatch {
 #[serde(default)]
 #[schemars(!default)]
 pub struct HeaderKeyValue {
-    /// Its name.
+    /// The name of the header, in lower case.
     #[schemars(length(min = 1, max = 256), pattern(NAME_PATTERN))]
     pub name: String,
-    /// Its value.
+    /// The value of the header.
     pub value: String,
 }
 
@@ -81,11 +81,11 @@ impl HeaderKeyValue {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderAdditions {
-    /// Headers that replace what is there.
+    /// Headers to set, replacing existing values.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
-    /// Headers beside what is there.
+    /// Headers to add, keeping existing values.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,

@@ -14,16 +14,16 @@ use crate::templates::go_template::{Data, GoTemplate};
 use crate::violation::Violations;
 use std::collections::BTreeMap;
 
-/// Spec of a HostnameGenerator.
+/// Gives services DNS names from a template.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(extend("required" = ["template"]))]
 pub struct HostnameGenerator {
-    /// The destinations that get a hostname.
+    /// The services that get a name. Set exactly one of its fields.
     pub selector: GeneratorSelector,
-    /// The hostname, a Go template.
+    /// A Go template with `.Name`, `.DisplayName`, `.Namespace`, `.Mesh`, `.Zone` and `label "key"`.
     pub template: String,
-    /// An extension that makes hostnames known elsewhere.
+    /// Accepted for compatibility with Kuma. There are no extensions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extension: Option<TypedExtension>,
 }

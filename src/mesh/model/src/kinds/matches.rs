@@ -30,20 +30,20 @@ text_enum! {
 /// The caller's SPIFFE ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SpiffeIdMatch {
-    /// How it is compared.
+    /// Whether `value` is a whole SPIFFE ID or a prefix.
     #[serde(rename = "type")]
     pub kind: SpiffeMatchType,
-    /// The identifier or its beginning.
+    /// The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
     pub value: String,
 }
 
 /// The server name of the TLS handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SniMatch {
-    /// How it is compared.
+    /// How the server name is compared.
     #[serde(rename = "type")]
     pub kind: SniMatchType,
-    /// The name.
+    /// The server name.
     pub value: String,
 }
 
@@ -51,10 +51,10 @@ pub struct SniMatch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Match {
-    /// The caller's SPIFFE ID.
+    /// Matches the SPIFFE ID in the certificate of the caller.
     #[serde(rename = "spiffeID", skip_serializing_if = "Option::is_none")]
     pub spiffe_id: Option<SpiffeIdMatch>,
-    /// The server name.
+    /// Matches the TLS server name (SNI) that the caller asks for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sni: Option<SniMatch>,
 }

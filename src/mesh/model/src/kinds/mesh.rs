@@ -9,14 +9,14 @@ use crate::codec::{Codec, Document};
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a Mesh.
+/// An isolated group of proxies, services and policies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Mesh {
     /// Deprecated. Zones that run Kuma 2 delete their generated MeshServices without it.
     #[serde(alias = "mesh_services", skip_serializing_if = "Option::is_none")]
     pub mesh_services: Option<MeshServicesUse>,
-    /// Type names of default policies that are not created with the mesh, or `*` for none at all.
+    /// The kinds of default policies to omit when the mesh is created, such as `MeshRetry`. `*` omits all.
     #[serde(alias = "skip_creating_initial_policies", skip_serializing_if = "Vec::is_empty")]
     pub skip_creating_initial_policies: Vec<String>,
 }

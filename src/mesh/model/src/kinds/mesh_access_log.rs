@@ -26,19 +26,19 @@ pub const KUMA_OPERATORS: [&str; 8] = [
     "%KUMA_WORKLOAD%",
 ];
 
-/// Spec of a MeshAccessLog.
+/// Logs requests and connections to a file, a TCP server or an OpenTelemetry collector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshAccessLog {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Logs of calls that they make.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = super::policy_parts::require_default)]
     pub to: Vec<To<AccessLogConf>>,
-    /// Logs of calls that they take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = super::policy_parts::require_default)]
     pub rules: Vec<Rule<AccessLogConf>>,
@@ -48,7 +48,7 @@ pub struct MeshAccessLog {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct AccessLogConf {
-    /// The backends; none switches logging off.
+    /// Where logs are sent. An empty list disables logging.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backends: Option<Vec<AccessLogBackend>>,
 }
@@ -69,16 +69,16 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessLogBackend {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: AccessLogBackendType,
-    /// For `Tcp`.
+    /// Sends each entry to a TCP server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpBackend>,
-    /// For `File`.
+    /// Writes to a file on the machine of the proxy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<FileBackend>,
-    /// For `OpenTelemetry`.
+    /// Sends entries to an OpenTelemetry collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OtelAccessLogBackend>,
 }
@@ -95,10 +95,10 @@ impl AccessLogBackend {
 #[serde(default)]
 #[schemars(!default)]
 pub struct TcpBackend {
-    /// What is logged; absent means the default.
+    /// The format of an entry. If absent, a standard line of text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
-    /// Host and port.
+    /// The `host:port` of the server.
     #[schemars(length(min = 1))]
     pub address: String,
 }
@@ -108,10 +108,10 @@ pub struct TcpBackend {
 #[serde(default)]
 #[schemars(!default)]
 pub struct FileBackend {
-    /// What is logged; absent means the default.
+    /// The format of an entry. If absent, a standard line of text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
-    /// Its absolute path.
+    /// The absolute path of the file, such as `/dev/stdout`.
     #[schemars(length(min = 1))]
     pub path: String,
 }
@@ -130,13 +130,13 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Format {
-    /// Which branch is meant; when both are there, `plain` counts.
+    /// The type of the format. If both `plain` and `json` are set, `plain` is used.
     #[serde(rename = "type")]
     pub kind: FormatType,
-    /// A line with placeholders.
+    /// A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain: Option<String>,
-    /// Fields with placeholders.
+    /// The fields of a JSON object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json: Option<Vec<KeyValue>>,
     /// Whether fields without a value are left out.
@@ -150,9 +150,9 @@ pub struct Format {
 #[serde(default)]
 #[schemars(!default)]
 pub struct KeyValue {
-    /// Its key.
+    /// The name of the field.
     pub key: String,
-    /// Its value.
+    /// The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
     pub value: String,
 }
 
@@ -167,7 +167,7 @@ pub struct OtelAccessLogBackend {
     /// The body of each record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body: Option<Value>,
-    /// The collector.
+    /// The MeshOpenTelemetryBackend that describes the collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }

@@ -15,18 +15,18 @@ use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshCircuitBreaker.
+/// Limits connections and requests, and temporarily ejects endpoints that fail.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshCircuitBreaker {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Confs for calls that they make.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<CircuitBreakerConf>>,
-    /// Confs for calls that they take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<CircuitBreakerRule>,
 }
@@ -35,7 +35,7 @@ pub struct MeshCircuitBreaker {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CircuitBreakerRule {
-    /// The conf.
+    /// The configuration to apply.
     pub default: CircuitBreakerConf,
 }
 
@@ -43,10 +43,10 @@ pub struct CircuitBreakerRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CircuitBreakerConf {
-    /// Limits of connections and requests.
+    /// Limits for each proxy and destination. Calls above a limit fail immediately.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_limits: Option<ConnectionLimits>,
-    /// Endpoints that are left out.
+    /// Ejects failing endpoints from load balancing, based on the results of real calls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outlier_detection: Option<OutlierDetection>,
 }
@@ -55,19 +55,19 @@ pub struct CircuitBreakerConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConnectionLimits {
-    /// Connections to all endpoints.
+    /// The maximum number of connections to all endpoints together. Default: `1024`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connections: Option<u32>,
-    /// Connection pools.
+    /// The maximum number of connection pools. Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connection_pools: Option<u32>,
-    /// Requests that wait for a connection.
+    /// The maximum number of requests that wait for a connection. Default: `1024`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_pending_requests: Option<u32>,
-    /// Retries at a time.
+    /// The maximum number of concurrent retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_retries: Option<u32>,
-    /// Requests at a time.
+    /// The maximum number of concurrent requests. Default: `1024`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_requests: Option<u32>,
 }
@@ -76,25 +76,25 @@ pub struct ConnectionLimits {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OutlierDetection {
-    /// Whether it is switched off.
+    /// Disables outlier detection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// Time between evaluations.
+    /// The time between two evaluations of all endpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<GoDuration>,
-    /// How long an endpoint is left out, times how often it was.
+    /// How long an endpoint is ejected. It is multiplied by the number of consecutive ejections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base_ejection_time: Option<GoDuration>,
-    /// Greatest share of endpoints that are left out.
+    /// The maximum percentage of endpoints that are ejected at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_ejection_percent: Option<u32>,
-    /// Whether violations of the connection count apart from those of responses.
+    /// Counts connection errors and timeouts separately from error responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split_external_and_local_errors: Option<bool>,
-    /// What makes an endpoint an outlier.
+    /// The conditions that eject an endpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detectors: Option<Detectors>,
-    /// Share of healthy endpoints below which all are used.
+    /// If less than this percentage of endpoints is healthy, calls go to all of them. 0 disables this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy_panic_threshold: Option<IntOrString>,
 }
@@ -103,19 +103,19 @@ pub struct OutlierDetection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Detectors {
-    /// Failures of any kind in a row.
+    /// Counts 5xx responses, and connection errors unless `splitExternalAndLocalErrors` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total_failures: Option<Consecutive>,
-    /// Failures of a gateway in a row.
+    /// Counts the responses 502, 503 and 504.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gateway_failures: Option<Consecutive>,
-    /// Failures of the connection in a row.
+    /// Counts connection errors and timeouts. Needs `splitExternalAndLocalErrors`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub local_origin_failures: Option<Consecutive>,
-    /// Fewer successes than others.
+    /// Ejects endpoints whose success rate is far below the mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub success_rate: Option<SuccessRate>,
-    /// A share of failures.
+    /// Ejects endpoints whose failure rate reaches a threshold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_percentage: Option<FailurePercentage>,
 }
@@ -124,7 +124,7 @@ pub struct Detectors {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Consecutive {
-    /// How many.
+    /// The number of consecutive failures that ejects an endpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consecutive: Option<u32>,
 }
@@ -133,13 +133,13 @@ pub struct Consecutive {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SuccessRate {
-    /// Endpoints that must have been called.
+    /// The number of endpoints that must reach `requestVolume` before any is ejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub minimum_hosts: Option<u32>,
-    /// Requests that each of them must have got.
+    /// The number of requests that an endpoint must get in an interval to be evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_volume: Option<u32>,
-    /// Standard deviations below the mean.
+    /// How many standard deviations below the mean eject an endpoint. Quote decimals: `"1.9"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standard_deviation_factor: Option<IntOrString>,
 }
@@ -148,13 +148,13 @@ pub struct SuccessRate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FailurePercentage {
-    /// Endpoints that must have been called.
+    /// The number of endpoints that must reach `requestVolume` before any is ejected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub minimum_hosts: Option<u32>,
-    /// Requests that each of them must have got.
+    /// The number of requests that an endpoint must get in an interval to be evaluated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_volume: Option<u32>,
-    /// The share in percent.
+    /// The percentage of failed requests that ejects an endpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub threshold: Option<u32>,
 }

@@ -18,21 +18,21 @@ use crate::registry;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshExternalService.
+/// Makes a server outside the mesh a destination for workloads and policies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct MeshExternalService {
-    /// How proxies of the mesh see it.
+    /// The port and protocol with which workloads call the service.
     #[serde(rename = "match")]
     pub matched: ExternalMatch,
-    /// An extension that provides its endpoints.
+    /// Accepted for compatibility with Kuma. There are no extensions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub extension: Option<TypedExtension>,
-    /// Where it runs.
+    /// The real addresses of the service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Vec<ExternalEndpoint>>,
-    /// TLS towards it.
+    /// Lets the proxy open TLS connections to the endpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<ExternalServiceTls>,
 }
@@ -62,14 +62,14 @@ text_enum! {
 #[serde(default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct ExternalMatch {
-    /// How it is recognised.
+    /// Workloads call the service by a name from a HostnameGenerator.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "HostnameGenerator"))]
     pub kind: Option<ExternalMatchType>,
-    /// Its port in the mesh.
+    /// The port that workloads call.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
-    /// Its protocol.
+    /// The protocol that workloads use.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(extend("default" = "tcp", "enum" = ["tcp", "grpc", "http", "http2"]))]
     pub protocol: String,
@@ -92,10 +92,10 @@ impl ExternalMatch {
 #[serde(default)]
 #[schemars(!default)]
 pub struct TypedExtension {
-    /// Its type.
+    /// The type of the extension.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its configuration.
+    /// The configuration of the extension.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<Value>,
 }
@@ -105,13 +105,13 @@ pub struct TypedExtension {
 #[serde(default)]
 #[schemars(!default)]
 pub struct ExternalEndpoint {
-    /// An IP address or a name.
+    /// The IP address or DNS name of the server.
     #[schemars(length(min = 1))]
     pub address: String,
-    /// A port.
+    /// The port of the server.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
-    /// Envoy's priority; lower is preferred.
+    /// Endpoints with a lower number are preferred while they are healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 128))]
     pub priority: Option<i32>,
@@ -121,10 +121,10 @@ pub struct ExternalEndpoint {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExternalServiceTls {
-    /// Whether it is used.
+    /// Enables TLS.
     #[schemars(extend("default" = false))]
     pub enabled: bool,
-    /// Versions.
+    /// The allowed TLS versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<TlsVersionRange>,
     /// Whether the server may renegotiate.
@@ -153,23 +153,23 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Verification {
-    /// What is verified.
+    /// `Secured` verifies the CA and the name of the server. The other modes skip one or both checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Secured"))]
     pub mode: Option<VerificationMode>,
     /// The server name to send and to expect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
-    /// The names to expect.
+    /// The certificate of the server must have one of these names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject_alt_names: Option<Vec<SanMatch>>,
-    /// The authority to trust.
+    /// The CA that signed the certificate of the server, as PEM. Default: the system's CAs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<SecureDataSource>,
-    /// The certificate to show.
+    /// The client certificate for mutual TLS, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_cert: Option<SecureDataSource>,
-    /// Its key.
+    /// The private key of the client certificate, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_key: Option<SecureDataSource>,
 }
@@ -187,11 +187,11 @@ text_enum! {
 /// A subject alternative name to expect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SanMatch {
-    /// How it is compared.
+    /// Whether `value` is a whole name or a prefix.
     #[serde(rename = "type", default = "exact")]
     #[schemars(extend("default" = "Exact"))]
     pub kind: SanMatchType,
-    /// The name or its beginning.
+    /// The name or prefix.
     pub value: String,
 }
 
@@ -200,15 +200,15 @@ fn exact() -> SanMatchType {
 }
 
 /// Status of a MeshExternalService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshExternalServiceStatus {
     /// Its virtual address.
     pub vip: Vip,
-    /// Its hostnames.
+    /// The DNS names of the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<Address>,
-    /// What generators made of it.
+    /// The result of each HostnameGenerator that selects the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostname_generators: Vec<HostnameGeneratorStatus>,
 }

@@ -13,18 +13,18 @@ use crate::codec::{Codec, Document};
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshFaultInjection.
+/// Injects errors and delays into HTTP requests, to test how callers handle them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshFaultInjection {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Faults of calls that they make.
+    /// Accepted for compatibility with Kuma, but has no effect. Use `rules`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<FaultInjectionConf>>,
-    /// Faults of calls that they take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(transform = super::policy_parts::require_default)]
     pub rules: Vec<Rule<FaultInjectionConf>>,
@@ -34,7 +34,7 @@ pub struct MeshFaultInjection {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FaultInjectionConf {
-    /// Faults of HTTP requests.
+    /// The faults to inject into HTTP requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<Vec<InjectedFault>>,
 }
@@ -43,13 +43,13 @@ pub struct FaultInjectionConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct InjectedFault {
-    /// Requests that are answered at once.
+    /// Responds with an error instead of forwarding the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
-    /// Requests that are held up.
+    /// Delays requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Delay>,
-    /// Responses that are slowed down.
+    /// Limits the speed of responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub response_bandwidth: Option<ResponseBandwidth>,
 }
@@ -58,27 +58,27 @@ pub struct InjectedFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Abort {
-    /// The status.
+    /// The status code of the response.
     pub http_status: i32,
-    /// The share of requests in percent.
+    /// The percentage of requests to abort. Quote decimals: `"0.5"`.
     pub percentage: IntOrString,
 }
 
 /// Requests that are held up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Delay {
-    /// For how long.
+    /// The length of the delay.
     pub value: GoDuration,
-    /// The share of requests in percent.
+    /// The percentage of requests to delay. Quote decimals: `"0.5"`.
     pub percentage: IntOrString,
 }
 
 /// Responses that are slowed down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResponseBandwidth {
-    /// To how much: a number with `kbps`, `Mbps` or `Gbps`.
+    /// The bandwidth: a number with `kbps`, `Mbps` or `Gbps`.
     pub limit: String,
-    /// The share of responses in percent.
+    /// The percentage of responses to limit. Quote decimals: `"0.5"`.
     pub percentage: IntOrString,
 }
 

@@ -20,15 +20,15 @@ use crate::violation::Violations;
 /// and a proxy that starts is not ready.
 const FIRST_CHECK_MAX: Duration = Duration::from_mins(1);
 
-/// Spec of a MeshHealthCheck.
+/// Lets callers probe the endpoints of a service, and avoid the unhealthy ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHealthCheck {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Confs by destination.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<HealthCheckConf>>,
 }
@@ -37,31 +37,31 @@ pub struct MeshHealthCheck {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthCheckConf {
-    /// Time between checks.
+    /// The time between checks. Default: `1m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<GoDuration>,
-    /// Time until a check has failed.
+    /// The timeout of a check. Default: `15s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<GoDuration>,
-    /// Failures until an endpoint is unhealthy.
+    /// The number of failed checks after which an endpoint is unhealthy. Default: `5`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unhealthy_threshold: Option<i32>,
-    /// Successes until an endpoint is healthy.
+    /// The number of successful checks after which it is healthy again. Default: `1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub healthy_threshold: Option<i32>,
-    /// Greatest delay of the first check.
+    /// The maximum random delay of the first check.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub initial_jitter: Option<GoDuration>,
-    /// Greatest delay of each check.
+    /// The maximum random time that is added to each interval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval_jitter: Option<GoDuration>,
-    /// Greatest delay of each check as a share of the interval.
+    /// The same as a percentage of the interval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval_jitter_percent: Option<i32>,
-    /// Whether requests fail when too few endpoints are healthy.
+    /// If too few endpoints are healthy, fails calls instead of sending them to all endpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fail_traffic_on_panic: Option<bool>,
-    /// File for events.
+    /// A file to which the proxy logs changes of health.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event_log_path: Option<String>,
     /// Whether every failure is logged.
@@ -70,13 +70,13 @@ pub struct HealthCheckConf {
     /// Time between checks of destinations that were never called.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_traffic_interval: Option<GoDuration>,
-    /// Checks of TCP.
+    /// Checks by opening a TCP connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpCheck>,
-    /// Checks of HTTP.
+    /// Checks with an HTTP request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpCheck>,
-    /// Checks of gRPC.
+    /// Checks with the gRPC health checking protocol.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcCheck>,
     /// Whether checks share a connection.
@@ -88,13 +88,13 @@ pub struct HealthCheckConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TcpCheck {
-    /// Whether they are switched off.
+    /// Disables TCP checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// What is sent, in base64.
+    /// Text to send after connecting. It is sent as written, without base64 decoding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// What must come back, in base64.
+    /// Texts that the response must contain, in this order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub receive: Option<Vec<String>>,
 }
@@ -103,16 +103,16 @@ pub struct TcpCheck {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpCheck {
-    /// Whether they are switched off.
+    /// Disables HTTP checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// The path; absent means `/`.
+    /// The path of the request. Default: `/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     /// Headers of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_headers_to_add: Option<HeaderAdditions>,
-    /// Statuses that count as healthy.
+    /// The status codes that count as healthy. Default: `200`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_statuses: Option<Vec<i32>>,
 }
@@ -121,13 +121,13 @@ pub struct HttpCheck {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcCheck {
-    /// Whether they are switched off.
+    /// Disables gRPC checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// The service that is asked for.
+    /// The service name in the health check request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
-    /// The authority of the request.
+    /// The `:authority` header of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authority: Option<String>,
 }

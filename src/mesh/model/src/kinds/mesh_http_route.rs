@@ -16,15 +16,15 @@ mod rules;
 
 const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 
-/// Spec of a MeshHTTPRoute.
+/// Routes, splits, redirects, rewrites and mirrors HTTP requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHttpRoute {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Routes by destination.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<HttpRouteTo>,
 }
@@ -34,13 +34,13 @@ pub struct MeshHttpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["rules", "targetRef"]))]
 pub struct HttpRouteTo {
-    /// The destination.
+    /// The destination of the calls that this item applies to.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// Not supported; must be empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostnames: Vec<String>,
-    /// Its rules.
+    /// The routing rules. The most specific match wins.
     pub rules: Vec<HttpRouteRule>,
 }
 
@@ -49,10 +49,10 @@ pub struct HttpRouteTo {
 #[serde(default)]
 #[schemars(!default)]
 pub struct HttpRouteRule {
-    /// The requests: one of these must hold.
+    /// The rule applies if any item matches. All fields of that item must match.
     #[schemars(length(min = 1))]
     pub matches: Vec<RouteMatch>,
-    /// What becomes of them.
+    /// What to do with matching requests.
     pub default: HttpRouteRuleConf,
 }
 
@@ -60,17 +60,17 @@ pub struct HttpRouteRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteMatch {
-    /// The path.
+    /// Matches the path.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathMatch>,
-    /// The method.
+    /// Matches the HTTP method.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"]))]
     pub method: Option<String>,
-    /// Query parameters.
+    /// Query parameters that must all match.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub query_params: Option<Vec<QueryParamMatch>>,
-    /// Headers.
+    /// Headers that must all match.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<Vec<HeaderMatch>>,
 }
@@ -90,10 +90,10 @@ text_enum! {
 /// A match of the path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PathMatch {
-    /// The path, its beginning or an expression.
+    /// The path, prefix or RE2 regular expression.
     #[schemars(length(min = 1))]
     pub value: String,
-    /// How it is compared.
+    /// How the path is compared. A prefix matches whole segments.
     #[serde(rename = "type")]
     pub kind: PathMatchType,
 }
@@ -111,13 +111,13 @@ text_enum! {
 /// A match of a query parameter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct QueryParamMatch {
-    /// How it is compared.
+    /// How the value is compared.
     #[serde(rename = "type")]
     pub kind: QueryParamMatchType,
-    /// Its name.
+    /// The name of the parameter.
     #[schemars(length(min = 1))]
     pub name: String,
-    /// Its value or an expression.
+    /// The value or RE2 regular expression.
     pub value: String,
 }
 
@@ -125,19 +125,19 @@ pub struct QueryParamMatch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRouteRuleConf {
-    /// Changes on the way.
+    /// Changes to requests and responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filters: Option<Vec<Filter>>,
-    /// The destinations with their shares; absent means the original one.
+    /// The services that get the requests, by weight. Default: the called service.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_refs: Option<Vec<HttpBackendRef>>,
-    /// How long they may take. Not in Kuma.
+    /// Replaces the request timeout of a MeshTimeout. `0s` disables a timeout. Not in Kuma.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeouts: Option<RouteTimeouts>,
-    /// When they are retried. Not in Kuma.
+    /// Replaces the retries of a MeshRetry, for all methods. Not in Kuma.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry: Option<RouteRetry>,
-    /// Which other origins may send them. Not in Kuma.
+    /// Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cors: Option<RouteCors>,
 }
@@ -184,22 +184,22 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Filter {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: FilterType,
-    /// For `RequestHeaderModifier`.
+    /// Changes the headers of requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_header_modifier: Option<HeaderModifier>,
-    /// For `ResponseHeaderModifier`.
+    /// Changes the headers of responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response_header_modifier: Option<HeaderModifier>,
-    /// For `RequestRedirect`.
+    /// Responds with a redirect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_redirect: Option<RequestRedirect>,
-    /// For `URLRewrite`.
+    /// Changes the host or path before forwarding.
     #[serde(default, rename = "urlRewrite", skip_serializing_if = "Option::is_none")]
     pub url_rewrite: Option<UrlRewrite>,
-    /// For `RequestMirror`.
+    /// Sends a copy of requests to another service, and ignores its responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_mirror: Option<RequestMirror>,
 }
@@ -208,11 +208,11 @@ pub struct Filter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HeaderModifier {
-    /// Headers that replace what is there.
+    /// Headers to set, replacing existing values.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub set: Option<Vec<HeaderKeyValue>>,
-    /// Headers beside what is there.
+    /// Headers to add, keeping existing values.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = super::headers::CHANGES_MAX))]
     pub add: Option<Vec<HeaderKeyValue>>,
@@ -226,22 +226,22 @@ pub struct HeaderModifier {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RequestRedirect {
-    /// `http` or `https`.
+    /// The scheme in the `Location` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["http", "https"]))]
     pub scheme: Option<String>,
-    /// The host.
+    /// The host in the `Location` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
-    /// The path.
+    /// The path in the `Location` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
-    /// The port.
+    /// The port in the `Location` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
-    /// The status.
+    /// The status code of the redirect.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 302, "enum" = [301, 302, 303, 307, 308], "format" = null))]
     pub status_code: Option<i32>,
@@ -258,11 +258,11 @@ impl RequestRedirect {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UrlRewrite {
-    /// The host.
+    /// The new `Host` header.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), pattern(HOSTNAME_PATTERN))]
     pub hostname: Option<String>,
-    /// The path.
+    /// The new path.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<PathRewrite>,
     /// Not supported; must not be true.
@@ -284,13 +284,13 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PathRewrite {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: PathRewriteType,
-    /// For `ReplaceFullPath`.
+    /// Replaces the whole path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_full_path: Option<String>,
-    /// For `ReplacePrefixMatch`.
+    /// Replaces the prefix that a `PathPrefix` has matched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_prefix_match: Option<String>,
 }
@@ -299,10 +299,10 @@ pub struct PathRewrite {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestMirror {
-    /// The share of requests in percent: a number or a decimal; absent means all.
+    /// The percentage of requests to copy. Quote decimals: `"0.5"`. Default: `100`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percentage: Option<IntOrString>,
-    /// Where it goes.
+    /// The service that gets the copies.
     pub backend_ref: BackendRef,
 }
 

@@ -27,17 +27,17 @@ use crate::spiffe::{self, SpiffeTemplateError};
 use crate::templates::go_template::GoTemplate;
 use crate::violation::Violations;
 
-/// Spec of a MeshIdentity.
+/// Gives proxies SPIFFE IDs and certificates, which enables mTLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshIdentity {
-    /// The dataplanes that it is for; absent means none.
+    /// The proxies that get this identity. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<IdentitySelector>,
-    /// How SPIFFE IDs are made.
+    /// Go templates for the SPIFFE IDs of the proxies.
     #[serde(rename = "spiffeID", skip_serializing_if = "Option::is_none")]
     pub spiffe_id: Option<SpiffeIdTemplate>,
-    /// Who issues certificates; absent means that identities are only named.
+    /// The issuer of certificates. Without one, the SPIFFE IDs are announced but no certificates are issued.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub provider: Option<Provider>,
 }
@@ -159,7 +159,7 @@ pub fn selects(identity: &Resource, dataplane: &Labels) -> bool {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct IdentitySelector {
-    /// Dataplanes by label; absent means none.
+    /// Selects Dataplanes by their labels. Default: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dataplane: Option<LabelSelector>,
 }
@@ -168,10 +168,11 @@ pub struct IdentitySelector {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct SpiffeIdTemplate {
-    /// The trust domain.
+    /// The trust domain. Default: `{{ .Mesh }}.{{ .Zone }}.mesh.local`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
-    /// The path.
+    /// The path. If absent, `/workload/{{ .Workload }}`, or on Kubernetes `/ns/{{ .Namespace }}/sa/{{ .ServiceAccount
+    /// }}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
@@ -191,16 +192,16 @@ text_enum! {
 /// Who issues certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Provider {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: ProviderType,
-    /// For `Bundled`.
+    /// The control plane issues the certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bundled: Option<Bundled>,
-    /// For `Spire`.
+    /// A SPIRE agent issues the certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spire: Option<Spire>,
-    /// For `Extension`.
+    /// Not supported: there are no extensions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extension: Option<NamedExtension>,
 }
@@ -219,19 +220,19 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Bundled {
-    /// Whether a MeshTrust is made from the authority; absent means yes.
+    /// Whether to create a MeshTrust for the CA, so that proxies trust it. Default: `Enabled`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mesh_trust_creation: Option<MeshTrustCreation>,
-    /// Whether a self-signed authority is good enough.
+    /// Allows a self-signed CA, such as a generated one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub insecure_allow_self_signed: Option<bool>,
     /// Parameters of workload certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_parameters: Option<CertificateParameters>,
-    /// Whether the control plane makes the authority.
+    /// Lets the control plane generate the CA.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub autogenerate: Option<Autogenerate>,
-    /// The authority, when the control plane does not make it.
+    /// Your own CA, instead of a generated one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ca: Option<CaPair>,
 }
@@ -247,7 +248,7 @@ impl Bundled {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CertificateParameters {
-    /// How long they are valid.
+    /// The lifetime of a certificate. Certificates are renewed automatically.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry: Option<GoDuration>,
 }
@@ -256,7 +257,7 @@ pub struct CertificateParameters {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Autogenerate {
-    /// Whether it does.
+    /// Generates a self-signed CA.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 }
@@ -265,10 +266,10 @@ pub struct Autogenerate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CaPair {
-    /// Its certificate.
+    /// The certificate of the CA, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<SecureDataSource>,
-    /// Its private key.
+    /// The private key of the CA, as PEM.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private_key: Option<SecureDataSource>,
 }
@@ -286,7 +287,7 @@ pub struct Spire {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SpireAgent {
-    /// How long to wait for a connection; absent means one second.
+    /// The timeout for connecting to the agent. Default: `1s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<GoDuration>,
 }
@@ -296,15 +297,15 @@ pub struct SpireAgent {
 #[serde(default)]
 #[schemars(!default)]
 pub struct NamedExtension {
-    /// Its name.
+    /// The name of the extension.
     pub name: String,
-    /// Its configuration.
+    /// The configuration of the extension.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<Value>,
 }
 
 /// Status of a MeshIdentity.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshIdentityStatus {
     /// The trust domain, rendered when the identity was first initialized.

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, is_default};
 use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 
-/// Spec of a MeshInsight.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The numbers of proxies and resources in a mesh.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshInsight {
     /// All dataplanes.
@@ -27,10 +28,10 @@ pub struct MeshInsight {
 }
 
 /// Numbers of dataplanes by state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneStat {
-    /// All.
+    /// The total number.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub total: u32,
     /// Connected and ready.
@@ -45,7 +46,7 @@ pub struct DataplaneStat {
 }
 
 /// Dataplanes by version.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DpVersions {
     /// By version of kuma-dp.
@@ -57,7 +58,7 @@ pub struct DpVersions {
 }
 
 /// Dataplanes by certificate authority.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMtlsStat {
     /// By the one that issued their certificate.
@@ -69,10 +70,10 @@ pub struct MeshMtlsStat {
 }
 
 /// Numbers of resources of a kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ResourceStat {
-    /// All.
+    /// The total number.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub total: u32,
 }

@@ -13,15 +13,15 @@ use crate::codec::Codec;
 
 mod rules;
 
-/// Spec of a MeshLoadBalancingStrategy.
+/// Chooses the load balancing algorithm, and which zones and endpoints callers prefer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshLoadBalancingStrategy {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Confs by destination.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<LoadBalancingConf>>,
 }
@@ -30,13 +30,13 @@ pub struct MeshLoadBalancingStrategy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LoadBalancingConf {
-    /// Which endpoints are preferred.
+    /// Prefers endpoints near the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub locality_awareness: Option<LocalityAwareness>,
-    /// How one of the preferred is chosen.
+    /// The algorithm that chooses among the preferred endpoints.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<LoadBalancer>,
-    /// What of a request is hashed.
+    /// The parts of a request that `RingHash` and `Maglev` hash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_policies: Option<Vec<HashPolicy>>,
 }
@@ -45,13 +45,13 @@ pub struct LoadBalancingConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalityAwareness {
-    /// Whether all zones are equal.
+    /// Spreads calls over all zones instead of preferring the local one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// Within the zone.
+    /// Preferences among the endpoints in the zone of the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub local_zone: Option<LocalZone>,
-    /// Among zones.
+    /// When calls fail over to other zones, and to which.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cross_zone: Option<CrossZone>,
 }
@@ -70,9 +70,9 @@ pub struct LocalZone {
 #[serde(default)]
 #[schemars(!default)]
 pub struct AffinityTag {
-    /// Its key.
+    /// The label, such as `topology.kubernetes.io/zone`.
     pub key: String,
-    /// Its weight.
+    /// The relative weight of endpoints that share it. If absent, it follows from the order of the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
 }
@@ -84,7 +84,7 @@ pub struct CrossZone {
     /// Where calls go when the zone has too few endpoints, in order.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<Vec<Failover>>,
-    /// Share of healthy endpoints below which calls go elsewhere.
+    /// When calls start to go to other zones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_threshold: Option<FailoverThreshold>,
 }
@@ -94,10 +94,10 @@ pub struct CrossZone {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Failover {
-    /// The zones of callers; absent means all.
+    /// The zones of the callers to which this item applies. Default: all zones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<FromZones>,
-    /// The zones of endpoints.
+    /// The zones that get the calls.
     pub to: ToZones,
 }
 
@@ -106,7 +106,7 @@ pub struct Failover {
 #[serde(default)]
 #[schemars(!default)]
 pub struct FromZones {
-    /// Their names.
+    /// The names of the zones.
     pub zones: Vec<String>,
 }
 
@@ -135,10 +135,10 @@ impl Default for ToZoneType {
 #[serde(default)]
 #[schemars(!default)]
 pub struct ToZones {
-    /// Which.
+    /// How the zones are selected. `None` ends the failover.
     #[serde(rename = "type")]
     pub kind: ToZoneType,
-    /// Their names, for `Only` and `AnyExcept`.
+    /// The names of the zones, for `Only` and `AnyExcept`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zones: Option<Vec<String>>,
 }
@@ -146,7 +146,7 @@ pub struct ToZones {
 /// Share of healthy endpoints below which calls go elsewhere.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverThreshold {
-    /// The share in percent.
+    /// Calls fail over if less than this percentage of endpoints is healthy. Default: `50`.
     pub percentage: IntOrString,
 }
 
@@ -170,22 +170,22 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadBalancer {
-    /// Which branch counts.
+    /// The algorithm. The field of the same name has its options.
     #[serde(rename = "type")]
     pub kind: LoadBalancerType,
-    /// For `RoundRobin`.
+    /// Uses the endpoints in turn. It has no options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub round_robin: Option<NoParameters>,
-    /// For `LeastRequest`.
+    /// Prefers endpoints with fewer active requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub least_request: Option<LeastRequest>,
-    /// For `RingHash`.
+    /// Consistent hashing with a ring.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ring_hash: Option<RingHash>,
-    /// For `Random`.
+    /// Chooses an endpoint at random. It has no options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub random: Option<NoParameters>,
-    /// For `Maglev`.
+    /// Consistent hashing with a table of fixed size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maglev: Option<Maglev>,
 }
@@ -198,11 +198,11 @@ pub struct NoParameters {}
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LeastRequest {
-    /// Among how many it is looked for.
+    /// The number of random endpoints that are compared. Default: `2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 2))]
     pub choice_count: Option<u32>,
-    /// How much requests count against weights.
+    /// How strongly active requests lower the weight of an endpoint. 0 ignores them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active_request_bias: Option<IntOrString>,
 }
@@ -224,11 +224,11 @@ pub struct RingHash {
     /// The hash function.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hash_function: Option<HashFunction>,
-    /// Fewest places on the ring.
+    /// The minimum number of entries in the ring. More entries spread calls more evenly. Default: `1024`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8_000_000))]
     pub min_ring_size: Option<u32>,
-    /// Most places on the ring.
+    /// The maximum number of entries in the ring.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8_000_000))]
     pub max_ring_size: Option<u32>,
@@ -264,25 +264,25 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HashPolicy {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: HashPolicyType,
-    /// Whether the policies after it are left out when it gives a hash.
+    /// Skips the remaining items if this one produces a hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terminal: Option<bool>,
-    /// For `Header`.
+    /// Hashes a request header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<Named>,
-    /// For `Cookie`.
+    /// Hashes a cookie.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cookie: Option<Cookie>,
-    /// For `Connection`.
+    /// Hashes a property of the connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection: Option<ConnectionHash>,
-    /// For `QueryParameter`.
+    /// Hashes a query parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub query_parameter: Option<Named>,
-    /// For `FilterState`.
+    /// Hashes an object in Envoy's filter state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter_state: Option<FilterState>,
 }
@@ -292,7 +292,7 @@ pub struct HashPolicy {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Named {
-    /// Its name.
+    /// The name of the header or query parameter.
     #[schemars(length(min = 1))]
     pub name: String,
 }
@@ -302,13 +302,13 @@ pub struct Named {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Cookie {
-    /// Its name.
+    /// The name of the cookie.
     #[schemars(length(min = 1))]
     pub name: String,
-    /// How long it is valid.
+    /// If set, the proxy creates a missing cookie with this lifetime.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<GoDuration>,
-    /// Its path.
+    /// The path of a created cookie.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
@@ -317,7 +317,7 @@ pub struct Cookie {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ConnectionHash {
-    /// Whether its source address is hashed.
+    /// Hashes the source IP address.
     #[serde(rename = "sourceIP", skip_serializing_if = "Option::is_none")]
     pub source_ip: Option<bool>,
 }
@@ -327,7 +327,7 @@ pub struct ConnectionHash {
 #[serde(default)]
 #[schemars(!default)]
 pub struct FilterState {
-    /// Its key.
+    /// The name of the object.
     #[schemars(length(min = 1))]
     pub key: String,
 }

@@ -21,15 +21,15 @@ mod name_pattern;
 use name_pattern::written_out_len;
 pub use name_pattern::{NamePattern, PatternError, metric_name_pattern};
 
-/// Spec of a MeshMetric.
+/// Publishes the metrics of proxies and applications to Prometheus or OpenTelemetry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMetric {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// The conf.
+    /// The configuration to apply.
     pub default: MetricConf,
 }
 
@@ -37,13 +37,13 @@ pub struct MeshMetric {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MetricConf {
-    /// Metrics of Envoy.
+    /// Selects the metrics of Envoy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar: Option<Sidecar>,
-    /// Metrics of the workload.
+    /// Prometheus endpoints of the application, whose metrics the proxy publishes with its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applications: Option<Vec<Application>>,
-    /// Who gets them.
+    /// Where metrics are published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backends: Option<Vec<MetricBackend>>,
 }
@@ -52,10 +52,10 @@ pub struct MetricConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Sidecar {
-    /// Which of them.
+    /// Selects metrics by profile and by name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profiles: Option<Profiles>,
-    /// Whether those that never counted are given.
+    /// Includes metrics that were never updated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub include_unused: Option<bool>,
 }
@@ -64,13 +64,13 @@ pub struct Sidecar {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Profiles {
-    /// Known sets of metrics.
+    /// Predefined sets of metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub append_profiles: Option<Vec<Profile>>,
-    /// Metrics that are left out of the sets.
+    /// Metrics to remove from the profiles.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exclude: Option<Vec<Selector>>,
-    /// Metrics that are given whatever the sets say.
+    /// Metrics to add. This takes precedence over `exclude`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub include: Option<Vec<Selector>>,
 }
@@ -90,7 +90,7 @@ text_enum! {
 /// A known set of metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Profile {
-    /// Its name.
+    /// The name of the profile.
     pub name: ProfileName,
 }
 
@@ -114,7 +114,7 @@ pub struct Selector {
     /// How the name is compared.
     #[serde(rename = "type")]
     pub kind: SelectorType,
-    /// The name, a part of it or an expression.
+    /// The name of a metric, a part of it, or a regular expression.
     #[serde(rename = "match")]
     pub matched: String,
 }
@@ -124,17 +124,17 @@ pub struct Selector {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Application {
-    /// The name that they are labelled with.
+    /// The name of the application in its metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// The path.
+    /// The path at which the application serves metrics.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "/metrics"))]
     pub path: Option<String>,
-    /// The address; absent means that of the workload.
+    /// The address at which it serves them. Default: that of the workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The port.
+    /// The port on which the application serves metrics.
     pub port: u32,
 }
 
@@ -152,13 +152,13 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MetricBackend {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: MetricBackendType,
-    /// For `Prometheus`.
+    /// Serves metrics for Prometheus to scrape.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prometheus: Option<Prometheus>,
-    /// For `OpenTelemetry`.
+    /// Pushes metrics to an OpenTelemetry collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     open_telemetry: Option<OtelMetricBackend>,
 }
@@ -167,18 +167,18 @@ pub struct MetricBackend {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Prometheus {
-    /// The Prometheus that may ask; absent means any.
+    /// Only the Prometheus with this `client_id` in its `kuma_sd_configs` discovers the proxy. Default: any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_id: Option<String>,
-    /// The port on which the proxy answers.
+    /// The port on which the proxy serves metrics.
     #[serde(skip_serializing_if = "is_zero")]
     #[schemars(extend("default" = 5670))]
     pub port: u32,
-    /// The path.
+    /// The path at which the proxy serves metrics.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(extend("default" = "/metrics"))]
     pub path: String,
-    /// TLS towards Prometheus.
+    /// TLS on that port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<PrometheusTls>,
 }
@@ -210,7 +210,7 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PrometheusTls {
-    /// Which.
+    /// `ProvidedTLS` uses the certificate in `--metrics-cert-path` of `kuma-dp`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Disabled"))]
     pub mode: Option<PrometheusTlsMode>,
@@ -220,10 +220,10 @@ pub struct PrometheusTls {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelMetricBackend {
-    /// Time between pushes; absent means a minute.
+    /// The time between pushes. Default: `1m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refresh_interval: Option<GoDuration>,
-    /// The collector.
+    /// The MeshOpenTelemetryBackend that describes the collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }

@@ -17,14 +17,14 @@ use crate::registry;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshMultiZoneService.
+/// Combines MeshServices of several zones under one name, with failover between them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct MeshMultiZoneService {
-    /// The services behind it.
+    /// The MeshServices that get its calls.
     pub selector: MultiZoneSelector,
-    /// Its ports.
+    /// The ports that workloads call.
     #[schemars(length(min = 1))]
     pub ports: Vec<MultiZonePort>,
 }
@@ -55,12 +55,12 @@ pub struct MultiZoneSelector {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct MultiZonePort {
-    /// Its name.
+    /// The name by which `sectionName` of a policy refers to the port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its number.
+    /// The port number. The MeshServices must have the same port.
     pub port: i32,
-    /// Its protocol.
+    /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "String::is_empty")]
     #[schemars(extend("default" = "tcp"))]
     pub app_protocol: String,
@@ -84,19 +84,19 @@ impl MultiZonePort {
 }
 
 /// Status of a MeshMultiZoneService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMultiZoneServiceStatus {
-    /// Its hostnames.
+    /// The DNS names of the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<Address>,
-    /// Its virtual addresses.
+    /// The virtual IP addresses of the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub vips: Vec<Vip>,
     /// The services behind it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mesh_services: Vec<MatchedMeshService>,
-    /// What generators made of it.
+    /// The result of each HostnameGenerator that selects the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostname_generators: Vec<HostnameGeneratorStatus>,
     /// Whether services were found.
@@ -105,7 +105,7 @@ pub struct MeshMultiZoneServiceStatus {
 }
 
 /// A service behind a MeshMultiZoneService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MatchedMeshService {
     /// Its display name.

@@ -11,17 +11,17 @@ use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshOpenTelemetryBackend.
+/// An OpenTelemetry collector that MeshAccessLog, MeshMetric and MeshTrace can refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshOpenTelemetryBackend {
-    /// Where the collector is; absent means on the node.
+    /// The address of the collector. Default: the node of the proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<CollectorEndpoint>,
-    /// What it speaks; absent means gRPC.
+    /// The OTLP transport. Default: `grpc`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<OtelProtocol>,
-    /// What the environment of kuma-dp may say.
+    /// How the `OTEL_EXPORTER_OTLP_*` variables of `kuma-dp` are used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub env: Option<Env>,
 }
@@ -30,10 +30,10 @@ pub struct MeshOpenTelemetryBackend {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CollectorEndpoint {
-    /// An IP address or a name; absent means on the node.
+    /// The IP address or DNS name. Default: the node of the proxy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// A port; absent means 4317.
+    /// The port of the collector. Default: `4317`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<i32>,
     /// A path before `v1/<signal>`, for HTTP.
@@ -77,15 +77,15 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Env {
-    /// Whether it counts.
+    /// Whether the variables are ignored, used if present, or required. Default: `Optional`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Optional"))]
     pub mode: Option<EnvMode>,
-    /// Who wins.
+    /// Whether the variables or this resource take precedence. Default: `EnvFirst`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "EnvFirst"))]
     pub precedence: Option<EnvPrecedence>,
-    /// Whether it may differ by signal; absent means yes.
+    /// Allows separate variables for logs, metrics and traces. Default: `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_signal_overrides: Option<bool>,
 }

@@ -16,15 +16,15 @@ use crate::identifiers::names::{is_dns_name, is_ip};
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshPassthrough.
+/// Controls which addresses outside the mesh workloads can reach with transparent proxying.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshPassthrough {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// The conf.
+    /// The configuration to apply.
     pub default: PassthroughConf,
 }
 
@@ -44,10 +44,10 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PassthroughConf {
-    /// Which; absent means those that match.
+    /// Allows all outside destinations, those in `appendMatch`, or none. Default: `Matched`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub passthrough_mode: Option<PassthroughMode>,
-    /// Destinations; policies add to one another.
+    /// The allowed destinations. The lists of all policies that apply are combined.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub append_match: Option<Vec<PassthroughMatch>>,
 }
@@ -85,15 +85,15 @@ text_enum! {
 /// A destination outside the mesh.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PassthroughMatch {
-    /// What it is named by.
+    /// The type of `value`.
     #[serde(rename = "type")]
     pub kind: PassthroughMatchType,
-    /// The name, address or range.
+    /// A domain such as `*.example.com`, an IP address, or a CIDR range.
     pub value: String,
     /// The port; absent means any. A domain without a wildcard needs one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
-    /// The protocol.
+    /// The protocol that the workload uses. For HTTPS it is `tls`.
     #[serde(default = "tcp")]
     #[schemars(extend("default" = "tcp"))]
     pub protocol: PassthroughProtocol,

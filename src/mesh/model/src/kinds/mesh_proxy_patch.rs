@@ -13,16 +13,16 @@ use crate::codec::Codec;
 
 mod rules;
 
-/// Spec of a MeshProxyPatch.
+/// Changes the generated Envoy configuration, after all other policies.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct MeshProxyPatch {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// The conf.
+    /// The configuration to apply.
     pub default: ProxyPatchConf,
 }
 
@@ -30,7 +30,7 @@ pub struct MeshProxyPatch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ProxyPatchConf {
-    /// The changes; policies add to one another.
+    /// The changes, in order. Each sets exactly one field. The lists of all policies that apply are combined.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub append_modifications: Option<Vec<Modification>>,
 }
@@ -39,19 +39,19 @@ pub struct ProxyPatchConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Modification {
-    /// Of clusters.
+    /// Changes Envoy clusters.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterMod>,
-    /// Of listeners.
+    /// Changes Envoy listeners.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listener: Option<ListenerMod>,
-    /// Of network filters.
+    /// Changes the network filters of listeners.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_filter: Option<FilterMod>,
-    /// Of HTTP filters.
+    /// Changes the HTTP filters of listeners.
     #[serde(rename = "httpFilter", skip_serializing_if = "Option::is_none")]
     pub http_filter: Option<FilterMod>,
-    /// Of virtual hosts.
+    /// Changes the virtual hosts of route configurations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub virtual_host: Option<VirtualHostMod>,
 }
@@ -95,14 +95,14 @@ text_enum! {
 /// An operation of a JSON patch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct JsonPatch {
-    /// What is done.
+    /// The JSON Patch operation.
     pub op: PatchOp,
-    /// Where.
+    /// A JSON pointer to the field, such as `/connectTimeout`.
     pub path: String,
-    /// With what.
+    /// The value for `add` and `replace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// From where.
+    /// A JSON pointer to the source of `move` and `copy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
 }
@@ -111,16 +111,16 @@ pub struct JsonPatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterMod {
-    /// Which; absent means all.
+    /// Selects the Envoy resources to change. Default: all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<ClusterMatch>,
-    /// What is done.
+    /// The type of the change.
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
-    /// With what: YAML of the Envoy message.
+    /// The Envoy resource to add, or the fields to merge, as YAML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// How, instead of a value.
+    /// JSON Patch operations for `Patch`, instead of `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
@@ -129,10 +129,10 @@ pub struct ClusterMod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ClusterMatch {
-    /// Those that this generator made.
+    /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// Those of this name.
+    /// The name in Envoy's configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
@@ -141,16 +141,16 @@ pub struct ClusterMatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ListenerMod {
-    /// Which; absent means all.
+    /// Selects the Envoy resources to change. Default: all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<ListenerMatch>,
-    /// What is done.
+    /// The type of the change.
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
-    /// With what: YAML of the Envoy message.
+    /// The Envoy resource to add, or the fields to merge, as YAML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// How, instead of a value.
+    /// JSON Patch operations for `Patch`, instead of `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
@@ -159,13 +159,13 @@ pub struct ListenerMod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ListenerMatch {
-    /// Those that this generator made.
+    /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// Those of this name.
+    /// The name in Envoy's configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Those with these tags.
+    /// The tags that a listener must have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<BTreeMap<String, String>>,
 }
@@ -174,16 +174,16 @@ pub struct ListenerMatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMod {
-    /// Which; absent means all.
+    /// Selects the Envoy resources to change. Default: all.
     #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
     pub matched: Option<FilterMatch>,
-    /// What is done.
+    /// The type of the change.
     #[schemars(extend("enum" = ["Remove", "Patch", "AddFirst", "AddBefore", "AddAfter", "AddLast"]))]
     pub operation: ModOperation,
-    /// With what: YAML of the Envoy message.
+    /// The Envoy resource to add, or the fields to merge, as YAML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// How, instead of a value.
+    /// JSON Patch operations for `Patch`, instead of `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
@@ -192,16 +192,16 @@ pub struct FilterMod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FilterMatch {
-    /// Those of listeners that this generator made.
+    /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// Those of this name.
+    /// The name in Envoy's configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Those of listeners of this name.
+    /// The name of the listener that has the filter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listener_name: Option<String>,
-    /// Those of listeners with these tags.
+    /// The tags that this listener must have.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listener_tags: Option<BTreeMap<String, String>>,
 }
@@ -211,16 +211,16 @@ pub struct FilterMatch {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("required" = ["match", "operation"]))]
 pub struct VirtualHostMod {
-    /// Which.
+    /// Selects the virtual hosts to change.
     #[serde(rename = "match", default)]
     pub matched: VirtualHostMatch,
-    /// What is done.
+    /// The type of the change.
     #[schemars(extend("enum" = ["Add", "Remove", "Patch"]))]
     pub operation: ModOperation,
-    /// With what: YAML of the Envoy message.
+    /// The Envoy resource to add, or the fields to merge, as YAML.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// How, instead of a value.
+    /// JSON Patch operations for `Patch`, instead of `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_patches: Option<Vec<JsonPatch>>,
 }
@@ -229,13 +229,13 @@ pub struct VirtualHostMod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct VirtualHostMatch {
-    /// Those of listeners that this generator made.
+    /// The part of the configuration, such as `inbound`, `outbound` or `transparent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
-    /// Those of this name.
+    /// The name in Envoy's configuration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Those of route configurations of this name.
+    /// The name of the route configuration that has the virtual host.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route_configuration_name: Option<String>,
 }

@@ -13,18 +13,18 @@ use crate::codec::{Codec, Document};
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshRateLimit.
+/// Limits the rate of requests and connections that each proxy accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRateLimit {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Limits of calls that they make.
+    /// Accepted for compatibility with Kuma, but has no effect. Use `rules`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<RateLimitConf>>,
-    /// Limits of calls that they take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<Rule<RateLimitConf>>,
 }
@@ -42,10 +42,10 @@ pub struct RateLimitConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Local {
-    /// Of HTTP requests.
+    /// Limits HTTP requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<LocalHttp>,
-    /// Of connections.
+    /// Limits new TCP connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<LocalTcp>,
 }
@@ -54,13 +54,13 @@ pub struct Local {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalHttp {
-    /// Whether it is switched off.
+    /// Disables the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// How many.
+    /// The allowed rate of requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_rate: Option<Rate>,
-    /// The answer to those above it.
+    /// The response to requests above the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on_rate_limit: Option<OnRateLimit>,
 }
@@ -69,10 +69,10 @@ pub struct LocalHttp {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct LocalTcp {
-    /// Whether it is switched off.
+    /// Disables the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
-    /// How many.
+    /// The allowed rate of new connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_rate: Option<Rate>,
 }
@@ -82,9 +82,9 @@ pub struct LocalTcp {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Rate {
-    /// The number.
+    /// The number that is allowed in each interval.
     pub num: u32,
-    /// The time.
+    /// The length of the interval.
     pub interval: GoDuration,
 }
 
@@ -92,10 +92,10 @@ pub struct Rate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct OnRateLimit {
-    /// Its status; absent means 429.
+    /// The status code of the response. Default: `429`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u32>,
-    /// Its headers.
+    /// The headers of the response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub headers: Option<HeaderAdditions>,
 }

@@ -15,15 +15,15 @@ use crate::codec::Codec;
 
 mod rules;
 
-/// Spec of a MeshRetry.
+/// Retries failed requests and connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRetry {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Confs by destination.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<To<RetryConf>>,
 }
@@ -32,13 +32,13 @@ pub struct MeshRetry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RetryConf {
-    /// Of connections.
+    /// Retries of TCP connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpRetry>,
-    /// Of HTTP requests.
+    /// Retries of HTTP requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpRetry>,
-    /// Of gRPC requests.
+    /// Retries of gRPC requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grpc: Option<GrpcRetry>,
 }
@@ -47,7 +47,7 @@ pub struct RetryConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TcpRetry {
-    /// Attempts to connect.
+    /// The maximum number of attempts to connect, including the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connect_attempt: Option<u32>,
 }
@@ -56,31 +56,34 @@ pub struct TcpRetry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpRetry {
-    /// How many; 0 configures none.
+    /// The maximum number of retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_retries: Option<u32>,
     /// Timeout of each attempt; 0 means none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout: Option<GoDuration>,
-    /// Time between attempts.
+    /// The random delay before a retry. It grows exponentially.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub back_off: Option<BackOff>,
-    /// Time between attempts when the server names it.
+    /// Takes the delay before a retry from a response header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_limited_back_off: Option<RateLimitedBackOff>,
-    /// What counts as a failure.
+    /// The failures to retry: status codes such as `"503"`, `5xx`, `GatewayError`, `Reset`, `Retriable4xx`,
+    /// `ConnectFailure`, `EnvoyRatelimited`, `RefusedStream` or `Http3PostConnectFailure`. Items such as
+    /// `HttpMethodGet` restrict the methods. If absent, requests that were not sent are retried, and GET, HEAD and
+    /// OPTIONS also after 502, 503 and 504.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<Vec<String>>,
-    /// Responses that count as failures by their headers.
+    /// Retries a request if its response has one of these headers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retriable_response_headers: Option<Vec<HeaderMatch>>,
-    /// Requests that may be tried again by their headers.
+    /// Retries only requests that have one of these headers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retriable_request_headers: Option<Vec<HeaderMatch>>,
-    /// Endpoints that are not tried again.
+    /// The endpoints that a retry avoids.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_selection: Option<Vec<HostSelection>>,
-    /// Attempts to find an endpoint.
+    /// The maximum number of attempts to find an endpoint that is not avoided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_selection_max_attempts: Option<i64>,
 }
@@ -89,19 +92,19 @@ pub struct HttpRetry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GrpcRetry {
-    /// How many; 0 configures none.
+    /// The maximum number of retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub num_retries: Option<u32>,
     /// Timeout of each attempt; 0 means none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout: Option<GoDuration>,
-    /// Time between attempts.
+    /// The random delay before a retry. It grows exponentially.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub back_off: Option<BackOff>,
-    /// Time between attempts when the server names it.
+    /// Takes the delay before a retry from a response header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_limited_back_off: Option<RateLimitedBackOff>,
-    /// What counts as a failure.
+    /// The gRPC status codes to retry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_on: Option<Vec<GrpcRetryOn>>,
 }
@@ -126,10 +129,10 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackOff {
-    /// The first.
+    /// The base of the delay. Default: `25ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base_interval: Option<GoDuration>,
-    /// The greatest.
+    /// The maximum delay. Default: 10 times the base.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_interval: Option<GoDuration>,
 }
@@ -138,10 +141,10 @@ pub struct BackOff {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RateLimitedBackOff {
-    /// Headers in which the server names it.
+    /// The response headers that say when to retry, in order of preference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reset_headers: Option<Vec<ResetHeader>>,
-    /// The greatest.
+    /// The maximum delay that a server can ask for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_interval: Option<GoDuration>,
 }
@@ -159,10 +162,10 @@ text_enum! {
 /// A header in which the server names a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResetHeader {
-    /// Its name.
+    /// The name of the header, such as `retry-after`.
     #[schemars(length(min = 1, max = 256), pattern(super::headers::NAME_PATTERN))]
     pub name: String,
-    /// How it names it.
+    /// The format of its value.
     pub format: ResetFormat,
 }
 
@@ -182,12 +185,12 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostSelection {
-    /// Which.
+    /// Which endpoints to avoid.
     pub predicate: HostPredicate,
-    /// For `OmitHostsWithTags`.
+    /// For `OmitHostsWithTags`: the tags of the endpoints to avoid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tags: Option<BTreeMap<String, String>>,
-    /// For `OmitPreviousPriorities`: after how many attempts priorities are weighed anew.
+    /// For `OmitPreviousPriorities`: the number of attempts after which priorities are recalculated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 2))]
     pub update_frequency: Option<i32>,

@@ -11,7 +11,7 @@ use crate::meta::Labels;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshScope.
+/// Limits the services that a proxy can call, which keeps its configuration small. Not in Kuma.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshScope {
@@ -27,7 +27,8 @@ pub struct MeshScope {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ScopeConf {
-    /// How the services are chosen. Required.
+    /// `All` services, those `Matched` by `refs`, or those that the proxy is `Permitted` to call by
+    /// MeshTrafficPermissions. Required.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ScopeMode>,
     /// Services by labels. Required for `Matched`. For `Permitted`, they are added to the permitted services.

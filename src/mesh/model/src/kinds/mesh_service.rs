@@ -41,19 +41,19 @@ impl Default for ServiceState {
     }
 }
 
-/// Spec of a MeshService.
+/// A service in the mesh, and the proxies that get its calls. The control plane usually generates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshService {
-    /// Whether it has a healthy endpoint; kept by the control plane.
+    /// Whether the service has a healthy endpoint. The control plane sets this.
     #[schemars(extend("default" = "Unavailable"))]
     pub state: ServiceState,
-    /// The dataplanes behind it.
+    /// The Dataplanes that get its calls.
     pub selector: MeshServiceSelector,
-    /// Its ports.
+    /// The ports that workloads call.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<MeshServicePort>,
-    /// Who its dataplanes are; kept by the control plane.
+    /// The identities that callers accept from its proxies. The control plane sets this.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "null_as_empty")]
     pub identities: Vec<ServiceIdentity>,
 }
@@ -90,7 +90,7 @@ pub struct MeshServiceSelector {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DataplaneRef {
-    /// Its stored name.
+    /// The name of the Dataplane; on Kubernetes `pod.namespace`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
 }
@@ -100,15 +100,15 @@ pub struct DataplaneRef {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["port"]))]
 pub struct MeshServicePort {
-    /// Its name.
+    /// The name by which `sectionName` of a policy refers to the port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Its number.
+    /// The port number.
     pub port: i32,
-    /// The inbound behind it: a port or a name. Absent matches nothing.
+    /// The port or name of the inbound that gets the calls. Without it, no inbound does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_port: Option<IntOrString>,
-    /// Its protocol.
+    /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "is_default")]
     #[schemars(extend("default" = "tcp"))]
     pub app_protocol: String,
@@ -150,31 +150,31 @@ text_enum! {
 /// Who a dataplane of a service is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ServiceIdentity {
-    /// Its type.
+    /// The type of the identity.
     #[serde(rename = "type")]
     pub kind: ServiceIdentityType,
-    /// Its value.
+    /// The SPIFFE ID or service tag.
     pub value: String,
 }
 
 /// Status of a MeshService.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshServiceStatus {
-    /// Its hostnames.
+    /// The DNS names of the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<Address>,
-    /// Its virtual addresses.
+    /// The virtual IP addresses of the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub vips: Vec<Vip>,
-    /// Whether all of its dataplanes take mTLS.
+    /// Whether all of its proxies accept mTLS.
     pub tls: MeshServiceTls,
-    /// What generators made of it.
+    /// The result of each HostnameGenerator that selects the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostname_generators: Vec<HostnameGeneratorStatus>,
-    /// Numbers of its dataplanes.
+    /// The numbers of its proxies, by state.
     pub dataplane_proxies: DataplaneProxies,
-    /// The endpoints of its Kubernetes Service; see [`ServiceEndpoints::of`]. Kuma does not have this field.
+    /// The endpoints of its Kubernetes Service. Not in Kuma.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<ServiceEndpoints>,
 }
@@ -190,7 +190,7 @@ text_enum! {
 }
 
 /// Whether mTLS can be used.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshServiceTls {
     /// Absent before the first evaluation.
@@ -199,7 +199,7 @@ pub struct MeshServiceTls {
 }
 
 /// Numbers of dataplanes behind a service; zeros are left out.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DataplaneProxies {
     /// Connected to the control plane.
@@ -208,7 +208,7 @@ pub struct DataplaneProxies {
     /// With every port of the service ready.
     #[serde(skip_serializing_if = "is_default")]
     pub healthy: u32,
-    /// All.
+    /// The total number.
     #[serde(skip_serializing_if = "is_default")]
     pub total: u32,
 }

@@ -10,15 +10,15 @@ use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshTCPRoute.
+/// Sends the TCP connections to a service to other services, by weight.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTcpRoute {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Routes by destination.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1))]
     pub to: Vec<TcpRouteTo>,
@@ -29,7 +29,7 @@ pub struct MeshTcpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct TcpRouteTo {
-    /// The destination.
+    /// The destination of the calls that this item applies to.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// At most one rule; none means the destination itself.
@@ -50,7 +50,7 @@ pub struct TcpRouteRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TcpRouteRuleConf {
-    /// The destinations with their shares.
+    /// The services that get the connections, by weight.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_refs: Option<Vec<BackendRef>>,
 }

@@ -12,18 +12,18 @@ use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshTimeout.
+/// Sets the timeouts of connections, requests and streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTimeout {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// Timeouts of calls that they make.
+    /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<TimeoutTo>,
-    /// Timeouts of calls that they take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<TimeoutRule>,
 }
@@ -33,10 +33,10 @@ pub struct MeshTimeout {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["targetRef"]))]
 pub struct TimeoutTo {
-    /// The destination.
+    /// The destination of the calls that this item applies to.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
-    /// The timeouts.
+    /// The timeouts. `0s` disables one.
     pub default: TimeoutConf,
 }
 
@@ -44,10 +44,10 @@ pub struct TimeoutTo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TimeoutRule {
-    /// The calls; none means all.
+    /// The rule applies to calls that match any item. Default: all calls.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub matches: Vec<Match>,
-    /// The timeouts.
+    /// The timeouts. `0s` disables one.
     pub default: TimeoutConf,
 }
 
@@ -55,13 +55,13 @@ pub struct TimeoutRule {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TimeoutConf {
-    /// TCP connect timeout.
+    /// The timeout for opening a TCP connection. If absent, 5 seconds, or 3 between zones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_timeout: Option<GoDuration>,
-    /// Until an unused connection is closed.
+    /// Closes a connection that was idle for this long. Default: `1h`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_timeout: Option<GoDuration>,
-    /// Timeouts of HTTP.
+    /// Timeouts for HTTP and gRPC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpTimeouts>,
 }
@@ -70,19 +70,19 @@ pub struct TimeoutConf {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HttpTimeouts {
-    /// Of a whole request.
+    /// The time from the end of a request to the end of its response, including retries. Default: `15s` in `to`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_timeout: Option<GoDuration>,
-    /// Of a stream without activity.
+    /// Resets a request or stream without activity for this long. If absent, at least 30 minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_idle_timeout: Option<GoDuration>,
-    /// Of a stream.
+    /// The maximum lifetime of a request or stream. Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stream_duration: Option<GoDuration>,
-    /// Of a connection.
+    /// Drains and closes a connection of this age.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_connection_duration: Option<GoDuration>,
-    /// Until the headers of a request have arrived.
+    /// The timeout for receiving the headers of a request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request_headers_timeout: Option<GoDuration>,
 }

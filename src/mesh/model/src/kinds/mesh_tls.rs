@@ -12,15 +12,15 @@ use crate::codec::Codec;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshTLS.
+/// Sets whether proxies also accept plaintext, and which TLS versions and ciphers they use.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTls {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// What their inbounds take.
+    /// The configuration for incoming traffic.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<TlsRule>,
 }
@@ -29,7 +29,7 @@ pub struct MeshTls {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TlsRule {
-    /// What inbounds take.
+    /// The TLS settings.
     pub default: TlsConf,
 }
 
@@ -65,13 +65,13 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TlsConf {
-    /// Versions.
+    /// The allowed TLS versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_version: Option<TlsVersionRange>,
-    /// Ciphers of TLS 1.2.
+    /// The allowed cipher suites of TLS 1.2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_ciphers: Option<Vec<TlsCipher>>,
-    /// Whether plaintext is taken; absent means no.
+    /// `Strict` accepts only mTLS. `Permissive` also accepts plaintext. Default: `Strict`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<TlsMode>,
 }

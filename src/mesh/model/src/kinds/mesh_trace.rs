@@ -16,15 +16,15 @@ mod rules;
 
 pub use collector_url::CollectorUrl;
 
-/// Spec of a MeshTrace.
+/// Sends traces of HTTP requests to Zipkin, Datadog or an OpenTelemetry collector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrace {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// The conf.
+    /// The configuration to apply.
     pub default: TraceConf,
 }
 
@@ -39,7 +39,7 @@ pub struct TraceConf {
     /// Which calls are traced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sampling: Option<Sampling>,
-    /// Tags of spans.
+    /// Custom tags for each span.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<Tag>>,
 }
@@ -60,16 +60,16 @@ text_enum! {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TraceBackend {
-    /// Which branch counts.
+    /// The type. Set the field of the same name.
     #[serde(rename = "type")]
     pub kind: TraceBackendType,
-    /// For `Zipkin`.
+    /// Sends spans with the Zipkin protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zipkin: Option<Zipkin>,
-    /// For `Datadog`.
+    /// Sends spans to a Datadog agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub datadog: Option<Datadog>,
-    /// For `OpenTelemetry`.
+    /// Sends spans to an OpenTelemetry collector.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OtelTraceBackend>,
 }
@@ -86,13 +86,13 @@ impl TraceBackend {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct Zipkin {
-    /// Where spans are sent, see [`CollectorUrl`].
+    /// The URL of the collector, such as `http://zipkin:9411/api/v2/spans`.
     pub url: String,
     /// Whether trace ids have 128 bits.
     #[serde(rename = "traceId128bit", skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = false))]
     pub trace_id_128_bit: Option<bool>,
-    /// `httpJson` or `httpProto`.
+    /// The encoding of spans.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "httpJson", "enum" = ["httpJson", "httpProto"]))]
     pub api_version: Option<String>,
@@ -119,7 +119,7 @@ pub struct Datadog {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OtelTraceBackend {
-    /// The collector.
+    /// The MeshOpenTelemetryBackend that describes the collector.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_ref: Option<OtelBackendRef>,
 }
@@ -128,13 +128,13 @@ pub struct OtelTraceBackend {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Sampling {
-    /// Upper bound of all.
+    /// The maximum percentage of requests that are traced, after all other sampling.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overall: Option<IntOrString>,
-    /// Of those that ask for it.
+    /// The percentage of requests with the header `x-client-trace-id` that are traced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<IntOrString>,
-    /// By chance.
+    /// The percentage of other requests that are traced. Quote decimals: `"0.5"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub random: Option<IntOrString>,
 }
@@ -144,12 +144,12 @@ pub struct Sampling {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Tag {
-    /// Its name.
+    /// The name of the tag.
     pub name: String,
-    /// Its value.
+    /// A fixed value. Set either this or `header`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub literal: Option<String>,
-    /// The header with its value.
+    /// Takes the value from a request header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub header: Option<HeaderTag>,
 }
@@ -159,9 +159,9 @@ pub struct Tag {
 #[serde(default)]
 #[schemars(!default)]
 pub struct HeaderTag {
-    /// Its name.
+    /// The name of the header.
     pub name: String,
-    /// The value when it is absent.
+    /// The value if the request has no such header.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
 }

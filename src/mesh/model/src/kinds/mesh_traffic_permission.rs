@@ -11,15 +11,15 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 use crate::{Document, sni};
 
-/// Spec of a MeshTrafficPermission.
+/// Allows and denies calls by the identity of the caller. It needs mTLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrafficPermission {
-    /// The dataplanes that it is for; absent means all.
+    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
-    /// What is allowed and denied.
+    /// Who may call the selected proxies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<TrafficPermissionRule>,
 }
@@ -29,7 +29,7 @@ pub struct MeshTrafficPermission {
 #[serde(default)]
 #[schemars(!default)]
 pub struct TrafficPermissionRule {
-    /// What is allowed and denied.
+    /// The callers. A `deny` in any policy wins, and a caller that no policy allows is denied.
     pub default: TrafficPermissionConf,
 }
 
@@ -40,7 +40,7 @@ pub struct TrafficPermissionConf {
     /// Callers that are denied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deny: Option<Vec<Match>>,
-    /// Callers that are allowed, and whose denial is only logged.
+    /// Callers that are allowed but recorded as denied, to test a future `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_with_shadow_deny: Option<Vec<Match>>,
     /// Callers that are allowed.

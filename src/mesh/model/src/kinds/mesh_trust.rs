@@ -16,15 +16,15 @@ use crate::violation::Violations;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// Spec of a MeshTrust.
+/// The CAs that proxies trust for a trust domain. A MeshIdentity usually generates it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct MeshTrust {
-    /// Its authorities.
+    /// The trusted CAs.
     #[schemars(length(min = 1))]
     pub ca_bundles: Vec<CaBundle>,
-    /// The trust domain.
+    /// The trust domain of the SPIFFE IDs that these CAs may sign.
     #[schemars(length(max = 253))]
     pub trust_domain: String,
 }
@@ -47,10 +47,10 @@ text_enum! {
 /// An authority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CaBundle {
-    /// Its form.
+    /// The encoding of the certificate.
     #[serde(rename = "type")]
     pub kind: CaBundleType,
-    /// For `Pem`.
+    /// The certificate of the CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pem: Option<Pem>,
 }
@@ -67,12 +67,12 @@ impl CaBundle {
 #[serde(default)]
 #[schemars(!default)]
 pub struct Pem {
-    /// The text.
+    /// The certificate as PEM.
     pub value: String,
 }
 
 /// Status of a MeshTrust.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshTrustStatus {
     /// The MeshIdentity that it was made from.
@@ -81,7 +81,7 @@ pub struct MeshTrustStatus {
 }
 
 /// Where a MeshTrust comes from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TrustOrigin {
     /// Identifier of the MeshIdentity.

@@ -12,15 +12,15 @@ use crate::identifiers::names::{is_host, is_unspecified};
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
-/// Spec of a MeshZoneAddress.
+/// The address at which other zones reach the ingress of a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(!default)]
 pub struct MeshZoneAddress {
-    /// An IP address or a name.
+    /// The IP address or DNS name that other zones connect to.
     #[schemars(length(min = 1))]
     pub address: String,
-    /// A port.
+    /// The port that other zones connect to.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
 }

@@ -25,7 +25,7 @@ text_enum! {
 pub struct OtelBackendRef {
     /// Always `MeshOpenTelemetryBackend`.
     pub kind: OtelBackendKind,
-    /// Labels that the backend must have; the oldest one that has them counts.
+    /// The labels that the backend must have. If several match, the oldest is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
 }

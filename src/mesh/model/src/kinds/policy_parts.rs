@@ -13,10 +13,10 @@ use crate::violation::Violations;
 #[schemars(extend("required" = ["targetRef"]))]
 #[schemars(bound = "C: Default + JsonSchema")]
 pub struct To<C> {
-    /// The destination.
+    /// The destination of the calls that this item applies to.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
-    /// The conf.
+    /// The configuration to apply.
     pub default: C,
 }
 
@@ -25,10 +25,10 @@ pub struct To<C> {
 #[serde(default, bound(deserialize = "C: Default + Deserialize<'de>"))]
 #[schemars(bound = "C: Default + JsonSchema")]
 pub struct Rule<C> {
-    /// The calls; none means all.
+    /// The rule applies to calls that match any item. Default: all calls.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub matches: Vec<Match>,
-    /// The conf.
+    /// The configuration to apply.
     pub default: C,
 }
 

@@ -30,7 +30,7 @@ macro_rules! proto_enum {
             }
         }
 
-        $crate::schema::scalar_schema!($name, {"type": "string"});
+        $crate::schema::scalar_schema!($name, {"type": "string", "oneOf": [$({"const": $text}),+]});
 
         impl ::serde::Serialize for $name {
             fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -140,6 +140,8 @@ impl From<Timestamp> for ProtoTime {
         Self(time)
     }
 }
+
+crate::schema::scalar_schema!(ProtoTime, {"type": "string", "format": "date-time"});
 
 impl Serialize for ProtoTime {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

@@ -1,5 +1,6 @@
 //! Codecs of typed kinds, made from what each kind says of itself.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -10,7 +11,7 @@ use crate::schema::Schema;
 use crate::violation::Violations;
 
 /// The spec of a kind: its schema and its rules.
-pub(crate) trait SpecType: DeserializeOwned + Serialize + Send + Sync + 'static {
+pub(crate) trait SpecType: DeserializeOwned + Serialize + JsonSchema + Send + Sync + 'static {
     /// Its schema; `None` for kinds that users cannot write.
     fn schema() -> Option<&'static Schema> {
         None
@@ -29,6 +30,8 @@ pub(crate) trait SpecType: DeserializeOwned + Serialize + Send + Sync + 'static 
 pub(crate) const fn plain<T: SpecType>() -> Codec {
     Codec {
         shape: T::schema,
+        describe: T::json_schema,
+        describe_status: Value::json_schema,
         default: |raw| {
             if let Some(schema) = T::schema() {
                 schema.fill(raw);
@@ -54,9 +57,14 @@ pub(crate) const fn plain<T: SpecType>() -> Codec {
 pub(crate) const fn with_status<T, S>() -> Codec
 where
     T: SpecType,
-    S: DeserializeOwned + Serialize + Send + Sync + 'static,
+    S: DeserializeOwned + Serialize + JsonSchema + Send + Sync + 'static,
 {
-    Codec { decode_status: |raw| decode_field::<S>("status", raw), restore_status: restore::<S>, ..plain::<T>() }
+    Codec {
+        decode_status: |raw| decode_field::<S>("status", raw),
+        restore_status: restore::<S>,
+        describe_status: S::json_schema,
+        ..plain::<T>()
+    }
 }
 
 /// A codec of a protobuf-born kind: `null` means absent, and the schema only says which fields exist.

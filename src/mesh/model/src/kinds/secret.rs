@@ -23,11 +23,11 @@ pub fn is_internal(key: &crate::Key) -> bool {
     key.kind == crate::registry::GLOBAL_SECRET && [ZONE_MEMBERSHIP, CONTROL_PLANE_CA].contains(&&*key.name)
 }
 
-/// Spec of a Secret or a GlobalSecret.
+/// Keys, certificates and other data that only administrators can read.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
 pub struct Secret {
-    /// The value; absent when the secret has none.
+    /// The value in base64.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub data: Option<SecretBytes>,

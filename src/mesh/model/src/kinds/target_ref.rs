@@ -39,13 +39,13 @@ impl Default for RefKind {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct TargetRef {
-    /// What it points at.
+    /// The kind of the target.
     #[schemars(extend("enum" = BACKEND_TEXTS))]
     pub kind: RefKind,
-    /// Labels that the target must have; absent and empty both mean all of the kind.
+    /// The labels that the target must have, such as `kuma.io/display-name` for its name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// A section of the target: an inbound or a port.
+    /// The name of one inbound or port of the target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
 }
@@ -78,7 +78,7 @@ pub struct BackendRef {
     /// The destination.
     #[serde(flatten)]
     pub target: TargetRef,
-    /// Its share relative to the weights of its neighbours.
+    /// Its share of the traffic, relative to the other weights in the list.
     #[serde(default = "one")]
     #[schemars(range(min = 0, max = u32::MAX), extend("default" = 1, "format" = null))]
     pub weight: u32,

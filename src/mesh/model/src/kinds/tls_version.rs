@@ -27,11 +27,11 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct TlsVersionRange {
-    /// The lowest.
+    /// The lowest TLS version.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "TLSAuto"))]
     pub min: Option<TlsVersion>,
-    /// The highest.
+    /// The highest TLS version.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "TLSAuto"))]
     pub max: Option<TlsVersion>,

@@ -7,28 +7,28 @@ use super::registered::{SpecType, with_status};
 use crate::codec::Codec;
 use crate::schema::derive_schema;
 
-/// Spec of a Workload: nothing.
+/// A group of Dataplanes that run the same application. The control plane generates it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Workload {}
 
 /// Status of a Workload.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkloadStatus {
-    /// Numbers of its dataplanes.
+    /// The numbers of its proxies, by state.
     pub dataplane_proxies: WorkloadProxies,
 }
 
 /// Numbers of dataplanes of a workload; all are always shown.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WorkloadProxies {
     /// Connected to the control plane.
     pub connected: u32,
     /// With a ready inbound.
     pub healthy: u32,
-    /// All.
+    /// The total number.
     pub total: u32,
 }
 

@@ -7,11 +7,11 @@ use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 use crate::schema::derive_schema;
 
-/// Spec of a Zone.
+/// A zone of a global control plane. It is created when the zone first connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Zone {
-    /// Whether its resources are passed on to other zones; absent means yes.
+    /// Whether other zones may use its services. Default: `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
 }

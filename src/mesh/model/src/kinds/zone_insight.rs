@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, ProtoTime, is_default, u64_text};
@@ -10,8 +11,8 @@ use crate::codec::Codec;
 use crate::key::Key;
 use crate::registry::ZONE_INSIGHT;
 
-/// Spec of a ZoneInsight.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The connections and the version of a zone control plane.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ZoneInsight {
     /// Connections of the zone to global control planes, oldest first.
@@ -46,7 +47,7 @@ impl ZoneInsight {
 }
 
 /// One connection of a zone to a global control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsSubscription {
     /// Its identifier.
@@ -61,13 +62,13 @@ pub struct KdsSubscription {
     /// When it was closed.
     #[serde(alias = "disconnect_time", skip_serializing_if = "Option::is_none")]
     pub disconnect_time: Option<ProtoTime>,
-    /// What was exchanged.
+    /// Statistics of the configuration updates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<KdsSubscriptionStatus>,
     /// What the zone runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ZoneVersion>,
-    /// Grows while the stream lives.
+    /// A counter that increases while the connection is open.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub generation: u32,
     /// The configuration of the zone control plane, as JSON text.
@@ -89,10 +90,10 @@ impl KdsSubscription {
 }
 
 /// What a subscription exchanged.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsSubscriptionStatus {
-    /// When something was last exchanged.
+    /// The time of the last update.
     #[serde(alias = "last_update_time", skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<ProtoTime>,
     /// All types together.
@@ -104,22 +105,25 @@ pub struct KdsSubscriptionStatus {
 }
 
 /// Counters of one type.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsServiceStats {
     /// Responses that were sent.
     #[serde(alias = "responses_sent", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_sent: u64,
     /// Responses that were acknowledged.
     #[serde(alias = "responses_acknowledged", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_acknowledged: u64,
     /// Responses that were rejected.
     #[serde(alias = "responses_rejected", with = "u64_text", skip_serializing_if = "is_default")]
+    #[schemars(with = "String")]
     pub responses_rejected: u64,
 }
 
 /// What a zone runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ZoneVersion {
     /// Its control plane.
@@ -128,7 +132,7 @@ pub struct ZoneVersion {
 }
 
 /// A version of the control plane.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KumaCpVersion {
     /// Version number.
@@ -143,13 +147,13 @@ pub struct KumaCpVersion {
     /// When it was built.
     #[serde(alias = "build_date", skip_serializing_if = "String::is_empty")]
     pub build_date: String,
-    /// Whether it goes with the global control plane.
+    /// Whether the version is compatible with the global control plane.
     #[serde(alias = "kuma_cp_global_compatible", skip_serializing_if = "is_default")]
     pub kuma_cp_global_compatible: bool,
 }
 
 /// Which global instance holds which admin stream.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EnvoyAdminStreams {
     /// For configuration dumps.
@@ -164,7 +168,7 @@ pub struct EnvoyAdminStreams {
 }
 
 /// The last health check of a zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct HealthCheck {
     /// When it arrived.
@@ -173,7 +177,7 @@ pub struct HealthCheck {
 }
 
 /// The streams of a zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsStreams {
     /// For clusters.
@@ -194,7 +198,7 @@ pub struct KdsStreams {
 }
 
 /// One stream.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KdsStream {
     /// The global instance that holds it.

@@ -1,4 +1,5 @@
-//! Schemas that `schemars` derives from Rust types. Doc comments become the descriptions in CRDs.
+//! Schemas that `schemars` derives from Rust types. Doc comments become the descriptions in CRDs, in the OpenAPI
+//! document and in the manual, which shows a last sentence `Default: 5s.` as the default of the field.
 //!
 //! Most structs have `#[serde(default)]`, so that stored resources stay readable. `#[schemars(!default)]` on such a struct
 //! requires of users all fields that are not an `Option`.
@@ -25,6 +26,10 @@ macro_rules! derive_schema {
 macro_rules! scalar_schema {
     ($name:ty, $schema:tt) => {
         impl ::schemars::JsonSchema for $name {
+            fn inline_schema() -> bool {
+                true
+            }
+
             fn schema_name() -> ::std::borrow::Cow<'static, str> {
                 stringify!($name).into()
             }

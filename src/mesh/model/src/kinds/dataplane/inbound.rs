@@ -25,31 +25,31 @@ proto_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Inbound {
-    /// Port of the proxy.
+    /// The port on which the proxy accepts calls.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
-    /// Port of the workload; 0 means the same.
+    /// The port on which the application listens. Default: the value of `port`.
     #[serde(alias = "service_port", deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub service_port: u32,
-    /// Address of the workload; empty means the default.
+    /// The address of the application. If absent, `127.0.0.1`, or with transparent proxying the inbound's address.
     #[serde(alias = "service_address", skip_serializing_if = "String::is_empty")]
     pub service_address: String,
-    /// Address of the inbound; empty means the proxy's.
+    /// The address on which the proxy accepts calls. Default: `networking.address`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Health as reported by who manages the workload.
+    /// The health of the application, as reported by a probe or an external system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<InboundHealth>,
-    /// How the proxy checks the workload.
+    /// Lets the proxy check the health of the application.
     #[serde(alias = "service_probe", skip_serializing_if = "Option::is_none")]
     pub service_probe: Option<ServiceProbe>,
-    /// Whether it takes traffic.
+    /// Only a `Ready` inbound gets calls.
     #[serde(skip_serializing_if = "is_default")]
     pub state: InboundState,
-    /// Its name.
+    /// The name by which `sectionName` of a policy and `targetPort` of a MeshService refer to the inbound.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its protocol.
+    /// `tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub protocol: String,
 }
@@ -107,27 +107,27 @@ pub struct InboundHealth {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceProbe {
-    /// Time between checks.
+    /// The time between checks, such as `5s`. The settings `dpServer.hds.checkDefaults` have the defaults of a probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<ProtoDuration>,
-    /// Time until a check has failed.
+    /// The timeout of a check, such as `2s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<ProtoDuration>,
-    /// Failures until it is unhealthy.
+    /// The number of failed checks after which the inbound is unhealthy.
     #[serde(
         alias = "unhealthy_threshold",
         deserialize_with = "proto_json::u32_value",
         skip_serializing_if = "Option::is_none"
     )]
     pub unhealthy_threshold: Option<u32>,
-    /// Successes until it is healthy.
+    /// The number of successful checks after which it is healthy again.
     #[serde(
         alias = "healthy_threshold",
         deserialize_with = "proto_json::u32_value",
         skip_serializing_if = "Option::is_none"
     )]
     pub healthy_threshold: Option<u32>,
-    /// Check by a TCP connection.
+    /// Set it to `{}` to check by opening a TCP connection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tcp: Option<TcpProbe>,
 }

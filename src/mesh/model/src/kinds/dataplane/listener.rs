@@ -34,19 +34,19 @@ proto_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Listener {
-    /// What it does.
+    /// `ZoneIngress` accepts calls from other zones. `ZoneEgress` forwards calls to external services.
     #[serde(rename = "type", skip_serializing_if = "is_default")]
     pub kind: ListenerType,
-    /// Its address.
+    /// The address on which the proxy listens.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub address: String,
-    /// Its port.
+    /// The port on which the proxy listens.
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
-    /// Its name.
+    /// The name by which `sectionName` of a policy refers to the listener.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Whether it takes traffic.
+    /// Only a `Ready` listener gets calls.
     #[serde(skip_serializing_if = "is_default")]
     pub state: ListenerState,
     /// Where other zones reach this zone ingress. A Universal zone publishes it as a MeshZoneAddress. Not in Kuma.

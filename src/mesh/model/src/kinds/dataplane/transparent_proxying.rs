@@ -37,7 +37,7 @@ pub struct TransparentProxying {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRefs {
-    /// References to them.
+    /// The services that the proxy can call. An empty list means none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refs: Vec<ReachableBackendRef>,
 }
@@ -46,21 +46,21 @@ pub struct ReachableBackendRefs {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReachableBackendRef {
-    /// Its kind.
+    /// `MeshService`, `MeshExternalService` or `MeshMultiZoneService`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub kind: String,
-    /// Its name. Users cannot write it since Kuma 3.0, but stored Dataplanes and those of older zones have it.
+    /// Removed in Kuma 3.0: use `labels`. Only stored Dataplanes and those of older zones have it.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Its Kubernetes namespace. Removed like `name`.
+    /// Removed in Kuma 3.0: use `labels`.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// One of its ports; absent means all.
+    /// One port of the service. Default: all ports.
     #[serde(deserialize_with = "proto_json::u32_value", skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
-    /// Labels that it must have.
+    /// The labels that a service must have.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 }

@@ -14,10 +14,10 @@ const ORIGIN_PATTERN: &str = r"^(\*|https?://[A-Za-z0-9*.-]+(:[0-9]+)?)$";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RouteTimeouts {
-    /// For a request with all its retries.
+    /// The timeout of a request with all its retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<GoDuration>,
-    /// For each attempt.
+    /// The timeout of each attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_request: Option<GoDuration>,
 }
@@ -30,10 +30,10 @@ pub struct RouteRetry {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(inner(range(min = 400, max = 599)))]
     pub codes: Vec<u32>,
-    /// The maximum number of retries; absent means 1.
+    /// The maximum number of retries. Default: `1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempts: Option<u32>,
-    /// The base of the exponential, random delay before a retry; absent means 25ms.
+    /// The base of the exponential, random delay before a retry. Default: `25ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff: Option<GoDuration>,
 }

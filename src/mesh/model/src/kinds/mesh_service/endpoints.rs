@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::MeshServiceStatus;
@@ -13,7 +14,7 @@ use crate::labels::MANAGED_BY;
 use crate::resource::Resource;
 
 /// The Pods in the EndpointSlices of a Service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ServiceEndpoints {
     /// Sorted by name. A Pod can have several entries, with different ports.
@@ -25,7 +26,7 @@ pub struct ServiceEndpoints {
 }
 
 /// A Pod of the Service's namespace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodEndpoint {
     /// `pod.namespace`, which is also the name of its Dataplane.
@@ -60,7 +61,7 @@ impl PodEndpoint {
 }
 
 /// Whether an endpoint gets calls, from best to worst. Only the endpoints with the best state do.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum EndpointState {
     /// It has the condition `ready`.
     Ready,

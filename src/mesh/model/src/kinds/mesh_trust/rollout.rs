@@ -2,6 +2,7 @@
 //!
 //! They are labels without a reserved prefix, because Kuma's control planes and CRDs accept no additional fields.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::MeshTrustStatus;
@@ -25,7 +26,7 @@ pub const ACKNOWLEDGED: &str = "trust.kuma.io/acknowledged";
 pub const TRUSTED_ZONE: &str = "trust.kuma.io/zone";
 
 /// A change of a MeshTrust that proxies have to acknowledge. Only a rotation has more than the first stage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum TrustStage {
     /// The last CA of the MeshTrust is new, and does not issue certificates yet.

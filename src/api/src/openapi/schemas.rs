@@ -1,0 +1,194 @@
+//! The JSON Schemas of request and response bodies.
+
+use model::{Form, Kind, Labels, Scope, registry};
+use schemars::generate::SchemaSettings;
+use schemars::transform::{RecursiveTransform, Transform};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde_json::{Map, Value, json};
+
+use super::operation::{Payload, SchemaFn};
+
+/// The named schemas of the document. They are added when a body refers to them.
+pub(super) struct NamedSchemas {
+    responses: SchemaGenerator,
+    kinds: Map<String, Value>,
+}
+
+impl NamedSchemas {
+    pub(super) fn new() -> Self {
+        let mut settings = SchemaSettings::draft2020_12().for_serialize();
+        settings.definitions_path = "/components/schemas".into();
+        Self { responses: settings.into_generator(), kinds: Map::new() }
+    }
+
+    /// The schema of a response, or of a resource in a request.
+    pub(super) fn of(&mut self, payload: Payload) -> Value {
+        match payload {
+            Payload::Json(schema) => schema(&mut self.responses).to_value(),
+            Payload::Text => json!({"type": "string"}),
+            Payload::Binary => json!({"type": "string", "format": "binary"}),
+            Payload::Input(kind) => {
+                self.named(format!("{kind}Input"), |all| all.with_spec(kind, names(kind, kind.name)))
+            }
+            Payload::Resource(kind) => self.named(kind.name.to_owned(), |all| {
+                let mut schema = all.with_spec(kind, metadata(kind, kind.name));
+                if kind.form == Form::Spec && kind.has_status {
+                    require(&mut schema, "status", inline(kind.codec.describe_status));
+                }
+                schema
+            }),
+            Payload::AnyResource => {
+                let kinds = registry::KINDS.iter().filter(|kind| !kind.short.is_empty());
+                json!({"oneOf": kinds.map(|kind| self.of(Payload::Resource(*kind))).collect::<Value>()})
+            }
+            Payload::Overview(kind) => self.named(kind.overview.to_owned(), |all| {
+                let (mut schema, field) = (metadata(kind, kind.overview), kind.name.to_lowercase());
+                require(&mut schema, &field, all.spec(kind));
+                if let Some(insight) = registry::by_name(kind.insight) {
+                    schema["properties"][format!("{field}Insight")] = all.spec(insight);
+                }
+                schema
+            }),
+            Payload::Page(kind) => self.named(format!("{kind}List"), |all| page(&all.of(Payload::Resource(kind)))),
+            Payload::OverviewPage(kind) => {
+                self.named(format!("{}List", kind.overview), |all| page(&all.of(Payload::Overview(kind))))
+            }
+        }
+    }
+
+    /// The value of `components.schemas`.
+    pub(super) fn finish(mut self) -> Map<String, Value> {
+        for (name, schema) in self.responses.take_definitions(false) {
+            let former = self.kinds.insert(name.clone(), standard(schema));
+            debug_assert!(former.is_none(), "two schemas are named {name}");
+        }
+        self.kinds
+    }
+
+    fn named(&mut self, name: String, make: impl FnOnce(&mut Self) -> Value) -> Value {
+        let reference = json!({"$ref": format!("#/components/schemas/{name}")});
+        if !self.kinds.contains_key(&name) {
+            let schema = make(self);
+            self.kinds.insert(name, schema);
+        }
+        reference
+    }
+
+    fn spec(&mut self, kind: Kind) -> Value {
+        self.named(format!("{kind}Spec"), |_| inline(kind.codec.describe))
+    }
+
+    fn with_spec(&mut self, kind: Kind, mut schema: Value) -> Value {
+        match kind.form {
+            Form::Spec => require(&mut schema, "spec", self.spec(kind)),
+            Form::Proto => {
+                let spec = inline(kind.codec.describe);
+                schema["description"] = spec["description"].clone();
+                for (name, field) in spec["properties"].as_object().into_iter().flatten() {
+                    schema["properties"][name] = field.clone();
+                }
+            }
+        }
+        schema
+    }
+}
+
+/// The schema of a type as it is read, without references. Kinds restrict shared types field by field.
+pub(super) fn inline(schema: SchemaFn) -> Value {
+    let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+    standard(schema(&mut settings.into_generator()).to_value())
+}
+
+/// The fields that identify a resource.
+fn names(kind: Kind, type_name: &str) -> Value {
+    let mut schema = json!({"type": "object", "required": ["type", "name"], "properties": {
+        "type": {"type": "string", "const": type_name},
+        "name": {"type": "string"},
+        "labels": inline(Labels::json_schema),
+    }});
+    if kind.scope == Scope::Mesh {
+        require(&mut schema, "mesh", json!({"type": "string"}));
+    }
+    schema
+}
+
+/// The fields that [`model::document::render`] writes before the spec.
+fn metadata(kind: Kind, type_name: &str) -> Value {
+    let mut schema = names(kind, type_name);
+    for name in ["creationTime", "modificationTime"] {
+        require(&mut schema, name, json!({"type": "string", "format": "date-time"}));
+    }
+    schema["properties"]["kri"] = json!({"type": "string", "description": "Identifies the resource in all zones."});
+    if kind.is_destination {
+        let fields = json!({"port": {"type": "integer"}, "sni": {"type": "string"}});
+        let item = json!({"type": "object", "required": ["port", "sni"], "properties": fields});
+        schema["properties"]["snis"] =
+            json!({"type": "array", "items": item, "description": "The TLS server name of each port."});
+    }
+    schema
+}
+
+fn page(item: &Value) -> Value {
+    json!({"type": "object", "required": ["total", "items", "next"], "properties": {
+        "total": {"type": "integer", "description": "The number of items on all pages."},
+        "items": {"type": "array", "items": item},
+        "next": {"type": ["string", "null"], "description": "The URL of the next page."},
+    }})
+}
+
+fn require(object: &mut Value, name: &str, field: Value) {
+    object["properties"][name] = field;
+    if let Some(required) = object["required"].as_array_mut() {
+        required.push(name.into());
+    }
+}
+
+/// Removes from a derived schema what only has a meaning in Rust or Kubernetes.
+fn standard(mut schema: Value) -> Value {
+    if let Ok(root) = <&mut Schema>::try_from(&mut schema) {
+        RecursiveTransform(standardize).transform(root);
+    }
+    schema
+}
+
+fn standardize(schema: &mut Schema) {
+    let Some(keywords) = schema.as_object_mut() else { return };
+    if keywords.remove("x-kubernetes-int-or-string").is_some() {
+        keywords.insert("type".to_owned(), json!(["integer", "string"]));
+    }
+    // An empty default is only what decoding uses for an absent field.
+    let is_empty = |value: &Value| value.is_object() || value.is_array() || value == "";
+    keywords.retain(|keyword, value| !(value.is_null() || keyword == "default" && is_empty(value)));
+    // The format `duration` would be that of ISO 8601.
+    if let Some(format) = keywords.get_mut("format").filter(|format| *format == "duration") {
+        *format = "go-duration".into();
+    }
+    if let Some(Value::String(text)) = keywords.get_mut("description") {
+        *text = text.replace('\n', " ").replace("[`", "`").replace("`]", "`");
+    }
+    let required = keywords.get("required").and_then(Value::as_array).cloned().unwrap_or_default();
+    for (name, field) in keywords.get_mut("properties").and_then(Value::as_object_mut).into_iter().flatten() {
+        let Some(field) = field.as_object_mut() else { continue };
+        if required.iter().any(|known| known == name) {
+            field.remove("default");
+        } else {
+            forbid_null(field);
+        }
+    }
+}
+
+/// An optional field is absent instead of null.
+fn forbid_null(field: &mut Map<String, Value>) {
+    for keyword in ["anyOf", "type", "enum"] {
+        let Some(Value::Array(choices)) = field.get_mut(keyword) else { continue };
+        choices.retain(|choice| !choice.is_null() && choice != "null" && choice["type"] != "null");
+        match (keyword, &choices.clone()[..]) {
+            ("type", [only]) => field[keyword] = only.clone(),
+            ("anyOf", [Value::Object(only)]) => {
+                field.remove(keyword);
+                *field = only.clone().into_iter().chain(field.clone()).collect();
+            }
+            _ => {}
+        }
+    }
+}
