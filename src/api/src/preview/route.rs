@@ -49,7 +49,8 @@ async fn preview(call: Call) -> Answer {
             "Kubernetes objects need a control plane on Kubernetes: send type, mesh, name and spec",
         ));
     }
-    let (mut writes, mut resources) = (DraftWrites::new(&call, call.state().await?), Vec::new());
+    // A replica that is cut off must not report that nothing would change.
+    let (mut writes, mut resources) = (DraftWrites::new(&call, call.acknowledged_state().await?), Vec::new());
     for (verb, documents) in [(Verb::Apply, apply), (Verb::Delete, delete)] {
         for document in documents {
             resources.push(writes.write(verb, document).await);

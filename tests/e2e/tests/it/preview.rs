@@ -25,12 +25,20 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
     let (kumactl, none) = (&Kumactl::of(&world.sandbox, &world.control_plane).await?, &Value::Null);
     until_online(&world.control_plane, 2).await?;
     expect(kumactl, DIFF, &allow_all(), 0, "is unchanged").await?;
+    let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTrafficPermission", "metadata": {"name": "allow"},
+        "spec": allow_all()["spec"]});
+    expect(kumactl, DIFF, &object, 0, "is unchanged").await?;
     expect(kumactl, DELETE, &allow_all(), 1, "may no longer call backend:").await?;
     expect(kumactl, &["delete", "meshtrafficpermission", "allow", "--dry-run"], none, 0, "would be deleted").await?;
     expect(kumactl, &["diff", "--fiel", "x"], none, 2, "--fiel").await?;
-    let mut other_mesh = allow_all();
+    let mut other_mesh = resource("MeshScope", "all", json!({"default": {"mode": "All"}}));
     other_mesh["mesh"] = "new".into();
     expect(kumactl, DIFF, &other_mesh, 2, "mesh of name new is not found").await?;
+
+    let typo = crate::status::route("backend", "bakend", 80);
+    for text in ["route added: /* gets status 500", "Would not be in effect:\n  UnresolvedReference"] {
+        expect(kumactl, DIFF, &typo, 1, text).await?;
+    }
 
     let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"http": {"requestTimeout": "7s"}}}]);
     let timeout = resource("MeshTimeout", "fast", json!({"to": to}));
@@ -60,9 +68,9 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;
     let kumactl = &Kumactl::of(sandbox, &global).await?;
-    let id = "spiffe://default.east.mesh.local/workload/east-client";
+    let id = "spiffe://default.east.mesh.local/workload/client";
     let permission = &allow("Exact", id);
-    expect(kumactl, DIFF, permission, 1, "  east-client may now call backend:").await?;
+    expect(kumactl, DIFF, permission, 1, "  client may now call backend:").await?;
     expect(kumactl, DIFF, permission, 1, &format!("  {id} may now call backend:")).await?;
     expect(kumactl, &["apply", "-f", "-", "--wait"], permission, 0, "has reached all").await?;
     zones.clients[0].call_until(SOON, |status, _| status == 200).await?;
@@ -76,7 +84,7 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
 
     zones.west.control_plane.process().stop().await?;
     expect(kumactl, DIFF, permission, 2, "does not cover:\n  zone west").await?;
-    expect(kumactl, DELETE, permission, 2, "east-client may no longer call").await
+    expect(kumactl, DELETE, permission, 2, "client may no longer call").await
 }
 
 #[tokio::test]
@@ -85,8 +93,10 @@ async fn on_kubernetes_diff_takes_manifests_and_covers_the_proxies_of_other_repl
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let (first, second) =
-        (start(&sandbox, &cluster, "first", &[]).await?, start(&sandbox, &cluster, "second", &[]).await?);
+    let (first, second) = (
+        start(&sandbox, &cluster, "first", &[("KUMA_API_SERVER_READ_ONLY", "true".to_owned())]).await?,
+        start(&sandbox, &cluster, "second", &[]).await?,
+    );
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let proxy =
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;

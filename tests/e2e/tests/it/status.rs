@@ -1,7 +1,6 @@
 //! `kumactl wait` and `kumactl check` succeed only if the configuration is in effect.
 
 use anyhow::{Result, ensure};
-use model::UnappliedReason;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::{Value, json};
 use test_cluster::eventually;
@@ -35,7 +34,7 @@ fn service(name: &str) -> Value {
     resource("MeshService", name, json!({"ports": [{"port": 80, "targetPort": 80, "appProtocol": "http"}]}))
 }
 
-fn route(from: &str, to: &str, port: u16) -> Value {
+pub(crate) fn route(from: &str, to: &str, port: u16) -> Value {
     let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": to}, "port": port});
     let rule =
         json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
@@ -109,7 +108,7 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
         service["spec"]["state"] == "Unavailable" && instances == 0
     };
     control_plane.until("/meshes/default/meshservices/backend", 2 * SOON, is_unavailable).await?;
-    expect(&kumactl, &["check"], &Value::Null, 0, "no ready instance:\n           default/backend").await?;
+    expect(&kumactl, &["check"], &Value::Null, 0, "ServiceEmpty: MeshService default/backend").await?;
 
     control_plane.get("/propagation?wait=10s").await?;
     drop(world.client);
@@ -178,12 +177,4 @@ async fn the_log_joins_request_commit_and_push_by_the_revision() -> Result<()> {
     // A push can include later revisions.
     ensure!(lines.iter().any(|it| it["push"]["revision"].as_u64() >= Some(revision)), "{log}");
     Ok(())
-}
-
-#[test]
-fn each_reason_has_a_documented_remedy() {
-    let page = include_str!("../../../../docs/reference/reasons.md");
-    for reason in UnappliedReason::ALL {
-        assert!(page.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
-    }
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use xds::json::JsonError;
 use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
 
-use super::{ConfigDifference, Excerpt, FieldChange, ProxyGroup, field_changes, wording};
+use super::{ConfigDifference, Excerpt, FieldChange, ProxyGroup, field_changes, routes, wording};
 
 /// Where one difference occurs.
 #[derive(Default)]
@@ -94,12 +94,12 @@ impl<'a> Differences<'a> {
             let json = xds::json::bytes_to_json(ty.type_url().rsplit('/').next().unwrap_or_default(), &bytes)?;
             Ok::<_, JsonError>(if ty == ResourceType::Endpoint { by_address(&json) } else { json })
         };
-        let changes = field_changes(&document(before)?, &document(after)?, self.secrets);
-        if changes.is_empty() {
-            whole(" changed")
-        } else {
-            Ok(changes.into_iter().map(|it| wording::setting(ty, it)).collect())
+        let (mut before, mut after, mut found) = (document(before)?, document(after)?, Vec::new());
+        if ty == ResourceType::Listener {
+            routes::take_unpaired([&mut before, &mut after], self.secrets, &mut found);
         }
+        found.extend(field_changes(&before, &after, self.secrets).into_iter().map(|it| wording::setting(ty, it)));
+        if found.is_empty() { whole(" changed") } else { Ok(found) }
     }
 
     fn position(&mut self, difference: (String, FieldChange), subject: &str) -> usize {

@@ -83,12 +83,23 @@ impl Comparison<'_> {
     }
 
     fn show(&self, value: &Value) -> String {
-        let mut value = value.clone();
-        hide_fields(&mut value);
-        self.secrets.iter().chain([&Redactor::default()]).for_each(|secrets| secrets.mask(&mut value));
-        let text = if let Value::String(text) = value { text } else { value.to_string() };
-        if text.chars().count() > VALUE_CHARS_MAX { format!("{text:.VALUE_CHARS_MAX$}...") } else { text }
+        match redacted(value, self.secrets) {
+            Value::String(text) if !text.is_empty() => shortened_value(text),
+            value => shortened_value(value.to_string()),
+        }
     }
+}
+
+/// A copy without secrets.
+pub(super) fn redacted(value: &Value, secrets: &[Redactor]) -> Value {
+    let mut value = value.clone();
+    hide_fields(&mut value);
+    secrets.iter().chain([&Redactor::default()]).for_each(|secrets| secrets.mask(&mut value));
+    value
+}
+
+pub(super) fn shortened_value(text: String) -> String {
+    if text.chars().count() > VALUE_CHARS_MAX { format!("{text:.VALUE_CHARS_MAX$}...") } else { text }
 }
 
 /// The items by their short names, if they are distinct filters of Envoy.

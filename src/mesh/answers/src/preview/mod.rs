@@ -8,6 +8,7 @@ mod differences;
 mod effect;
 mod fields;
 mod proxies;
+mod routes;
 mod wording;
 
 pub use effect::{CallChange, ConfigDifference, Excerpt, MeshEffect, ProxyGroup};

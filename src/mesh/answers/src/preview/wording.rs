@@ -33,6 +33,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("tracing", "tracing"),
     ("matchTypedSubjectAltNames", "accepted identities"),
     ("tlsParams", "TLS"),
+    ("transportSocketConnectTimeout", "TLS handshake timeout"),
+    ("tlsCertificateSdsSecretConfigs.name", "certificate"),
+    ("socketAddress.address", "address"),
+    ("socketAddress.portValue", "port"),
     ("transportSocketMatches", "TLS"),
     ("transportSocket", "TLS"),
     ("tls_inspector", "TLS detection"),
@@ -46,11 +50,21 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// The name of the setting that a field belongs to, and the change as it is shown.
-pub(super) fn setting(ty: ResourceType, change: FieldChange) -> (String, FieldChange) {
+pub(super) fn setting(ty: ResourceType, mut change: FieldChange) -> (String, FieldChange) {
     let path = &change.field;
     if ty == ResourceType::Endpoint {
         return (format!("endpoint {path}"), change);
     }
+    // Without positions, the same change in several routes is one difference.
+    let is_position = |part: &&str| part.starts_with(|c: char| c.is_ascii_digit());
+    let parts = path.split('[').map(|part| {
+        Some(part)
+            .filter(is_position)
+            .and_then(|it| it.split_once(']'))
+            .map_or_else(|| format!("[{part}"), |(_, rest)| rest.to_owned())
+    });
+    change.field = parts.collect::<String>().split_off(1);
+    let path = &change.field;
     if let Some((_, name)) = WITHOUT_VALUES.iter().find(|(part, _)| path.contains(part)) {
         return (format!("{name} changed"), FieldChange::default());
     }
@@ -89,6 +103,7 @@ pub(super) fn subject(resource: &str) -> String {
         ports.iter().find_map(|(prefix, what)| Some(format!("{what} on port {}", resource.strip_prefix(prefix)?)));
     let is = |name: fn(u8) -> String| [4, 6].into_iter().any(|version| name(version) == resource);
     let other = match resource {
+        names::ENVOY_ADMIN => "the admin API",
         names::TRUST_BUNDLE => "mTLS",
         names::DYNAMIC_CONFIG => "the DNS names and telemetry settings of kuma-dp",
         names::POD_ADDRESSES => "calls to addresses of Pods",

@@ -21,7 +21,7 @@ use crate::resources::item_path;
 /// # Errors
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
-    let resources = read(&flags.file, &key_values::parse(&flags.vars)?).await?;
+    let resources = parse(&flags.file, &manifests::read(&flags.file).await?, &key_values::parse(&flags.vars)?)?;
     if flags.dry_run == DryRun::Client {
         for resource in &resources {
             let Resource { key, meta, spec, .. } = resource;
@@ -65,9 +65,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     Ok(())
 }
 
-/// The resources of a file or directory, in the order in which they are written.
-pub(super) async fn read(source: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
-    let mut resources = to_apply(manifests::parse_all(&manifests::read(source).await?, variables)?)?;
+/// The resources in the text of a file or directory, in the order in which they are written.
+pub(super) fn parse(source: &str, text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
+    let mut resources = to_apply(manifests::parse_all(text, variables)?)?;
     // A mesh must exist before its resources, whatever their files are called.
     if std::path::Path::new(source).is_dir() {
         resources.sort_by_key(|resource| resource.key.kind != model::registry::MESH);

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use model::document::render;
 use model::{Key, Resource};
-use reqwest::Method;
+use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::{apply, preview_text};
 use crate::cli::{DiffFlags, Format};
-use crate::client::Client;
+use crate::client::{Answer, Client};
 use crate::commands::unapplied::list;
 use crate::commands::wait::unheard;
 use crate::{key_values, manifests, output};
@@ -26,19 +26,27 @@ pub(crate) struct HasDifferences;
 /// [`HasDifferences`]; another error if a write would be refused or a zone does not answer.
 pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     let variables = key_values::parse(&flags.vars)?;
-    let is_read_only =
-        list(&client.get_json("/policies").await?, "policies").iter().all(|kind| kind["readOnly"] == true);
-    let mut request = json!({});
+    let (mut objects, mut texts) = (json!({}), Vec::new());
     for (verb, source) in [("apply", &flags.file), ("delete", &flags.delete)] {
         let Some(source) = source else { continue };
-        request[verb] = if is_read_only {
-            objects(source, &variables, flags.namespace.as_deref()).await?
-        } else {
-            ensure!(flags.namespace.is_none(), "--namespace needs a control plane on Kubernetes");
-            documents(&apply::read(source, &variables).await?)?
-        };
+        let text = manifests::read(source).await?;
+        objects[verb] = as_written(&text, &variables, flags.namespace.as_deref())?;
+        texts.push((verb, source, text));
     }
-    let report = show(&request, flags.output, client).await?;
+    // Only a control plane on Kubernetes takes objects. For others they are converted, as `apply` does.
+    let has_objects = texts.iter().flat_map(|(verb, ..)| list(&objects, verb)).any(|it| it.get("kind").is_some());
+    let answer = if has_objects { Some(send(&objects, client).await?) } else { None };
+    let answer = if let Some(answer) = answer.filter(|it| it.status != StatusCode::NOT_IMPLEMENTED) {
+        answer
+    } else {
+        ensure!(flags.namespace.is_none(), "--namespace needs Kubernetes manifests and a control plane on Kubernetes");
+        let mut request = json!({});
+        for (verb, source, text) in texts {
+            request[verb] = documents(&apply::parse(source, &text, &variables)?)?;
+        }
+        send(&request, client).await?
+    };
+    let report = show(answer, flags.output)?;
     let is_same =
         list(&report, "resources").iter().all(|it| it["action"] == "unchanged") && report["derived"]["total"] == 0;
     if is_same && report["complete"] == true { Ok(()) } else { Err(HasDifferences.into()) }
@@ -46,13 +54,13 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
 
 /// Shows what applying these resources would change.
 pub(super) async fn dry_run_apply(resources: &[Resource], client: &Client) -> Result<()> {
-    show(&json!({"apply": documents(resources)?}), Format::Table, client).await.map(drop)
+    show(send(&json!({"apply": documents(resources)?}), client).await?, Format::Table).map(drop)
 }
 
 /// Shows what deleting this resource would change.
 pub(super) async fn dry_run_delete(key: &Key, client: &Client) -> Result<()> {
     let resource = json!({"type": key.kind.name, "mesh": &*key.mesh, "name": &*key.name});
-    show(&json!({"delete": [resource]}), Format::Table, client).await.map(drop)
+    show(send(&json!({"delete": [resource]}), client).await?, Format::Table).map(drop)
 }
 
 fn documents(resources: &[Resource]) -> serde_json::Result<Value> {
@@ -60,22 +68,25 @@ fn documents(resources: &[Resource]) -> serde_json::Result<Value> {
 }
 
 /// The documents as `kubectl` would send them.
-async fn objects(source: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Value> {
+fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Value> {
     let mut objects = Vec::new();
-    for (i, document) in manifests::documents(&manifests::read(source).await?, variables).into_iter().enumerate() {
+    for (i, document) in manifests::documents(text, variables).into_iter().enumerate() {
         let mut object = document.map_err(|reason| anyhow!("resource[{i}]: {reason}"))?;
         if let Some((metadata, namespace)) = object.get_mut("metadata").and_then(Value::as_object_mut).zip(namespace) {
             metadata.entry("namespace").or_insert_with(|| namespace.into());
         }
         objects.push(object);
     }
-    ensure!(!objects.is_empty(), "{source} has no resources");
+    ensure!(!objects.is_empty(), "the input has no resources");
     Ok(objects.into())
 }
 
+async fn send(request: &Value, client: &Client) -> Result<Answer> {
+    client.send(Method::POST, "/preview", Some(request.to_string())).await
+}
+
 /// Prints a preview. Returns it if no write would be refused and all zones have answered.
-async fn show(request: &Value, format: Format, client: &Client) -> Result<Value> {
-    let answer = client.send(Method::POST, "/preview", Some(request.to_string())).await?;
+fn show(answer: Answer, format: Format) -> Result<Value> {
     if [404, 405].contains(&answer.status.as_u16()) {
         bail!("this control plane has no previews: it runs Kuma, or an older release");
     }

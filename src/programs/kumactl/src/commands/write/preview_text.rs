@@ -67,8 +67,12 @@ fn mesh(mesh: &Value) -> String {
 }
 
 fn values(change: &Value) -> String {
+    // The first lines of a large object say nothing.
+    let is_cut = |value: &str| value.starts_with(['{', '[']) && value.ends_with("...");
     match ["before", "after"].map(|field| change.get(field).map(|_| text(change, field))) {
         [Some(before), Some(after)] => format!(" changed from {before} to {after}"),
+        [None, Some(after)] if is_cut(&after) => " added".to_owned(),
+        [Some(before), None] if is_cut(&before) => " removed".to_owned(),
         [None, Some(after)] => format!(" added: {after}"),
         [Some(before), None] => format!(" removed (was {before})"),
         [None, None] => String::new(),

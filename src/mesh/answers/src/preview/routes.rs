@@ -1,0 +1,108 @@
+//! Describes added and removed routes and filter chains as a whole. Compared by position, they would differ in every field.
+
+use std::collections::BTreeSet;
+
+use model::Kri;
+use serde_json::Value;
+use xds::Redactor;
+
+use super::fields::{redacted, shortened_value};
+use super::{FieldChange, wording};
+
+/// Moves those that only one of two listeners has into `found`, each with the name of its setting.
+pub(super) fn take_unpaired(pair: [&mut Value; 2], secrets: &[Redactor], found: &mut Vec<(String, FieldChange)>) {
+    match pair {
+        [Value::Array(old), Value::Array(new)] => {
+            old.iter_mut().zip(new).for_each(|(old, new)| take_unpaired([old, new], secrets, found));
+        }
+        [Value::Object(old), Value::Object(new)] => {
+            for (field, old) in old {
+                let Some(new) = new.get_mut(field).filter(|new| **new != *old) else { continue };
+                if let (Value::Array(old), Value::Array(new)) = (&mut *old, &mut *new) {
+                    take_from_lists(field, [old, new], secrets, found);
+                }
+                take_unpaired([old, new], secrets, found);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn take_from_lists(
+    field: &str,
+    lists: [&mut Vec<Value>; 2],
+    secrets: &[Redactor],
+    found: &mut Vec<(String, FieldChange)>,
+) {
+    let (setting, describe): (_, fn(&Value) -> String) = match field {
+        "routes" => ("route", route),
+        "filterChains" => ("filter chain", filter_chain),
+        _ => return,
+    };
+    let texts = lists.each_ref().map(|list| {
+        let described = ["match", "route", "directResponse", "filterChainMatch"];
+        let part = |item: &Value| described.into_iter().map(|name| (name, redacted(&item[name], secrets))).collect();
+        list.iter().map(|item| describe(&part(item))).collect::<Vec<_>>()
+    });
+    for (side, list) in lists.into_iter().enumerate() {
+        let others: BTreeSet<_> = texts[1 - side].iter().collect();
+        for (item, text) in std::mem::take(list).into_iter().zip(&texts[side]) {
+            if others.contains(text) {
+                list.push(item);
+            } else {
+                let [before, after] = [0, 1].map(|at| (at == side).then(|| shortened_value(text.clone())));
+                found.push((setting.to_owned(), FieldChange { field: field.to_owned(), before, after }));
+            }
+        }
+    }
+}
+
+/// Such as `/v2/* goes to orders:8080`.
+fn route(route: &Value) -> String {
+    let (wanted, action) = (&route["match"], &route["route"]);
+    let path = ["/path", "/safeRegex/regex"].into_iter().find_map(|at| wanted.pointer(at)?.as_str());
+    let mut text = path.map_or_else(|| format!("{}*", wanted["prefix"].as_str().unwrap_or_default()), str::to_owned);
+    // Routes have a copy without retries for the other methods.
+    let is_for_retries = |it: &Value| it["name"] == ":method" && it["invertMatch"] == true;
+    for condition in items(&wanted["headers"]).chain(items(&wanted["queryParameters"])).filter(|it| !is_for_retries(it))
+    {
+        text += &format!(" if {}", condition["name"].as_str().unwrap_or_default());
+        text +=
+            &condition["stringMatch"]["exact"].as_str().map_or_else(|| " matches".to_owned(), |it| format!(" is {it}"));
+    }
+    let backend = |name: &Value| {
+        let name = name.as_str().unwrap_or_default();
+        Kri::parse(name).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))
+    };
+    let weighted = items(&action["weightedClusters"]["clusters"])
+        .map(|it| format!("{} (weight {})", backend(&it["name"]), it["weight"]));
+    let backends: Vec<_> = weighted.chain(action.get("cluster").map(backend)).collect();
+    match route["directResponse"].get("status") {
+        Some(status) => format!("{text} gets status {status}"),
+        None if backends.is_empty() => format!("{text} is redirected"),
+        None => format!("{text} goes to {}", backends.join(", ")),
+    }
+}
+
+/// Such as `for plaintext`.
+fn filter_chain(chain: &Value) -> String {
+    let wanted = &chain["filterChainMatch"];
+    let protocol = match wanted["transportProtocol"].as_str() {
+        Some("raw_buffer") => "plaintext",
+        Some(_) if wanted["applicationProtocols"][0] == "kuma" => "mTLS",
+        Some(_) => "TLS",
+        None => "all protocols",
+    };
+    // A list of several addresses is compared item by item.
+    let hosts = items(&wanted["serverNames"]).chain(
+        items(&wanted["prefixRanges"]).map(|it| &it["addressPrefix"]).filter(|_| wanted["prefixRanges"][1].is_null()),
+    );
+    let mut text = format!("for {protocol}");
+    text.extend(hosts.filter_map(Value::as_str).map(|host| format!(" to {host}")));
+    text.extend(wanted.get("destinationPort").map(|port| format!(" on port {port}")));
+    text
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
