@@ -1,8 +1,29 @@
-//! Runs "Set up" of `docs/start/zones.md` as it is written.
+//! Runs the pages of `docs/start` for machines as they are written.
 
 use fleet::{Fleet, FleetMachine, seconds, until, within};
+use sandbox::manual;
 
-const MANUAL: &str = include_str!("../../../../docs/start/zones.md");
+const ONE_MACHINE: &str = include_str!("../../../../docs/start/machines.md");
+const ZONES: &str = include_str!("../../../../docs/start/zones.md");
+
+/// Runs `page.sh` as a user who can reach only a new `/tmp` with the programs, wherever the project was built.
+const AS_NOBODY: &str = "mkdir -p /run/tmp/bin && chmod 1777 /run/tmp && cp page.sh /run/tmp
+    for program in bin/*; do touch /run/tmp/$program; mount --bind $program /run/tmp/$program; done
+    unshare --mount sh -ec 'mount --rbind /run/tmp /tmp; cd /tmp; export TMPDIR=/tmp PATH=/tmp/bin:/usr/bin:/bin
+        setpriv --reuid 65534 --regid 65534 --clear-groups bash page.sh'";
+
+#[test]
+fn a_user_without_root_gets_mtls_and_a_canary_and_cleans_up() {
+    let Some(fleet) = Fleet::new() else { return };
+    let laptop = fleet.machine("laptop");
+    laptop.write("page.sh", &manual::script(ONE_MACHINE));
+    let output = laptop.sh(AS_NOBODY);
+    assert_eq!(manual::missing_output(ONE_MACHINE, &output), None, "{output}");
+    let count = |version| output.lines().find_map(|line| line.trim().strip_suffix(version)?.parse::<u32>().ok());
+    let (stable, canary) = (count(" v1").unwrap(), count(" v2").unwrap());
+    assert!(stable + canary == 100 && canary < stable, "{output}");
+    assert_eq!(laptop.sh("ss --no-header --listening --tcp; ls -A /run/tmp"), "bin\npage.sh");
+}
 
 #[track_caller]
 fn assert_check_fails(global: &FleetMachine, reason: &str) {
@@ -15,15 +36,14 @@ fn assert_check_fails(global: &FleetMachine, reason: &str) {
 #[test]
 fn the_manual_leads_from_nothing_to_a_call_between_two_zones_and_check_notices_its_end() {
     let Some(fleet) = Fleet::new() else { return };
-    let section = MANUAL.split("\n## ").find(|section| section.starts_with("Set up")).unwrap();
-    let scripts: Vec<_> = section.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect();
+    let scripts = manual::code_blocks(ZONES, "sh");
     let global = fleet.machine("global");
-    global.start("cp", scripts[0]);
+    global.start("cp", &scripts[0]);
     global.wait_for_control_plane();
-    global.sh(scripts[1]);
+    global.sh(&scripts[1]);
     let application = fleet.machine("orders").serve("127.0.0.1:8081");
 
-    for row in section.lines().filter(|line| line.starts_with("| `")) {
+    for row in ZONES.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<_> = row.split('`').skip(1).step_by(2).collect();
         let [name, issuer, generate, join] = cells[..] else { panic!("unexpected row: {row}") };
         let printed = fleet.machine(issuer).sh(generate);
@@ -41,7 +61,8 @@ fn the_manual_leads_from_nothing_to_a_call_between_two_zones_and_check_notices_i
 
     let client = fleet.machine("client");
     within(seconds(5), "orders answers", || client.call(20001).as_deref() == Ok("orders"));
-    global.sh("kumactl check");
+    let output = global.sh(&scripts[3]);
+    assert_eq!(manual::missing_output(ZONES, &output), None, "{output}");
 
     application.abort();
     assert_check_fails(&global, "no ready instance");

@@ -1,6 +1,12 @@
-//! Tests and files that documents name exist.
+//! The manual is complete, and the pages, headings, files and tests that documents and code refer to exist.
 
-use crate::sources::{read, root, rust_files, shown};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use crate::sources::{SOURCE_DIRECTORIES, files_in, read, root, rust_files, shown};
+
+/// About ten minutes of reading. Split a page that has more bytes; only reference pages may.
+const PAGE_LEN_MAX: usize = 15 << 10;
 
 /// Documents that name tests, and how many at least.
 const DOCUMENTS: [(&str, usize); 2] = [("docs/develop/xds.md", 30), ("docs/develop/security-rules.md", 30)];
@@ -27,11 +33,8 @@ fn is_lower(name: &str) -> bool {
 #[test]
 fn files_that_documents_name_exist() {
     let tops = ["src/", "raft/", "actors/", "zones/", "deploy/", "tests/", "docs/"];
-    let docs = std::fs::read_dir(root().join("docs")).expect("a directory of the project");
-    let mut documents: Vec<_> = docs.map(|entry| entry.expect("an entry").path()).collect();
-    documents.extend(["README.md", "ARCHITECTURE.md"].map(|name| root().join(name)));
     let (mut named, mut missing) = (0, Vec::new());
-    for document in documents.iter().filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
+    for document in &documents() {
         let text = read(document);
         let quoted = text.split('`').skip(1).step_by(2).filter(|name| tops.iter().any(|top| name.starts_with(top)));
         for path in quoted.filter(|name| !name.contains([' ', '*', '<', '{'])) {
@@ -43,4 +46,83 @@ fn files_that_documents_name_exist() {
     }
     assert!(named > 50, "{named} files");
     assert!(missing.is_empty(), "{missing:#?}");
+}
+
+#[test]
+fn links_lead_to_pages_and_headings() {
+    let book = root().join("docs").canonicalize().unwrap();
+    let pages: BTreeMap<_, _> =
+        documents().iter().map(|path| (path.canonicalize().unwrap(), anchors(&read(path)))).collect();
+    let mut broken = Vec::new();
+    for page in pages.keys() {
+        for link in links(&read(page)) {
+            let (path, anchor) = link.split_once('#').unwrap_or((&link, ""));
+            let target = if path.is_empty() { Ok(page.clone()) } else { page.with_file_name(path).canonicalize() };
+            // The built book has no other files of the project.
+            let is_reachable = |target: &Path| target.starts_with(&book) || !page.starts_with(&book);
+            let has_anchor = |target: &Path| pages.get(target).is_some_and(|anchors| anchors.contains(anchor));
+            if !target.is_ok_and(|target| is_reachable(&target) && (anchor.is_empty() || has_anchor(&target))) {
+                broken.push(format!("{}: {link}", shown(page)));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn every_page_is_in_the_summary() {
+    let summary = root().join("docs/SUMMARY.md");
+    let listed: Vec<_> = links(&read(&summary)).iter().map(|link| summary.with_file_name(link)).collect();
+    let mut pages = files_in(&["docs"], &["md"]);
+    pages.retain(|page| *page != summary && !listed.contains(page));
+    assert!(pages.is_empty(), "{pages:#?}");
+}
+
+#[test]
+fn pages_are_short() {
+    let mut pages = files_in(&["docs"], &["md"]);
+    pages.retain(|page| !shown(page).starts_with("docs/reference/") && read(page).len() > PAGE_LEN_MAX);
+    assert!(pages.is_empty(), "{pages:#?}");
+}
+
+#[test]
+fn pages_that_code_names_exist() {
+    let extensions = ["rs", "sh", "toml", "yaml", "json", "txt", "tpl", "go", "service"];
+    let mut files = files_in(&SOURCE_DIRECTORIES, &extensions);
+    files.extend(["Cargo.toml", "test.sh", "quickstart.sh"].map(|name| root().join(name)));
+    let (mut named, mut missing) = (0, Vec::new());
+    for file in files {
+        let text = read(&file);
+        let words = text.split(|c: char| !c.is_alphanumeric() && !"/.-_#".contains(c));
+        for word in words.map(|word| word.trim_matches(['.', '/', '#'])).filter(|word| word.starts_with("docs/")) {
+            let Some((page, anchor)) = word.split_once(".md") else { continue };
+            let page = root().join(format!("{page}.md"));
+            named += 1;
+            if !page.exists() || anchor.strip_prefix('#').is_some_and(|name| !anchors(&read(&page)).contains(name)) {
+                missing.push(format!("{}: {word}", shown(&file)));
+            }
+        }
+    }
+    assert!(named > 20, "{named} pages");
+    assert!(missing.is_empty(), "{missing:#?}");
+}
+
+fn documents() -> Vec<PathBuf> {
+    let others = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"];
+    files_in(&["docs"], &["md"]).into_iter().chain(others.map(|name| root().join(name))).collect()
+}
+
+/// The targets of the relative links outside of code.
+fn links(page: &str) -> Vec<String> {
+    let without = |text: String, delimiter: &str| text.split(delimiter).step_by(2).collect();
+    let prose: String = ["```", "``", "`"].into_iter().fold(page.to_owned(), without);
+    let targets = prose.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+    targets.filter(|target| !target.contains("://")).map(str::to_owned).collect()
+}
+
+/// The anchors that mdBook gives to the headings.
+fn anchors(page: &str) -> BTreeSet<String> {
+    let headings = page.split("```").step_by(2).flat_map(str::lines).filter(|line| line.starts_with('#'));
+    let titles = headings.map(|line| line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-"));
+    titles.map(|title| title.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")).collect()
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+pub(crate) const SOURCE_DIRECTORIES: [&str; 6] = ["src", "raft", "actors", "zones", "deploy", "tests"];
+
 /// The root of the project.
 pub(crate) fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate lies two directories deep");
@@ -11,10 +13,16 @@ pub(crate) fn root() -> PathBuf {
 
 /// All Rust files that belong to the project, by path from the root.
 pub(crate) fn rust_files() -> Vec<PathBuf> {
+    files_in(&SOURCE_DIRECTORIES, &["rs"])
+}
+
+/// The files with one of the `extensions` below the `directories` of the root, sorted.
+pub(crate) fn files_in(directories: &[&str], extensions: &[&str]) -> Vec<PathBuf> {
     let mut files = Vec::new();
-    for top in ["src", "raft", "actors", "zones", "deploy", "tests"] {
+    for top in directories {
         collect(&root().join(top), &mut files);
     }
+    files.retain(|path| path.extension().is_some_and(|found| extensions.iter().any(|wanted| found == *wanted)));
     files.sort();
     files
 }
@@ -26,7 +34,7 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
             if path.file_name().is_some_and(|name| name != "target") {
                 collect(&path, files);
             }
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+        } else {
             files.push(path);
         }
     }

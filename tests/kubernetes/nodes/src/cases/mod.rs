@@ -7,6 +7,7 @@ mod inbound;
 mod kubeconfig;
 mod lifecycle;
 mod list;
+mod manual;
 mod migration;
 mod probes;
 mod service_fields;

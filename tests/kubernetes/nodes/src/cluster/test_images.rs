@@ -15,6 +15,7 @@ pub(super) fn write(me: &Path, envoy: &Path, tools: &Path, output: &Path) -> Res
     let catalog = Catalog::new(me.parent().context("this executable has no directory")?, envoy)?;
     let mut all = vec![
         ("registry.k8s.io/pause:3.10".to_owned(), image(busybox()?, &["/bin/sleep", "infinity"])),
+        ("busybox:1.37".to_owned(), image(busybox()?, &["/bin/sh"])),
         ("workload:test".to_owned(), workload(me, tools)?),
     ];
     for name in IMAGES {
