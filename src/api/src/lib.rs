@@ -4,6 +4,7 @@
 //! needs as [`ApiState`]. No lower crate knows HTTP: errors become responses in [`response::errors`], and
 //! nowhere else.
 
+mod check;
 pub mod control_plane;
 pub mod control_plane_ca;
 mod envoy_admin;

@@ -74,14 +74,23 @@ pub(crate) async fn propagation(call: Call) -> Answer {
         return Err(Problem::not_found_because(TITLE, why));
     }
     let wait = deadline.saturating_duration_since(Instant::now());
-    let mut total = match (&api.running, &api.zones) {
-        (Some(running), _) => of_all_replicas(api, &**running, &awaited, wait).await,
-        (None, Some(_)) => of_all_zones(api, &awaited, wait).await,
-        (None, None) => return Err(Problem::unavailable("this control plane serves no proxies")),
-    };
+    let mut total = of_everybody(api, &awaited, wait).await?;
     total.propagation.folded &= has_joined;
     total.complete &= has_joined && (awaited == Awaited::Newest || total.impact.is_applied());
     Ok(json::response(&total))
+}
+
+/// Asks all replicas, or on a global control plane all zones.
+pub(crate) async fn of_everybody(
+    api: &ApiState,
+    awaited: &Awaited,
+    wait: Duration,
+) -> Result<PropagationTotal, Problem> {
+    match (&api.running, &api.zones) {
+        (Some(running), _) => Ok(of_all_replicas(api, &**running, awaited, wait).await),
+        (None, Some(_)) => Ok(of_all_zones(api, awaited, wait).await),
+        (None, None) => Err(Problem::unavailable("this control plane serves no proxies")),
+    }
 }
 
 /// Which proxies of all replicas run a write. Returns as soon as nothing is pending or a proxy has rejected something,

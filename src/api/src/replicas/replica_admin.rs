@@ -190,6 +190,13 @@ pub struct GroupStatus {
     pub settings: BTreeMap<String, Value>,
 }
 
+impl GroupStatus {
+    /// The number of voting replicas.
+    pub fn voters(&self) -> usize {
+        self.replicas.iter().filter(|replica| replica.role != "learner").count()
+    }
+}
+
 /// One replica of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

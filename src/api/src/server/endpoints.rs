@@ -114,6 +114,7 @@ fn status_routes(routes: &mut Routes) {
         .get("/zones/_vitals", zone_vitals::zone_vitals)
         .summary("List the zones of a global control plane, and how current they are")
         .returns::<zone_vitals::ZoneSummaries>();
+    crate::check::route::add(routes);
     crate::status::routes::add(routes, meta::served());
 }
 

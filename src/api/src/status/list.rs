@@ -24,6 +24,43 @@ pub struct UnappliedList {
     /// Replicas and zones that did not answer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unknown: Vec<Silent>,
+    /// Replicas that answered. Only control planes exchange this, for `GET /check`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(skip)]
+    pub(crate) replicas: Vec<ReplicaHealth>,
+}
+
+/// What a replica says about itself.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ReplicaHealth {
+    /// Only set by a global control plane.
+    #[serde(skip)]
+    pub(crate) zone: String,
+    pub(crate) instance: String,
+    pub(crate) release: String,
+    /// Its clock, in seconds.
+    pub(crate) unix_time: i64,
+    /// Without Raft, only the leader knows.
+    pub(crate) knows_leader: bool,
+    /// The voters of its Raft group; 0 with other stores.
+    pub(crate) voters: usize,
+}
+
+impl ReplicaHealth {
+    fn of(api: &ApiState) -> Self {
+        let group = api.group.as_ref().map(|group| group.status());
+        Self {
+            zone: String::new(),
+            instance: api.settings.instance_id.clone(),
+            release: model::version::RELEASE.to_owned(),
+            unix_time: model::Timestamp::now().as_second(),
+            knows_leader: group
+                .as_ref()
+                .map_or_else(|| api.store.leadership().borrow().leads, |it| it.leader.is_some()),
+            voters: group.map_or(0, |group| group.voters()),
+        }
+    }
 }
 
 impl UnappliedList {
@@ -45,7 +82,7 @@ impl UnappliedList {
         let of_zones = api.zones.iter().flat_map(|zones| zones.vitals()).flat_map(refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
-        Self { total: items.len(), items, warnings, unknown: Vec::new() }
+        Self { total: items.len(), items, warnings, unknown: Vec::new(), replicas: vec![ReplicaHealth::of(api)] }
     }
 
     /// Whether everybody answered.
@@ -57,6 +94,7 @@ impl UnappliedList {
         self.items.extend(other.items);
         self.warnings.extend(other.warnings);
         self.unknown.extend(other.unknown);
+        self.replicas.extend(other.replicas);
         self.total = self.items.len();
     }
 

@@ -23,7 +23,7 @@ pub(crate) struct Outages {
     pub(crate) offline_meshes: BTreeSet<Outage>,
     /// Services without a ready instance. Not reported for a single write.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    unavailable_services: BTreeSet<Outage>,
+    pub(crate) unavailable_services: BTreeSet<Outage>,
 }
 
 /// A mesh or a service.
@@ -32,14 +32,14 @@ pub(crate) struct Outages {
 pub(crate) struct Outage {
     /// Only set by a global control plane.
     #[serde(skip_serializing_if = "String::is_empty")]
-    zone: String,
-    mesh: String,
+    pub(crate) zone: String,
+    pub(crate) mesh: String,
     /// The name of the service in its zone.
     #[serde(skip_serializing_if = "String::is_empty")]
-    name: String,
+    pub(crate) name: String,
     /// Whether the service has instances. Then it is not scaled to zero.
     #[serde(rename = "hasInstances", skip_serializing_if = "std::ops::Not::not")]
-    has_instances: bool,
+    pub(crate) has_instances: bool,
 }
 
 impl Outages {

@@ -41,15 +41,22 @@ pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
     }
 }
 
-async fn answer(call: Call, kind: Option<Kind>) -> Answer {
+/// The lists of all replicas, and of the zones that can know about `key`.
+pub(crate) async fn collect(call: &Call, key: Option<&Key>) -> Result<UnappliedList, Problem> {
     if call.api.running.is_none() && call.api.zones.is_none() {
         return Err(Problem::unavailable("this control plane serves no proxies"));
     }
-    let key = kind.map(|kind| Key::new(kind, call.param("mesh"), call.param("name")));
-    let zones = if call.api.zones.is_some() { zones(&*call.state().await?, key.as_ref()) } else { Vec::new() };
+    let zones = if call.api.zones.is_some() { zones(&*call.state().await?, key) } else { Vec::new() };
     let of_zones = join_all(zones.iter().map(|zone| of_zone(&call.api, zone)));
     let (mut list, of_zones) = futures::join!(UnappliedList::of_all_replicas(&call.api), of_zones);
     of_zones.into_iter().for_each(|of_zone| list.append(of_zone));
+    Ok(list)
+}
+
+async fn answer(call: Call, kind: Option<Kind>) -> Answer {
+    let key = kind.map(|kind| Key::new(kind, call.param("mesh"), call.param("name")));
+    let mut list = collect(&call, key.as_ref()).await?;
+    list.replicas.clear();
     let state = call.api.store.snapshot();
     match &key {
         Some(key) if key.kind == DATAPLANE => list.retain(|item| is_on_proxy(&state, key, item)),
@@ -93,6 +100,7 @@ async fn of_zone(api: &ApiState, zone: &str) -> UnappliedList {
     // The global control plane lists these itself.
     list.retain(|item| item.reason != UnappliedReason::RefusedByZoneSync);
     list.all_mut().for_each(|item| zone.clone_into(&mut item.zone));
+    list.replicas.iter_mut().for_each(|replica| zone.clone_into(&mut replica.zone));
     list.unknown = std::mem::take(&mut list.unknown).into_iter().map(|silent| silent.in_zone(zone)).collect();
     list
 }

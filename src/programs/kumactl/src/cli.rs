@@ -47,7 +47,7 @@ impl Documented for Cli {
 /// Flags of all commands.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GlobalFlags {
-    /// path to the configuration file to use
+    /// path to the configuration file; by default ~/.kumactl/config
     #[arg(long, global = true, default_value = "")]
     pub(crate) config_file: String,
     /// name of the control plane to use
@@ -71,8 +71,12 @@ pub(crate) struct GlobalFlags {
 pub(crate) enum Command {
     /// Create or modify Kuma resources
     Apply(ApplyFlags),
-    /// Check the connection to the control plane, your permissions, and unsafe settings
-    Check,
+    /// Find the problems of control planes, proxies and resources, and show their remedies
+    Check {
+        /// output format
+        #[arg(short = 'o', long, value_enum, default_value = "table")]
+        output: Format,
+    },
     /// Manage kumactl config
     Config {
         #[command(subcommand)]

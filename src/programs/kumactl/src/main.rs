@@ -95,9 +95,9 @@ async fn execute(cli: Cli) -> Result<()> {
             version::print(client(), detailed).await;
             Ok(())
         }
-        Command::Check => {
+        Command::Check { output } => {
             let server = &file.config.active(&global.context)?.coordinates.api_server;
-            commands::check::run(server, &client()?).await
+            commands::check::run(server, &client()?, output).await
         }
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,

@@ -2,6 +2,7 @@
 
 mod application;
 mod bad_input;
+mod check;
 mod collector;
 mod convert;
 mod credentials;

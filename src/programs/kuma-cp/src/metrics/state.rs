@@ -71,7 +71,7 @@ fn add_group(scrape: &mut MetricScrape, api: &ApiState) {
     let role = if group.role == "learner" { "learner" } else { "voter" };
     scrape.sample("raft_has_leader", &[role], group.leader.is_some().into());
     scrape.sample("raft_term", &[], group.term as f64);
-    scrape.sample("raft_voters", &[], group.replicas.iter().filter(|replica| replica.role != "learner").count() as f64);
+    scrape.sample("raft_voters", &[], group.voters() as f64);
     for replica in group.replicas.iter().filter(|replica| group.leader == Some(group.id) && replica.id != group.id) {
         let lag = group.last_log_index.saturating_sub(replica.replicated_index.unwrap_or(0));
         scrape.sample("raft_replica_lag_entries", &[&replica.address], lag as f64);

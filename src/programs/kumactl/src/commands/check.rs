@@ -1,22 +1,19 @@
-//! `kumactl check`: checks the connection, the user, unsafe settings of the control plane, and that all resources are applied.
+//! `kumactl check`: prints `GET /check`, and adds what only the client knows: its connection, user and version.
 
-use std::fmt;
-
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, ensure};
+use checks::{CheckFinding, CheckReport, CheckSeverity, UNAUTHENTICATED, codes};
 use model::version::RELEASE;
 use reqwest::Url;
-use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::cli::Format;
 use crate::client::{ApiError, Client, ClusterAddress};
-use crate::commands::unapplied::{SETTLE_TIME, list, split_connections, summary};
-use crate::commands::wait::{lines, offline_meshes, unheard};
+use crate::commands::unapplied::{SETTLE_TIME, list, summary, text};
 use crate::config::ApiServer;
 
-/// Group of users without a token.
-const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
+type Report = CheckReport<Value>;
 
-/// The input of all checks.
+/// The input of the checks of the client.
 #[derive(Clone, Debug, Default)]
 struct Facts {
     /// The connection settings of kumactl.
@@ -24,131 +21,95 @@ struct Facts {
     /// `GET /`.
     index: Value,
     /// `GET /who-am-i`.
-    user: User,
+    user: Value,
     /// `GET /config`; null if the user may not read it.
     config: Value,
-    /// `GET /faults`, or why it failed; `None` for Kuma's control plane, which does not have it.
-    unapplied: Option<Result<Value, String>>,
-    /// The same for `GET /propagation`.
-    propagation: Option<Result<Value, String>>,
 }
-
-#[derive(Clone, Debug, Default, Deserialize)]
-struct User {
-    name: String,
-    groups: Option<Vec<String>>,
-}
-
-/// The result of a check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Finding {
-    Fine(String),
-    Warning { what: String, remedy: &'static str },
-    Error { what: String, remedy: &'static str },
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Proxies and zones write parts of these texts.
-        let indented =
-            |text: &str| text.replace(|c: char| c.is_control() && c != '\n', " ").replace('\n', "\n         ");
-        match self {
-            Self::Fine(what) => write!(f, "ok       {what}"),
-            Self::Warning { what, remedy } => write!(f, "warning  {}\n         {remedy}", indented(what)),
-            Self::Error { what, remedy } => write!(f, "error    {}\n         {remedy}", indented(what)),
-        }
-    }
-}
-
-/// All checks, in the order of their output. `None` means that there is nothing to report.
-const CHECKS: &[fn(&Facts) -> Option<Finding>] = &[
-    version,
-    user,
-    encryption,
-    certificate,
-    port_forwards,
-    writes,
-    proxies_without_token,
-    volatile_store,
-    resource_warnings,
-    connection_warnings,
-    connections,
-    coverage,
-    unchecked_zones,
-    proxies,
-    meshes,
-    empty_services,
-    failing_services,
-    unapplied,
-];
 
 /// Runs all checks.
 ///
 /// # Errors
-/// If a replica or zone does not answer, the token is refused, or something is not applied. Warnings are not errors.
-pub(crate) async fn run(server: &ApiServer, client: &Client) -> Result<()> {
-    let index = client.get_json("/").await?;
-    println!("ok       the control plane answers at {}", server.url);
-    let user = match client.get("/who-am-i").await {
-        Ok(body) => serde_json::from_str(&body).context("unexpected response to /who-am-i")?,
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 401) => {
-            bail!("the control plane does not accept your token; it may have expired\n{HOW_TO_AUTHENTICATE}")
+/// If a check finds an error. Warnings are not errors.
+pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> Result<()> {
+    let (report, passed) = ask(server, client).await.unwrap_or_else(|error| {
+        let code = if has_status(&error, 401) { codes::TOKEN_REFUSED } else { codes::CONTROL_PLANE_UNREACHABLE };
+        let mut report = Report::default();
+        report.add(code, json!({"message": format!("{error:#}")}));
+        (report, Vec::new())
+    });
+    match output {
+        Format::Json => println!("{}", serde_json::to_string_pretty(&report)?),
+        Format::Yaml => print!("{}", model::yaml::to_string(&serde_json::to_value(&report)?)),
+        Format::Table => {
+            for line in passed.iter().map(|what| format!("ok       {what}")).chain(report.findings.iter().map(render)) {
+                println!("{line}");
+            }
         }
-        Err(error) => return Err(error),
-    };
-    // The other checks work without this permission.
-    let config = client.get_json("/config").await.unwrap_or_default();
-    let mut unapplied = read(client, "/faults").await;
-    if matches!(&unapplied, Some(Ok(report)) if !list(report, "items").is_empty()) {
-        tokio::time::sleep(SETTLE_TIME).await;
-        unapplied = read(client, "/faults").await;
     }
-    let propagation = read(client, "/propagation").await;
-    let facts = Facts { server: server.clone(), index, user, config, unapplied, propagation };
-    let findings: Vec<_> = CHECKS.iter().filter_map(|check| check(&facts)).collect();
-    for finding in &findings {
-        println!("{finding}");
-    }
-    if findings.iter().any(|finding| matches!(finding, Finding::Error { .. })) {
-        bail!("some checks failed");
-    }
+    ensure!(!report.has_errors(), "some checks failed");
     Ok(())
 }
 
-async fn read(client: &Client, path: &str) -> Option<Result<Value, String>> {
-    match client.get_json(path).await {
-        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 404) => None,
-        result => Some(result.map_err(|error| error.to_string())),
+/// The report, and what is known to work.
+async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>)> {
+    let (index, user) = (client.get_json("/").await?, client.get_json("/who-am-i").await?);
+    // The other checks work without this permission.
+    let facts =
+        Facts { server: server.clone(), index, user, config: client.get_json("/config").await.unwrap_or_default() };
+    let mut report = read(client, &facts).await?;
+    if report.has_errors() {
+        tokio::time::sleep(SETTLE_TIME).await;
+        report = read(client, &facts).await?;
     }
-}
-
-const HOW_TO_AUTHENTICATE: &str = "ask an administrator for a token, then: 'kumactl config control-planes add --name NAME --address URL \
-                                   --auth-type=tokens --auth-conf token=TOKEN --overwrite'";
-
-fn warning(what: impl Into<String>, remedy: &'static str) -> Option<Finding> {
-    Some(Finding::Warning { what: what.into(), remedy })
-}
-
-fn version(facts: &Facts) -> Option<Finding> {
-    let version = crate::version::of_server(&facts.index);
-    if facts.index["release"] == RELEASE {
-        return Some(Finding::Fine(format!("the control plane and kumactl have the same version, {RELEASE}")));
+    check_client(&mut report, &facts);
+    let mut passed =
+        vec![format!("the control plane answers at {}", server.url), format!("you are {}", text(&facts.user, "name"))];
+    if report.complete && !report.has_errors() {
+        passed.extend([
+            format!("connected proxies: {}", report.connected_proxies),
+            "all resources are applied".to_owned(),
+        ]);
     }
-    let what = format!("the control plane has version {version}, this kumactl {RELEASE}");
-    warning(what, "use a kumactl of the same version")
+    Ok((report, passed))
 }
 
-fn user(facts: &Facts) -> Option<Finding> {
-    let User { name, groups } = &facts.user;
-    let groups = groups.as_deref().unwrap_or_default();
-    if groups.iter().any(|group| group == UNAUTHENTICATED) && !writes_are_open(facts).unwrap_or(true) {
-        if ClusterAddress::parse(&facts.server.url).is_some() {
-            let remedy = "secrets and tokens need the right to read the Secret admin-user-token of the control plane";
-            return warning("you are not authenticated: you can read everything except secrets", remedy);
+async fn read(client: &Client, facts: &Facts) -> Result<Report> {
+    match client.get_json("/check").await {
+        // Only Kuma has no release.
+        Err(error) if has_status(&error, 404) && facts.index["release"].is_null() => {
+            let mut report = Report::default();
+            for code in [codes::NOT_CHECKED].into_iter().chain(checks::unsafe_settings(&facts.config)) {
+                report.add(code, json!({"message": code.meaning}));
+            }
+            Ok(report)
         }
-        return warning("you are not authenticated: you can read, but not write", HOW_TO_AUTHENTICATE);
+        answer => Ok(serde_json::from_value(answer?)?),
     }
-    Some(Finding::Fine(format!("you are {name}, in the groups {}", groups.join(", "))))
+}
+
+fn has_status(error: &anyhow::Error, status: u16) -> bool {
+    error.downcast_ref::<ApiError>().is_some_and(|error| error.status == status)
+}
+
+fn check_client(report: &mut Report, Facts { server, index, user, config }: &Facts) {
+    if index["release"] != RELEASE {
+        let message =
+            format!("the control plane has version {}, this kumactl {RELEASE}", crate::version::of_server(index));
+        report.add(codes::VERSION_MISMATCH, json!({"message": message}));
+    }
+    let is_anonymous = list(user, "groups").iter().any(|group| group == UNAUTHENTICATED);
+    let is_unencrypted = server.url.starts_with("http:") && server.url.split(',').any(is_remote);
+    let is_in_cluster = ClusterAddress::parse(&server.url).is_some();
+    for (code, is_found) in [
+        (codes::NOT_AUTHENTICATED, is_anonymous && checks::writes_are_open(config) == Some(false)),
+        (codes::TOKEN_NOT_ENCRYPTED, is_unencrypted && !server.auth_type.is_empty()),
+        (codes::SERVER_NOT_VERIFIED, server.skip_verify),
+        (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && config["apiServer"]["authn"]["localhostIsAdmin"] == true),
+    ] {
+        if is_found {
+            report.add(code, json!({"message": code.meaning}));
+        }
+    }
 }
 
 fn is_remote(url: &str) -> bool {
@@ -158,264 +119,61 @@ fn is_remote(url: &str) -> bool {
     host != "localhost" && !is_loopback
 }
 
-fn encryption(facts: &Facts) -> Option<Finding> {
-    let ApiServer { url, auth_type, .. } = &facts.server;
-    if auth_type.is_empty() || !url.starts_with("http:") || !url.split(',').any(is_remote) {
-        return None;
+fn render(CheckFinding { code, severity, remedy, manual, items }: &CheckFinding<Value>) -> String {
+    let mut items = items.clone();
+    for item in items.iter_mut().filter_map(Value::as_object_mut) {
+        item.insert("reason".to_owned(), code.as_str().into());
     }
-    warning("your token is sent without encryption", "use the HTTPS address of the control plane (port 5682)")
-}
-
-fn certificate(facts: &Facts) -> Option<Finding> {
-    if !facts.server.skip_verify {
-        return None;
-    }
-    let what = "the certificate of the control plane is not verified (--skip-verify)";
-    warning(what, "pass its certificate authority with --ca-cert-file")
-}
-
-fn port_forwards(facts: &Facts) -> Option<Finding> {
-    ClusterAddress::parse(&facts.server.url)
-        .filter(|_| facts.config["apiServer"]["authn"]["localhostIsAdmin"] == true)?;
-    let what = "everybody who may use 'kubectl port-forward' to the control plane is its administrator";
-    warning(what, "set apiServer.authn.localhostIsAdmin to false, as the Helm chart does")
-}
-
-/// Whether everybody who can connect may write; `None` if the control plane does not say.
-fn writes_are_open(facts: &Facts) -> Option<bool> {
-    if facts.config["apiServer"]["readOnly"].as_bool()? {
-        return Some(false);
-    }
-    // Kuma's own control plane has no such setting and lets everybody write.
-    let Some(groups) = facts.config["access"]["static"]["writeResources"]["groups"].as_array() else {
-        return Some(true);
+    let severity = match severity {
+        CheckSeverity::Error => "error  ",
+        CheckSeverity::Warning => "warning",
     };
-    Some(groups.iter().any(|group| group == UNAUTHENTICATED))
+    let advice = format!("Remedy: {remedy} ({manual})").replace(char::is_control, " ");
+    format!("{severity}{}\n  {advice}", summary(&items)).replace('\n', "\n       ")
 }
-
-fn writes(facts: &Facts) -> Option<Finding> {
-    if !writes_are_open(facts)? {
-        return Some(Finding::Fine("only authenticated users may write".to_owned()));
-    }
-    let remedy = match facts.config["access"]["static"]["writeResources"].is_object() {
-        true => "remove mesh-system:unauthenticated from access.static.writeResources.groups",
-        false => "allow only trusted machines to connect to the API",
-    };
-    warning("everybody who can connect to the API may write resources", remedy)
-}
-
-fn proxies_without_token(facts: &Facts) -> Option<Finding> {
-    if facts.config["dpServer"]["authn"]["dpProxy"]["type"] != "none" {
-        return None;
-    }
-    let what = "proxies need no token and can claim any name (dpServer.authn.dpProxy.type: none)";
-    warning(what, "use dpToken")
-}
-
-fn volatile_store(facts: &Facts) -> Option<Finding> {
-    if facts.config["store"]["type"] != "memory" {
-        return None;
-    }
-    warning("all resources are lost when the control plane stops (store.type: memory)", "use raft")
-}
-
-fn coverage(facts: &Facts) -> Option<Finding> {
-    let what = match facts.unapplied.as_ref()? {
-        Ok(report) => format!("these did not answer:\n{}", unknown(report, false)?),
-        Err(error) => format!("could not read what is applied: {error:?}"),
-    };
-    Some(Finding::Error { what, remedy: "the state of their proxies is unknown; check that they run and can connect" })
-}
-
-fn unchecked_zones(facts: &Facts) -> Option<Finding> {
-    let zones = unknown(facts.unapplied.as_ref()?.as_ref().ok()?, true)?;
-    let what = format!("proxies, services and whether resources are applied are not checked in these zones:\n{zones}");
-    warning(what, "see 'kumactl inspect dataplanes' and the logs of their control planes")
-}
-
-/// Those that cannot be asked (`unsupported`), or those that did not answer; `None` if there are none.
-fn unknown(report: &Value, unsupported: bool) -> Option<String> {
-    let mut found = list(report, "unknown").to_vec();
-    found.retain(|it| it["unsupported"].as_bool().unwrap_or(false) == unsupported);
-    (!found.is_empty()).then(|| unheard(&found))
-}
-
-fn meshes(facts: &Facts) -> Option<Finding> {
-    let remedy = "start the proxies, or delete the MeshServices that are no longer used";
-    let report = facts.propagation.as_ref()?.as_ref().ok()?;
-    match list(report, "offlineMeshes") {
-        [] => None,
-        _ if !list(report, "disconnectedPods").is_empty() => None,
-        meshes => Some(Finding::Error { what: offline_meshes(meshes), remedy }),
-    }
-}
-
-fn failing_services(facts: &Facts) -> Option<Finding> {
-    let remedy = "their applications do not answer, their proxies are offline, or a targetPort is wrong; \
-                  see 'kumactl inspect dataplanes'";
-    Some(Finding::Error { what: unavailable_services(facts, true)?, remedy })
-}
-
-fn empty_services(facts: &Facts) -> Option<Finding> {
-    let remedy =
-        "they select no instance, so requests to them fail; unless they are scaled to zero, check their selectors";
-    warning(unavailable_services(facts, false)?, remedy)
-}
-
-fn unavailable_services(facts: &Facts, has_instances: bool) -> Option<String> {
-    let mut services = list(facts.propagation.as_ref()?.as_ref().ok()?, "unavailableServices").to_vec();
-    services.retain(|it| it["hasInstances"].as_bool().unwrap_or(false) == has_instances);
-    (!services.is_empty()).then(|| format!("these services have no ready instance:\n{}", lines(&services)))
-}
-
-fn proxies(facts: &Facts) -> Option<Finding> {
-    const REMEDY: &str = "see the logs of kuma-dp, or delete the Dataplanes that are no longer used";
-    /// A proxy that has not acknowledged its configuration for this long is stuck.
-    const STUCK_MS: u64 = 60_000;
-    let error = |what| Some(Finding::Error { what, remedy: REMEDY });
-    let report = match facts.propagation.as_ref()? {
-        Ok(report) => report,
-        Err(why) => {
-            return Some(Finding::Error { what: format!("could not list proxies: {why}"), remedy: "try again" });
-        }
-    };
-    if let pods @ [_, ..] = list(report, "disconnectedPods") {
-        let what = format!("these Pods are ready, but their sidecars are offline and miss changes:\n{}", lines(pods));
-        let remedy = "after a restart of the control plane, wait a minute; otherwise see the logs of kuma-sidecar";
-        return Some(Finding::Error { what, remedy });
-    }
-    let stuck: Vec<_> =
-        list(report, "pending").iter().filter(|it| it["forMs"].as_u64() > Some(STUCK_MS)).cloned().collect();
-    match list(report, "offline") {
-        _ if !stuck.is_empty() => {
-            error(format!("these proxies do not acknowledge their configuration:\n{}", lines(&stuck)))
-        }
-        [] if !list(report, "offlineMeshes").is_empty() => None,
-        [] => Some(Finding::Fine(format!("connected proxies: {}", report["online"]))),
-        offline if report["online"] == 0 => error(format!("all proxies are offline:\n{}", lines(offline))),
-        offline => warning(format!("these proxies are offline:\n{}", lines(offline)), REMEDY),
-    }
-}
-
-fn unapplied(facts: &Facts) -> Option<Finding> {
-    let report = facts.unapplied.as_ref()?.as_ref().ok()?;
-    let (of_connections, items) = split_connections(list(report, "items"));
-    match &items[..] {
-        [] if !of_connections.is_empty() => None,
-        [] => list(report, "unknown").is_empty().then(|| Finding::Fine("all resources are applied".to_owned())),
-        items => Some(Finding::Error { what: format!("not applied:\n{}", summary(items)), remedy: DETAILS }),
-    }
-}
-
-fn resource_warnings(facts: &Facts) -> Option<Finding> {
-    match &split_connections(list(facts.unapplied.as_ref()?.as_ref().ok()?, "warnings")).1[..] {
-        [] => None,
-        items => warning(format!("check that this is intended:\n{}", summary(items)), DETAILS),
-    }
-}
-
-fn connections(facts: &Facts) -> Option<Finding> {
-    Some(Finding::Error { what: connection_items(facts, "items")?, remedy: DETAILS })
-}
-
-fn connection_warnings(facts: &Facts) -> Option<Finding> {
-    warning(connection_items(facts, "warnings")?, DETAILS)
-}
-
-fn connection_items(facts: &Facts, field: &str) -> Option<String> {
-    let (items, _) = split_connections(list(facts.unapplied.as_ref()?.as_ref().ok()?, field));
-    (!items.is_empty()).then(|| format!("connections and credentials:\n{}", summary(&items)))
-}
-
-const DETAILS: &str = "/faults of the API has the whole list, and docs/reference/reasons.md a remedy for each reason";
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
-    fn facts(config: Value) -> Facts {
-        let groups = Some(vec![UNAUTHENTICATED.to_owned()]);
-        Facts { config, user: User { name: "nobody".to_owned(), groups }, ..Facts::default() }
-    }
-
-    fn warns(finding: Option<Finding>) -> bool {
-        matches!(finding, Some(Finding::Warning { .. }))
-    }
-
     #[test]
-    fn an_offline_proxy_is_an_error_if_its_pod_is_ready() {
-        let web = json!([{"mesh": "default", "name": "web.shop"}]);
-        let finding = |report| proxies(&Facts { propagation: Some(Ok(report)), ..Facts::default() });
-        assert!(warns(finding(json!({"online": 1, "offline": web}))));
-        let of_pod = finding(json!({"online": 1, "offline": web, "disconnectedPods": web}));
-        assert!(matches!(of_pod, Some(Finding::Error { .. })));
-    }
-
-    #[test]
-    fn open_writes_are_a_warning() {
-        let with = |groups: &[&str]| json!({"apiServer": {"readOnly": false}, "access": {"static": {"writeResources": {"groups": groups}}}});
-        for (config, writes_warn, user_warns) in [
-            (with(&["mesh-system:authenticated"]), false, true),
-            (with(&[UNAUTHENTICATED]), true, false),
-            (json!({"apiServer": {"readOnly": false}, "access": {"static": {}}}), true, false),
-            (json!({"apiServer": {"readOnly": true}}), false, true),
-            (Value::Null, false, false),
-        ] {
-            let facts = facts(config);
-            let seen = (warns(writes(&facts)), warns(user(&facts)));
-            assert_eq!(seen, (writes_warn, user_warns), "{}", facts.config);
-        }
-    }
-
-    #[test]
-    fn a_token_in_clear_text_is_a_warning_unless_it_stays_on_this_machine() {
-        for (url, expected) in [
-            ("http://cp.example:5681", true),
-            ("http://10.0.0.1:5681", true),
-            ("https://cp.example:5682", false),
-            ("http://localhost:5681", false),
-            ("http://[::1]:5681", false),
-        ] {
-            let server = ApiServer { url: url.to_owned(), auth_type: "tokens".to_owned(), ..ApiServer::default() };
-            assert_eq!(warns(encryption(&Facts { server, ..Facts::default() })), expected, "{url}");
-        }
-    }
-
-    #[test]
-    fn what_is_unsafe_in_the_configuration_is_told() {
-        let unsafe_ = json!({"store": {"type": "memory"}, "dpServer": {"authn": {"dpProxy": {"type": "none"}}}});
-        for check in [proxies_without_token, volatile_store] {
-            assert!(warns(check(&facts(unsafe_.clone()))));
-            assert_eq!(check(&facts(Value::Null)), None);
-        }
-    }
-
-    #[test]
-    fn unapplied_resources_and_missing_answers_are_errors() {
-        let shown = |report: Option<Result<Value, String>>| -> String {
-            let facts = Facts { unapplied: report, ..Facts::default() };
-            [coverage, unchecked_zones, unapplied, resource_warnings]
-                .iter()
-                .filter_map(|check| Some(check(&facts)?.to_string()))
-                .collect()
+    fn the_client_checks_its_own_side() {
+        let at = |url: &str| Facts {
+            server: ApiServer { url: url.to_owned(), auth_type: "tokens".to_owned(), ..ApiServer::default() },
+            index: json!({"release": RELEASE}),
+            config: json!({"apiServer": {"readOnly": true, "authn": {"localhostIsAdmin": true}}}),
+            user: Value::Null,
         };
-        assert_eq!(shown(None), "");
-        assert!(shown(Some(Err("timeout".to_owned()))).starts_with("error"));
-        let silent = shown(Some(Ok(json!({"items": [], "unknown": [{"zone": "east"}]}))));
-        assert!(silent.starts_with("error") && !silent.contains("are applied"), "{silent}");
-        let kuma = json!({"zone": "west", "unsupported": true});
-        let unchecked = shown(Some(Ok(json!({"unknown": [kuma]}))));
-        assert!(unchecked.starts_with("warning") && unchecked.contains("not checked"), "{unchecked}");
-        assert!(shown(Some(Ok(json!({"unknown": [kuma, {"zone": "east"}]})))).starts_with("error"));
-        let item = json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"});
-        assert!(!shown(Some(Ok(json!({"items": [], "warnings": [item]})))).contains("error"));
-        let errors = shown(Some(Ok(json!({"items": vec![item; 7]}))));
-        assert!(errors.starts_with("error") && !errors.contains('\u{1b}'), "{errors}");
-        assert_eq!(errors.matches("default/web").count(), 1);
-        let many: Vec<_> = (0..70).map(|n| json!({"zone": n.to_string(), "dataplane": "x".repeat(100_000)})).collect();
-        let errors = shown(Some(Ok(json!({"items": many}))));
-        assert!(errors.contains("and 50 more") && errors.len() < 20_000, "{errors}");
+        for (facts, expected) in [
+            (at("https://cp.example:5682"), ""),
+            (at("http://localhost:5681"), ""),
+            (at("http://[::1]:5681"), ""),
+            (at("http://10.0.0.1:5681"), "TokenNotEncrypted"),
+            (at("kubernetes://kuma-system/prod"), "PortForwardIsAdmin"),
+            (Facts { index: json!({"release": "0.0.1"}), ..at("") }, "VersionMismatch"),
+            (Facts { user: json!({"groups": [UNAUTHENTICATED]}), ..at("") }, "NotAuthenticated"),
+            (Facts { server: ApiServer { skip_verify: true, ..ApiServer::default() }, ..at("") }, "ServerNotVerified"),
+        ] {
+            let mut report = Report::default();
+            check_client(&mut report, &facts);
+            assert_eq!(String::from_iter(report.findings.into_iter().map(|it| it.code)), expected, "{facts:?}");
+        }
+    }
+
+    #[test]
+    fn texts_of_proxies_and_zones_are_grouped_shortened_and_harmless() {
+        let shown = |items: Vec<Value>| {
+            let mut report = Report::default();
+            for item in items {
+                report.add(codes::PROXY_STUCK, item);
+            }
+            render(&report.findings[0])
+        };
+        let same = shown(vec![json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"}); 7]);
+        assert!(same.starts_with("error    ProxyStuck") && !same.contains('\u{1b}'), "{same}");
+        assert_eq!(same.matches("default/web").count(), 1);
+        assert!(shown(vec![json!({"message": "replica 1"}), json!({"message": "replica 2"})]).contains("replica 2"));
+        let many = shown((0..70).map(|n| json!({"zone": n.to_string(), "dataplane": "x".repeat(100_000)})).collect());
+        assert!(many.contains("and 50 more") && many.len() < 20_000, "{many}");
     }
 }

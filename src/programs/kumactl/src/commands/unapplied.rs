@@ -41,13 +41,18 @@ pub(super) fn summary(items: &[Value]) -> String {
     for item in items {
         let name = |it: &Value| format!("{} {}", text(it, "type"), qualified(it, "name"));
         let origins: Vec<_> = list(item, "origins").iter().map(name).collect();
-        let origins = if origins.is_empty() { "unknown resource".to_owned() } else { origins.join(", ") };
         let zone = item.get("zone").map(|_| format!(" in zone {}", text(item, "zone"))).unwrap_or_default();
-        let cause = format!("{}: {origins}{zone}", text(item, "reason"));
-        let (_, proxies) = groups.entry(cause).or_insert_with(|| (text(item, "message"), BTreeSet::new()));
+        let (reason, message) = (text(item, "reason"), text(item, "message"));
+        // Only their messages tell the problems of control planes apart.
+        let cause = match (origins.is_empty(), item.get("dataplane")) {
+            (false, _) => (format!("{reason}: {}{zone}", origins.join(", ")), None),
+            (true, Some(_)) => (format!("{reason}: unknown resource{zone}"), None),
+            (true, None) => (format!("{reason}{zone}"), Some(message.clone())),
+        };
+        let (_, proxies) = groups.entry(cause).or_insert_with(|| (message, BTreeSet::new()));
         proxies.extend(item.get("dataplane").map(|_| qualified(item, "dataplane")));
     }
-    first_lines(groups.into_iter().map(|(cause, (message, proxies))| match (proxies.first(), proxies.len()) {
+    first_lines(groups.into_iter().map(|((cause, _), (message, proxies))| match (proxies.first(), proxies.len()) {
         (None, _) => format!("  {cause}: {message}"),
         (Some(proxy), 1) => format!("  {cause}: {message} (proxy {proxy})"),
         (Some(proxy), count) => format!("  {cause}: {message} ({count} proxies, such as {proxy})"),

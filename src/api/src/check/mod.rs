@@ -1,0 +1,8 @@
+//! `GET /check`: everything that is wrong, with remedies.
+
+mod control_planes;
+mod item;
+mod proxies;
+pub(crate) mod route;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,76 @@
+//! Codes, and the report that groups problems by them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A kind of problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CheckCode {
+    /// It never changes, because scripts use it.
+    pub name: &'static str,
+    pub(crate) severity: CheckSeverity,
+    /// What is wrong.
+    pub meaning: &'static str,
+    pub(crate) remedy: &'static str,
+    /// A page with more help, relative to `docs`; may be empty.
+    pub(crate) details: &'static str,
+}
+
+/// An error fails the check. A warning can also occur in a working mesh.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckSeverity {
+    /// Something does not work, or it is unknown whether it does.
+    Error,
+    /// Something may be intended, or will fail later.
+    Warning,
+}
+
+/// The result of all checks.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CheckReport<Item> {
+    /// One for each code, errors first. Empty for a healthy mesh.
+    pub findings: Vec<CheckFinding<Item>>,
+    /// Whether all replicas and zones were checked.
+    pub complete: bool,
+    /// The proxies of those that were checked.
+    pub connected_proxies: usize,
+}
+
+/// All problems with one code.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CheckFinding<Item> {
+    /// A stable name, such as `NoLeader`.
+    pub code: String,
+    /// Whether it fails the check.
+    pub severity: CheckSeverity,
+    /// What to do.
+    pub remedy: String,
+    /// The page and anchor in the manual.
+    pub manual: String,
+    /// Where it occurs.
+    pub items: Vec<Item>,
+}
+
+impl<Item> CheckReport<Item> {
+    /// Adds a problem. Findings of one severity keep the order in which they were added.
+    pub fn add(&mut self, code: CheckCode, item: Item) {
+        if let Some(finding) = self.findings.iter_mut().find(|finding| finding.code == code.name) {
+            return finding.items.push(item);
+        }
+        self.findings.push(CheckFinding {
+            code: code.name.to_owned(),
+            severity: code.severity,
+            remedy: code.remedy.to_owned(),
+            manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
+            items: vec![item],
+        });
+        self.findings.sort_by_key(|finding| finding.severity);
+    }
+
+    /// Whether the check fails.
+    pub fn has_errors(&self) -> bool {
+        self.findings.iter().any(|finding| finding.severity == CheckSeverity::Error)
+    }
+}

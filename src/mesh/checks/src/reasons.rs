@@ -1,0 +1,153 @@
+//! The meaning and the remedy of each reason why a resource is not in effect.
+
+use model::UnappliedReason;
+
+use crate::{CheckCode, CheckSeverity};
+
+macro_rules! reasons {
+    ($($reason:ident: $meaning:literal, $remedy:literal $(, $details:literal)?;)*) => {
+        impl From<UnappliedReason> for CheckCode {
+            fn from(reason: UnappliedReason) -> Self {
+                let (meaning, remedy, details) = match reason {
+                    $(UnappliedReason::$reason => ($meaning, $remedy, concat!($($details)?)),)*
+                };
+                let severity = if reason.is_warning() { CheckSeverity::Warning } else { CheckSeverity::Error };
+                Self { name: reason.name(), severity, meaning, remedy, details }
+            }
+        }
+    };
+}
+
+reasons! {
+    RejectedByEnvoy:
+        "Envoy sent a NACK",
+        "fix or delete the policy that the message names",
+        "operate/troubleshooting.md#a-proxy-rejects-its-configuration";
+    InvalidResource:
+        "a stored resource, or part of it, is ignored",
+        "fix it as the message says; on Kubernetes, check that the webhooks are installed";
+    InvalidConfiguration:
+        "it gives no valid configuration for a proxy",
+        "fix it, or the policies of its kind that it is merged with";
+    UnresolvedReference:
+        "a mesh, service, port or telemetry backend does not exist",
+        "fix the labels or port, or create it";
+    MissingSecret:
+        "a Secret does not exist, has the wrong content, or belongs to the control plane",
+        "create it in the same mesh";
+    UnusableEndpoint:
+        "an endpoint has a loopback, link-local, virtual or ingress address",
+        "give the Dataplane or MeshZoneAddress another address";
+    NoIdentity:
+        "a permission or MeshTLS is not enforced: traffic is plaintext and open",
+        "create a MeshIdentity that selects the proxies";
+    PlaintextForbidden:
+        "Pods without a sidecar get no calls from the mesh",
+        "give them sidecars, or exempt their namespace",
+        "tasks/kubernetes/migration.md#forbid-plaintext";
+    IdentityNotReady:
+        "a MeshIdentity issues no certificates",
+        "fix its provider or CA";
+    MissingTrust:
+        "calls between two zones fail",
+        "let the zones trust each other",
+        "operate/certificates.md#trust-between-zones";
+    NoCertificate:
+        "a proxy gets no configuration",
+        "fix its MeshIdentity or token";
+    CertificateNotRenewed:
+        "calls will fail when the proxy's certificate expires",
+        "fix its MeshIdentity or token";
+    ReplicaDegraded:
+        "the replica of an ingress cannot store changes, or generates another configuration",
+        "free its disk, or install the release of the zone there";
+    NoDataplane:
+        "a connected proxy gets no changes",
+        "create its Dataplane again, or restart the proxy";
+    NoVirtualAddress:
+        "a service has no address",
+        "enlarge `ipam.*.cidr`; if the range is not full, see the leader's log";
+    NoHostname:
+        "a hostname is invalid or taken, and the service has no other",
+        "rename the service, or fix the HostnameGenerator";
+    NoZoneIngress:
+        "an ingress has joined or a MeshZoneAddress exists, but no ingress of the zone is connected",
+        "start it; revoke it or delete the address if it is gone";
+    NoZoneEgress:
+        "an external service cannot be called",
+        "run a zone egress with an identity in this zone";
+    UnresolvedHostname:
+        "a Dataplane or MeshZoneAddress is ignored",
+        "fix its address or DNS";
+    NotGenerated:
+        "a workload, Pod or Service gets no Dataplane or MeshService, a zone ingress no address, or a Gateway API route is not in effect",
+        "do what the message says; `kubectl describe` shows more";
+    RefusedByZoneSync:
+        "the other control plane keeps its former copy, or has none",
+        "rename or fix the resource, or raise the quota";
+    ConfinedToNamespace:
+        "a service owner's policy does not apply to clients in other namespaces",
+        "write it in their namespaces, or in that of the control plane";
+    DatabaseUnavailable:
+        "a replica cannot use PostgreSQL, or Kuma runs on its database",
+        "bring the database back, or stop Kuma",
+        "operate/postgres.md#when-the-database-is-down";
+    KubernetesUnavailable:
+        "a replica gets no changes from the Kubernetes API server, or there is no leader",
+        "check the health and the load of the API server",
+        "tasks/kubernetes/probes.md#a-slow-api-server";
+    ZoneDisconnected:
+        "the zone gets no changes from the global control plane",
+        "check the global control plane, the network to it, and the token of the zone",
+        "operate/troubleshooting.md#a-zone-has-no-global-control-plane";
+    LockedOut:
+        "a proxy or zone is refused",
+        "give it a new token, or join it again",
+        "operate/troubleshooting.md#a-proxy-or-zone-is-locked-out";
+    CredentialExpired:
+        "the next connection with this token or certificate fails",
+        "renew it as the message says",
+        "security/tokens.md#credentials-that-expire";
+    Unknown:
+        "a newer replica or zone has a reason that this one does not know",
+        "read the message";
+    NoMatch:
+        "a selector, SPIFFE ID or patch matches nothing, or no MeshScope selects a proxy",
+        "fix what the message names, unless the workload is not deployed yet";
+    HostnameSkipped:
+        "a service lacks one of its hostnames",
+        "rename the service, or fix the HostnameGenerator";
+    OfflineEndpoints:
+        "offline instances still get calls, because too few others are online",
+        "reconnect or replace them, or delete their Dataplanes",
+        "concepts/services.md#which-instances-get-calls";
+    PlaintextEndpoints:
+        "Pods without a sidecar are called without mTLS and permissions",
+        "finish the migration",
+        "tasks/kubernetes/migration.md";
+    ZoneUnreachable:
+        "services of another zone cannot be called",
+        "add a MeshIdentity, and a zone ingress there";
+    CredentialExpiring:
+        "a token or certificate expires soon",
+        "renew it as the message says",
+        "security/tokens.md#credentials-that-expire";
+    ClientRefused:
+        "a client without a token of this control plane, or with a revoked one, is refused",
+        "if it is yours, give it a new token",
+        "operate/troubleshooting.md#a-proxy-or-zone-is-locked-out";
+    WaitingForTrust:
+        "a new CA waits for proxies or zones",
+        "bring them back, or skip them",
+        "operate/certificates.md#rotate-the-ca-of-a-mesh";
+    WritesLost:
+        "PostgreSQL returned to an older state within the last day, after a restore or failover",
+        "repeat the last changes and revocations";
+    CertificateNotShared:
+        "a replica serves a certificate from before its group had a CA, so clients may not fail over",
+        "run `kumactl rotate control-plane-ca`";
+    HighMemoryUse:
+        "a proxy may run out of memory",
+        "limit its reachable services with a MeshScope, or give it more memory",
+        "operate/large-meshes.md";
+}

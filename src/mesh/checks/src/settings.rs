@@ -1,0 +1,49 @@
+//! Checks of the body of `GET /config`. `kumactl` runs them itself for a control plane of Kuma.
+
+use serde_json::Value;
+
+use crate::{CheckCode, codes};
+
+/// The group of users without a token.
+pub const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
+
+/// Whether everybody who can connect may write; `None` if the settings do not say.
+pub fn writes_are_open(config: &Value) -> Option<bool> {
+    // Kuma has no such setting and lets everybody write.
+    let groups = config["access"]["static"]["writeResources"]["groups"].as_array();
+    let is_open = groups.is_none_or(|groups| groups.iter().any(|group| group == UNAUTHENTICATED));
+    Some(!config["apiServer"]["readOnly"].as_bool()? && is_open)
+}
+
+/// The settings that are unsafe in production.
+pub fn unsafe_settings(config: &Value) -> Vec<CheckCode> {
+    let checks = [
+        (codes::OPEN_WRITES, writes_are_open(config) == Some(true)),
+        (codes::NO_PROXY_AUTHENTICATION, config["dpServer"]["authn"]["dpProxy"]["type"] == "none"),
+        (codes::VOLATILE_STORE, config["store"]["type"] == "memory"),
+    ];
+    checks.into_iter().filter_map(|(code, is_found)| is_found.then_some(code)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_unsafe_setting_is_found() {
+        let writers = |group| json!({"apiServer": {"readOnly": false}, "access": {"static": {"writeResources": {"groups": [group]}}}});
+        for (config, expected) in [
+            (Value::Null, None),
+            (writers("mesh-system:authenticated"), None),
+            (writers(UNAUTHENTICATED), Some(codes::OPEN_WRITES)),
+            (json!({"apiServer": {"readOnly": false}}), Some(codes::OPEN_WRITES)),
+            (json!({"apiServer": {"readOnly": true}}), None),
+            (json!({"store": {"type": "memory"}}), Some(codes::VOLATILE_STORE)),
+            (json!({"dpServer": {"authn": {"dpProxy": {"type": "none"}}}}), Some(codes::NO_PROXY_AUTHENTICATION)),
+        ] {
+            assert_eq!(unsafe_settings(&config), Vec::from_iter(expected), "{config}");
+        }
+    }
+}
