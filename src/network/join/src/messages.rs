@@ -67,6 +67,7 @@ pub struct JoinTokenRequest {
     pub grant: JoinGrant,
     /// How many members may join with it.
     pub uses: u32,
+    /// The lifetime of the join token.
     pub valid_for_seconds: u32,
     /// The lifetime of each token that its members get.
     pub credential_valid_for_seconds: u32,

@@ -1,6 +1,6 @@
 //! The reference page of a program.
 
-use clap::builder::StyledStr;
+use clap::builder::{PossibleValue, StyledStr};
 use clap::{Arg, Command};
 
 use crate::examples::{Documented, notes_and_examples};
@@ -48,8 +48,11 @@ fn row(argument: &Arg) -> String {
     let defaults: Vec<_> = defaults.map(|value| format!("`{}`", value.display())).collect();
     let default = if argument.is_required_set() { "required".to_owned() } else { defaults.join(", ") };
     let mut help = sentence(argument.get_long_help().or(argument.get_help())).replace('\n', " ");
-    let choices: Vec<_> =
-        argument.get_possible_values().iter().map(|value| format!("`{}`", value.get_name())).collect();
+    let choice = |value: &PossibleValue| {
+        let meaning = value.get_help().map(|help| format!(" ({help})")).unwrap_or_default();
+        format!("`{}`{meaning}", value.get_name())
+    };
+    let choices: Vec<_> = argument.get_possible_values().iter().map(choice).collect();
     if !choices.is_empty() {
         help += &format!(" One of {}.", choices.join(", "));
     }

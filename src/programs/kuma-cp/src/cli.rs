@@ -78,7 +78,7 @@ pub(crate) enum Command {
 pub(crate) enum Migration {
     /// Upgrade the store to the newest schema.
     Up(ConfigFlag),
-    /// Downgrade the store to an older schema.
+    /// Do nothing. Accepted for compatibility with Kuma.
     Down(ConfigFlag),
 }
 

@@ -75,7 +75,7 @@ pub struct DiscoverySubscription {
     /// Statistics of the configuration updates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<DiscoverySubscriptionStatus>,
-    /// What the proxy runs.
+    /// The versions of `kuma-dp` and Envoy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<Version>,
     /// A counter that increases while the connection is open.

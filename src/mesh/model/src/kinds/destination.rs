@@ -15,7 +15,7 @@ pub struct Address {
     /// The hostname.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub hostname: String,
-    /// Who made it: `HostnameGenerator` or `Kubernetes`.
+    /// The source of the name: `HostnameGenerator` or `Kubernetes`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub origin: String,
     /// The generator that made it.
@@ -26,7 +26,7 @@ pub struct Address {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HostnameGeneratorRef {
-    /// Its stored name.
+    /// The name of the resource; on Kubernetes `name.namespace`.
     pub core_name: String,
 }
 

@@ -64,7 +64,7 @@ pub struct ConnectionLimits {
     /// The maximum number of requests that wait for a connection. Default: `1024`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_pending_requests: Option<u32>,
-    /// The maximum number of concurrent retries.
+    /// The maximum number of concurrent retries. Default: `maxPendingRequests`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_retries: Option<u32>,
     /// The maximum number of concurrent requests. Default: `1024`.

@@ -34,7 +34,8 @@ pub struct MeshHttpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["rules", "targetRef"]))]
 pub struct HttpRouteTo {
-    /// The destination of the calls that this item applies to.
+    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
+    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// Not supported; must be empty.

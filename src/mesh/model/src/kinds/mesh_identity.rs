@@ -248,7 +248,7 @@ impl Bundled {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct CertificateParameters {
-    /// The lifetime of a certificate. Certificates are renewed automatically.
+    /// The lifetime of a certificate. Certificates are renewed automatically. Default: `120h`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry: Option<GoDuration>,
 }

@@ -61,10 +61,10 @@ pub struct DpVersions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshMtlsStat {
-    /// By the one that issued their certificate.
+    /// The numbers of proxies, by the issuer of their certificate.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub issued_backends: BTreeMap<String, DataplaneStat>,
-    /// By those that they trust.
+    /// The numbers of proxies, by the issuers that they trust.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub supported_backends: BTreeMap<String, DataplaneStat>,
 }

@@ -210,7 +210,7 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PrometheusTls {
-    /// `ProvidedTLS` uses the certificate in `--metrics-cert-path` of `kuma-dp`.
+    /// `ProvidedTLS` uses the certificate in `--metrics-cert-path` of `kuma-dp`, and `ActiveMTLSBackend` that of the mesh.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Disabled"))]
     pub mode: Option<PrometheusTlsMode>,

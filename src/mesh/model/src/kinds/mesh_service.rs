@@ -153,7 +153,7 @@ pub struct ServiceIdentity {
     /// The type of the identity.
     #[serde(rename = "type")]
     pub kind: ServiceIdentityType,
-    /// The SPIFFE ID or service tag.
+    /// The SPIFFE ID.
     pub value: String,
 }
 
@@ -193,7 +193,7 @@ text_enum! {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct MeshServiceTls {
-    /// Absent before the first evaluation.
+    /// Callers use mTLS once this is `Ready`. Absent before the first evaluation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<TlsStatus>,
 }
@@ -202,10 +202,10 @@ pub struct MeshServiceTls {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct DataplaneProxies {
-    /// Connected to the control plane.
+    /// The number of proxies that are connected to the control plane.
     #[serde(skip_serializing_if = "is_default")]
     pub connected: u32,
-    /// With every port of the service ready.
+    /// The number of proxies on which every port of the service is ready.
     #[serde(skip_serializing_if = "is_default")]
     pub healthy: u32,
     /// The total number.

@@ -29,7 +29,8 @@ pub struct MeshTcpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct TcpRouteTo {
-    /// The destination of the calls that this item applies to.
+    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
+    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// At most one rule; none means the destination itself.

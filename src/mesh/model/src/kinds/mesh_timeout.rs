@@ -33,7 +33,8 @@ pub struct MeshTimeout {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["targetRef"]))]
 pub struct TimeoutTo {
-    /// The destination of the calls that this item applies to.
+    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
+    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// The timeouts. `0s` disables one.

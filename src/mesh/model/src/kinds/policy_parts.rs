@@ -13,7 +13,8 @@ use crate::violation::Violations;
 #[schemars(extend("required" = ["targetRef"]))]
 #[schemars(bound = "C: Default + JsonSchema")]
 pub struct To<C> {
-    /// The destination of the calls that this item applies to.
+    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
+    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
     /// The configuration to apply.

@@ -24,9 +24,9 @@ pub struct WorkloadStatus {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct WorkloadProxies {
-    /// Connected to the control plane.
+    /// The number of proxies that are connected to the control plane.
     pub connected: u32,
-    /// With a ready inbound.
+    /// The number of proxies with a ready inbound.
     pub healthy: u32,
     /// The total number.
     pub total: u32,

@@ -65,7 +65,7 @@ pub struct KdsSubscription {
     /// Statistics of the configuration updates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<KdsSubscriptionStatus>,
-    /// What the zone runs.
+    /// The version of the zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<ZoneVersion>,
     /// A counter that increases while the connection is open.

@@ -49,6 +49,9 @@ pub(crate) struct LogFlags {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Launch the data plane proxy (Envoy)
+    ///
+    /// Most flags also have an environment variable, which takes precedence. "Proxy settings" in the manual lists them
+    /// with their defaults.
     Run(Box<RunFlags>),
     /// Add this machine to a mesh with a join token, and start its proxy
     Join(Box<JoinFlags>),

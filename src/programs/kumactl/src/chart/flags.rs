@@ -86,7 +86,7 @@ pub(crate) struct ControlPlaneFlags {
     /// secret with the ca.crt that signed that certificate
     #[arg(long)]
     tls_general_ca_secret: Option<String>,
-    /// that ca.crt in base64
+    /// the CA of the certificate in --tls-general-secret, in base64
     #[arg(long)]
     tls_general_ca_bundle: Option<String>,
     /// secret with tls.crt and tls.key for the API server of the control plane

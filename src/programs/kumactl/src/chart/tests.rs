@@ -54,7 +54,7 @@ fn the_chart_knows_all_resources() {
 
 /// `UPDATE_EXPECT=1 cargo test -p kumactl` writes the file anew.
 #[test]
-fn the_definitions_of_the_chart_are_those_of_the_kinds() {
+fn crd_reference_is_current() {
     let expected = expect_test::expect_file!["../../../../../deploy/charts/kuma/crds/kuma.io.yaml"];
     expected.assert_eq(&model::yaml::to_string_multiple(&crd::definitions()));
 }

@@ -56,13 +56,13 @@ pub(crate) struct AddFlags {
     /// path to the certificate authority which is used to verify the Control Plane
     #[arg(long, default_value = "")]
     pub(crate) ca_cert_file: String,
-    /// skip CP verification
+    /// do not verify the certificate of the control plane (insecure)
     #[arg(long)]
     pub(crate) skip_verify: bool,
     /// add these headers to every request, as key=value
     #[arg(long, action = ArgAction::Append)]
     pub(crate) headers: Vec<String>,
-    /// authentication type, as tokens
+    /// authentication type: `tokens` sends the user token in --auth-conf
     #[arg(long, default_value = "")]
     pub(crate) auth_type: String,
     /// authentication configuration, as token=YOUR_TOKEN

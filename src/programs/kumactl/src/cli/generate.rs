@@ -69,7 +69,7 @@ pub(crate) enum GenerateCommand {
         /// how long the token will be valid (for example "24h")
         #[arg(long, value_parser = duration)]
         valid_for: Duration,
-        /// group of the user
+        /// groups of the user; administrators are in mesh-system:admin
         #[arg(long, value_delimiter = ',')]
         group: Vec<String>,
         #[command(flatten)]

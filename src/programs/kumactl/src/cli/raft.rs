@@ -51,17 +51,17 @@ pub(crate) enum RaftCommand {
     RotateJoinToken,
     /// Make a learner a voter
     Promote {
-        /// id of the replica
+        /// ID of the replica, from `kumactl raft status`
         id: u64,
     },
     /// Remove a replica for good
     Remove {
-        /// id of the replica
+        /// ID of the replica, from `kumactl raft status`
         id: u64,
     },
     /// Transfer the leadership to another replica
     Handover {
-        /// id of the replica
+        /// ID of the replica, from `kumactl raft status`
         id: u64,
     },
     /// Encrypt secrets with a new key

@@ -12,7 +12,7 @@ pub(crate) struct ApplyFlags {
     /// Path to file or directory to apply. Pass `-` to read from stdin, or a URL
     #[arg(short = 'f', long)]
     pub(crate) file: String,
-    /// Variable to replace in configuration
+    /// Replace {{ key }} in the file, as key=value; can be repeated
     #[arg(short = 'v', long = "var", action = ArgAction::Append)]
     pub(crate) vars: Vec<String>,
     /// write nothing
@@ -144,7 +144,7 @@ pub(crate) struct InspectFlags {
     /// only dataplanes with this tag, as key=value
     #[arg(long, action = ArgAction::Append)]
     pub(crate) tag: Vec<String>,
-    /// only ingresses
+    /// has no effect: zone ingresses are listed with the other dataplanes
     #[arg(long)]
     pub(crate) ingress: bool,
     /// has no effect
