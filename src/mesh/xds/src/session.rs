@@ -144,6 +144,9 @@ impl Session {
                 self.type_state(ty).config_changed(before, next.of(ty), span);
             }
         }
+        if former.is_none() {
+            self.type_state(Cluster).retain_foreign(next.of(Cluster));
+        }
         if let Some(former) = former.filter(|former| !former.of(Cluster).is_same(next.of(Cluster))) {
             self.postpone_endpoints(&former, &next);
             if self.retains_clusters {
@@ -187,6 +190,9 @@ impl Session {
         if request.ty == Endpoint {
             self.tell_of_missing_endpoints(&request.subscribe);
         } else if opens_clusters {
+            if let Some(offer) = self.offer.clone() {
+                self.type_state(Cluster).retain_foreign(offer.of(Cluster));
+            }
             let asked_for = self.type_state(Endpoint).asked_for();
             self.tell_of_missing_endpoints(&asked_for);
         }

@@ -75,7 +75,7 @@ async fn an_import_keeps_the_ca_and_the_addresses_and_can_be_repeated_until_the_
 async fn an_import_that_would_lose_something_writes_nothing_and_names_the_remedy() -> Result<()> {
     let (sandbox, (text, _)) = (&Sandbox::of_control_planes()?, export()?);
     let zones = (1..100).map(|number| format!("{{type: Zone, name: z{number}}}\n---\n")).collect::<Vec<_>>().concat();
-    let edits: [(&str, &str, &[&str]); 12] = [
+    let edits: [(&str, &str, &[&str]); 13] = [
         ("user-token-signing", "other", &["--profile all --include-admin"]),
         ("{type: Zone, name: default}", "", &["--profile all"]),
         ("{type: Zone,", &format!("{zones}{{type: Zone,"), &["exactly 100"]),
@@ -86,6 +86,7 @@ async fn an_import_that_would_lose_something_writes_nothing_and_names_the_remedy
         ("selector:", "selectr:", &["spec.selectr", "MeshIdentity/default/identity", "MeshService/default/orders"]),
         ("type: MeshCircuitBreaker", "type: MeshOPA", &["unknown type \"MeshOPA\""]),
         ("\"version\"", "\"kuma.io/version\"", &["could not reconnect", "kuma.io/version"]),
+        ("labels: {kuma.io/zone: east, ", "labels: {", &["policies.resolveBackendsAnywhere: true"]),
         ("10.0.0.1", "169.254.0.1", &["policies.allowLocalEndpoints: true"]),
         ("10.0.0.1,", "10.0.0.1, transparentProxying: {redirectPortInbound: 15006},", &["defaults.restrictOutbound"]),
     ];

@@ -6,6 +6,7 @@ use serde_json::Value;
 use store::State;
 
 use super::report::ImportReport;
+use super::source::KumaData;
 
 /// A kind, which of its resources differ, and how.
 type Difference = (Kind, fn(&Resource) -> bool, &'static str);
@@ -20,6 +21,8 @@ const EVERYWHERE: &[Difference] = &[
         "perTryTimeout: 16s repeats requests that a longer MeshTimeout allows. Remove it after the move"),
     (kinds::MESH_RETRY, |it| lacks(it, "http", "retryOn") || lacks(it, "grpc", "retryOn"),
         "Without retryOn, a POST or gRPC call that has reached its server is not retried. Set retryOn to retry it"),
+    (kinds::MESH, |_| true,
+        "When a zone moves, its proxies drain their listeners. TCP connections and streams that stay open are closed once"),
     (kinds::MESH_PROXY_PATCH, |_| true,
         "Patches apply to another configuration: retries add routes, and endpoints have fewer labels. Check their effect"),
     (kinds::MESH_HEALTH_CHECK, |it| has(it, "grpc"), "Only the message of a gRPC health check counts, not its grpc-status"),
@@ -57,12 +60,26 @@ const ON_KUBERNETES: &[Difference] = &[
     (kinds::MESH, |_| true, "Session affinity, traffic policies and topology hints of Services take effect"),
 ];
 
+/// For builds of Kuma from before its release 3.0, which has made the same changes.
+#[rustfmt::skip]
+const BEFORE_RELEASE: &[Difference] = &[
+    (kinds::MESH_HTTP_ROUTE, |_| true, "A request that matches no rule of its routes gets 404"),
+    (kinds::MESH_SERVICE, has_named_port, RENAMED),
+    (kinds::MESH_MULTI_ZONE_SERVICE, has_named_port, RENAMED),
+];
+
+const RENAMED: &str =
+    "Listeners in networking.outbound for named ports get new names, so they drop new connections for a moment";
 const INHERITS: &str =
     "A policy for a MeshHTTPRoute takes the fields that it does not set from the policy of the service";
 
 /// Reports the resources that have another effect than in Kuma.
-pub(super) fn check(report: &mut ImportReport, state: &State, on_kubernetes: bool) {
-    for (kind, applies, message) in EVERYWHERE.iter().chain(ON_KUBERNETES.iter().filter(|_| on_kubernetes)) {
+pub(super) fn check(report: &mut ImportReport, state: &State, data: &KumaData) {
+    let on_kubernetes = if data.is_on_kubernetes() { ON_KUBERNETES } else { &[] };
+    let is_early = data.config.is_some() && data.setting("defaults.restrictOutbound").is_none();
+    for (kind, applies, message) in
+        EVERYWHERE.iter().chain(on_kubernetes).chain(BEFORE_RELEASE.iter().filter(|_| is_early))
+    {
         state.of_kind(*kind).filter(|it| applies(it)).for_each(|it| report.difference(&it.key, *message));
     }
     for policy in state.iter().filter(|it| it.key.kind.is_policy) {
@@ -116,6 +133,10 @@ fn is(resource: &Resource, path: &str, value: impl Into<Value>) -> bool {
 
 fn lacks(resource: &Resource, path: &str, field: &str) -> bool {
     values_of(&resource.spec, path).iter().any(|section| section.get(field).is_none())
+}
+
+fn has_named_port(service: &Resource) -> bool {
+    values_of(&service.spec, "ports.name").iter().filter_map(Value::as_str).any(|name| name.parse::<u16>().is_err())
 }
 
 fn targets_route(policy: &Resource) -> bool {

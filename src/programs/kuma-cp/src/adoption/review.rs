@@ -12,7 +12,7 @@ use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::registry::{DATAPLANE, MESH, MESH_IDENTITY, SECRET};
 use model::{Resource, Timestamp, Unapplied, UnappliedReason};
 use store::State;
-use xds::{MeshView, ViewSettings};
+use xds::{MeshView, ProxyCache, ProxyInputs, ViewSettings, WorkloadIdentity};
 
 use super::adopt::proxy_metadata;
 use super::differences::{self, values_of};
@@ -27,7 +27,7 @@ use crate::settings::{Mode, Settings};
 /// If no control plane starts with the settings.
 pub(crate) fn review(data: &mut KumaData, state: &State, settings: &Settings, now: Timestamp) -> Result<ImportReport> {
     let mut report = std::mem::take(&mut data.report);
-    differences::check(&mut report, state, data.is_on_kubernetes());
+    differences::check(&mut report, state, data);
     if data.is_on_kubernetes() {
         // The settings will be those of the chart, not those of this process.
         settings_checks::kubernetes(&mut report, data);
@@ -133,12 +133,12 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         let settings = Arc::new(settings.view(base));
         let view =
             |mesh: &str| MeshView::build(mesh, state.iter().filter(|it| MeshView::holds(mesh, &it.key)), &settings);
-        state.of_kind(MESH).flat_map(|mesh| view(&mesh.key.name).unapplied()).collect()
+        state.of_kind(MESH).flat_map(|mesh| unapplied_in(state, &view(&mesh.key.name))).collect()
     };
     let mut items = unapplied(settings);
     for path in AS_KUMA.into_iter().filter(|path| !settings.tree.is_configured(path)) {
-        if items.is_empty() {
-            return;
+        if items.iter().all(|item| item.reason.is_warning()) {
+            break;
         }
         let mut lenient = settings.clone();
         lenient.tree.set(path, true.into());
@@ -153,4 +153,25 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         let message = format!("`kumactl check` will report {}", item.reason.name());
         report.difference(format!("{}: {}", item.key, item.message), message);
     }
+}
+
+/// What a view reports, and the configurations of its proxies. Of similar instances of a workload, only one is generated.
+fn unapplied_in(state: &State, view: &MeshView) -> Vec<Unapplied> {
+    let (mut found, mut seen, mut caches) =
+        (view.unapplied(), BTreeSet::new(), [(); 2].map(|()| ProxyCache::default()));
+    for entry in view.dataplanes() {
+        let names = [model::labels::NAMESPACE, model::labels::WORKLOAD].map(|label| entry.resource.label(label));
+        let calls = ["outbound", "transparentProxying", "listeners"].map(|it| values_of(&entry.resource.spec, it));
+        if !seen.insert((names, serde_json::json!(calls).to_string())) {
+            continue;
+        }
+        let metadata = Arc::new(proxy_metadata(state, &entry.resource).unwrap_or_default());
+        let identity = WorkloadIdentity::named(view, entry).map(Arc::new);
+        // The cache of the previous proxy keeps the parts that both share.
+        let cache = &mut caches[seen.len() % 2];
+        *cache = ProxyCache::default();
+        let config = xds::generate(view, &ProxyInputs { identity, ..ProxyInputs::new(entry.name(), metadata) }, cache);
+        found.extend(config.iter().flat_map(|config| config.unapplied.iter().cloned()));
+    }
+    found
 }

@@ -15,7 +15,8 @@ type: Dataplane
 mesh: default
 name: orders-1
 labels: {kuma.io/env: universal, kuma.io/origin: zone, kuma.io/workload: orders, kuma.io/zone: default, tier: gold, version: v1}
-networking: {address: 10.0.0.1, inbound: [{port: 8080, protocol: http}]}
+networking: {address: 10.0.0.1, inbound: [{port: 8080, protocol: http}],
+  outbound: [{port: 20001, backendRef: {kind: MeshService, labels: {kuma.io/zone: east, kuma.io/display-name: stock}, port: 80}}]}
 ---
 type: Dataplane
 mesh: default
@@ -52,6 +53,12 @@ spec:
   selector: {dataplaneLabels: {matchLabels: {kuma.io/workload: orders}}}
   ports: [{name: "8080", port: 8080, targetPort: 8080, appProtocol: http}]
 status: {vips: [{ip: 241.0.0.77}]}
+---
+type: MeshService
+mesh: default
+name: stock-wf4d6x55xd5c49z8
+labels: {kuma.io/display-name: stock, kuma.io/origin: global, kuma.io/zone: east}
+spec: {ports: [{port: 80, targetPort: 80, appProtocol: tcp}], selector: {}}
 ---
 {type: ServiceInsight, mesh: default, name: all-services-default}
 ---

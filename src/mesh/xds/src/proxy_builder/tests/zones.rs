@@ -82,3 +82,14 @@ fn a_zone_without_a_serving_instance_is_the_last_resort_of_a_caller() {
         assert_eq!(sent, expected, "{presence} {state_there} {stays_in_zone}");
     }
 }
+
+#[test]
+fn a_multi_zone_port_without_a_name_leads_to_the_named_port_with_its_number() {
+    let all = json!({"type": "MeshMultiZoneService", "name": "all",
+        "spec": {"selector": {"meshService": {}}, "ports": [{"port": 80, "appProtocol": "http"}]},
+        "status": {"vips": [{"ip": "242.0.0.1"}], "meshServices": [{"name": "db", "mesh": "m", "zone": "east"}]}});
+    let (web, db) = (dataplane("web", "10.0.0.1"), dataplane("db", "10.0.1.1"));
+    let mut world = World::new(&[web, db, service("db", "db", "241.0.0.1"), all]);
+    let config = crate::inspect::to_json(&world.config("web").unwrap()).unwrap();
+    assert!(config[ResourceType::Endpoint.type_url()]["kri_mzsvc_m___all_80"].to_string().contains("10.0.1.1"));
+}

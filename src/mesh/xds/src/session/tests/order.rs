@@ -258,3 +258,19 @@ fn clusters_in_the_mesh_outlast_their_listeners_without_delaying_the_answer() {
     }
     assert!(!session.has_retained_clusters());
 }
+
+#[test]
+fn clusters_from_kuma_outlast_their_listeners() {
+    for offers_first in [true, false] {
+        let mut session = Session::new();
+        if offers_first {
+            session.offer(1, config(&[]));
+        }
+        let initial_versions = BTreeMap::from([("kri_msvc_a_80".into(), None)]);
+        heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::of(Cluster) });
+        session.offer(2, config(&[]));
+        assert_eq!(accept_all(&mut session), [(Cluster, vec![])]);
+        (0..3).for_each(|_| session.tick_retained_clusters());
+        assert_eq!(accept_all(&mut session), [(Cluster, list(&["-kri_msvc_a_80"]))]);
+    }
+}

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::TypeState;
 use crate::names::is_service_in_mesh;
 use crate::proxy_config::TypeConfig;
+use crate::session::known_versions::ProxyHas;
 
 /// Limits the memory of a proxy whose services come and go quickly. Further clusters are removed at once.
 const RETAINED_LEN_MAX: usize = 256;
@@ -28,6 +29,15 @@ impl TypeState {
         });
         let room = RETAINED_LEN_MAX - self.retained.len();
         self.retained.extend(usable.take(room).map(|name| (Arc::clone(name), TICKS)));
+        self.difference = None;
+    }
+
+    /// Retains the clusters that the proxy brings from Kuma, whose routes use other names. Their versions are unknown.
+    pub(in crate::session) fn retain_foreign(&mut self, config: &TypeConfig) {
+        let foreign = self.known.differences().iter().filter(|(name, has)| {
+            **has == ProxyHas::UnknownVersion && is_service_in_mesh(name) && config.get(name).is_none()
+        });
+        self.retained = foreign.take(RETAINED_LEN_MAX).map(|(name, _)| (Arc::clone(name), TICKS)).collect();
         self.difference = None;
     }
 
