@@ -71,8 +71,13 @@ impl FleetMachine {
                 ([(INSTANCE_HEADER, name.clone())], name).into_response()
             }
         };
+        self.serve_routes(address, axum::Router::new().fallback(respond))
+    }
+
+    /// Like [`Self::serve`], for another application.
+    pub fn serve_routes(&self, address: &'static str, routes: axum::Router) -> AbortHandle {
         let listener = self.namespace.enter(TcpListener::bind(address)).expect("the port is free");
-        let server = axum::serve(listener, axum::Router::new().fallback(respond));
+        let server = axum::serve(listener, routes);
         self.namespace.spawn(async move { server.await.expect("the server runs") })
     }
 

@@ -37,6 +37,11 @@ pub(crate) fn token(control_plane: &FleetMachine, flags: &str) -> String {
     printed.split_whitespace().find(|word| word.starts_with("kumajoin1.")).expect("a token is printed").to_owned()
 }
 
+/// Puts `kuma-dp` and `envoy` into `/run`: the user of a transparent proxy cannot enter the directory of the test.
+pub(crate) fn share_programs(machine: &FleetMachine) {
+    machine.sh("for name in kuma-dp envoy; do touch /run/$name; mount --bind bin/$name /run/$name; ln -sf /run/$name bin; done");
+}
+
 /// Joins in the foreground, and returns the output once the proxy is ready.
 #[track_caller]
 pub(crate) fn join(machine: &FleetMachine, token: &str, flags: &str) -> String {
@@ -183,8 +188,7 @@ fn transparent_proxying_keeps_ssh_and_is_removed_by_leave() {
     cp.write("ssh.sh", SSH_CLIENT);
     cp.start("ssh", "bash -e ssh.sh");
     until("the sessions are open", || cp.log("ssh").contains("connected"));
-    // The user of the proxy cannot enter the directory of the test.
-    vm.sh("for name in kuma-dp envoy; do touch /run/$name; mount --bind bin/$name /run/$name; ln -sf /run/$name bin; done");
+    share_programs(&vm);
 
     let (web, flags) = (token(&cp, "--workload web"), format!("{SERVER} --transparent-proxy --binary-path /run/envoy"));
     assert!(join(&vm, &web, &flags).contains("2222, 2223"));
