@@ -1,10 +1,11 @@
-//! Which Secrets of the global control plane real zones get.
+//! Which Secrets of the global control plane real zones get, and what they can give back.
 
 use anyhow::{Result, ensure};
 use sandbox::{ControlPlaneProcess, Sandbox, global_settings, zone_settings};
 use serde_json::{Value, json};
 
-use crate::world::SOON;
+use crate::kumactl::Kumactl;
+use crate::world::{SOON, allow_all, identity};
 
 const SECRETS: &str = "/meshes/default/secrets";
 const SERVICES: &str = "/meshes/default/meshexternalservices";
@@ -65,4 +66,42 @@ async fn a_zone_has_only_the_secrets_that_are_meant_for_it() -> Result<()> {
 
     global.apply(&labelled("for-all", "kuma.io/kds-sync")).await?;
     west.until(SECRETS, SOON, |list| names(list) == ["for-all"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_lost_global_control_plane_gets_its_resources_back_from_a_zone() -> Result<()> {
+    let sandbox = &Sandbox::new().await?;
+    let lost = ControlPlaneProcess::start(sandbox, "lost", global_settings()).await?;
+    let east = ControlPlaneProcess::join(sandbox, "east", &lost, lost.zone_port()).await?;
+    let secret = json!({"type": "Secret", "mesh": "default", "name": "ca", "data": "AAEC"});
+    let (shop, bank) = (json!({"type": "Mesh", "name": "shop"}), external_service("bank", "ca", "global"));
+    for resource in [sandbox::resources::mesh_with_trust(), shop, identity("24h"), allow_all(), secret, bank] {
+        lost.apply(&resource).await?;
+    }
+    east.until("/meshes/default/meshtrusts", SOON, |list| list.to_string().contains("trust.kuma.io/zone")).await?;
+    east.until("/meshes/shop/meshscopes", SOON, |list| list["total"] == 1).await?;
+    east.until(SERVICES, SOON, |list| list["total"] == 1).await?;
+    east.apply(&external_service("own", "ca", "zone")).await?;
+
+    let run = async |control_plane, arguments: &[&str], input: &str| {
+        let kumactl = Kumactl::of(sandbox, control_plane).await?;
+        let (code, output, errors) = kumactl.run(arguments, input).await?;
+        ensure!(code == Some(0), errors);
+        std::fs::remove_file(kumactl.config)?;
+        Ok(output)
+    };
+    let new = ControlPlaneProcess::start(sandbox, "new", global_settings()).await?;
+    run(&new, &["apply", "-f", "-"], &run(&east, &["export", "--profile=from-global"], "").await?).await?;
+    let of_mesh = ["meshscopes", "meshtrafficpermissions", "meshidentities", "secrets"];
+    let of_mesh = of_mesh.map(|kind| format!("/meshes/default/{kind}"));
+    for path in of_mesh.iter().map(String::as_str).chain(["/meshes", "/hostnamegenerators", "/meshes/shop/meshscopes"])
+    {
+        let (before, after) = (lost.get(path).await?, new.get(path).await?);
+        let mut expected = before.clone();
+        expected["items"].as_array_mut().unwrap().retain(|item| item["labels"]["kuma.io/origin"] != "zone");
+        ensure!(names(&expected) == names(&after), "{before}\n{after}");
+    }
+    ensure!(names(&new.get(SERVICES).await?) == ["bank"]);
+    ensure!(new.get("/meshes/default").await?["labels"]["trust.kuma.io/zones"] == "enabled");
+    Ok(())
 }

@@ -28,6 +28,8 @@ const CLUSTER_FIELDS: &[&str] = &["resourceVersion", "ownerReferences", "uid", "
 enum Profile {
     Federation,
     FederationWithPolicies,
+    /// What a zone has received from the administrator of the global control plane.
+    FromGlobal,
     All,
     NoDataplanes,
 }
@@ -37,6 +39,7 @@ impl Profile {
         Ok(match text {
             "federation" => Self::Federation,
             "federation-with-policies" => Self::FederationWithPolicies,
+            "from-global" => Self::FromGlobal,
             "all" => Self::All,
             "no-dataplanes" => Self::NoDataplanes,
             other => bail!("invalid profile: {other:?}"),
@@ -44,14 +47,14 @@ impl Profile {
     }
 
     fn is_federation(self) -> bool {
-        matches!(self, Self::Federation | Self::FederationWithPolicies)
+        matches!(self, Self::Federation | Self::FederationWithPolicies | Self::FromGlobal)
     }
 
     fn takes(self, ty: &ResourceType) -> bool {
         match self {
             Self::All => true,
             Self::NoDataplanes => !matches!(ty.name.as_str(), "Dataplane" | "DataplaneInsight"),
-            Self::FederationWithPolicies => ty.include_in_federation,
+            Self::FederationWithPolicies | Self::FromGlobal => ty.include_in_federation,
             Self::Federation => ty.include_in_federation && ty.policy.is_none(),
         }
     }
@@ -114,18 +117,25 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     }
     // No control plane accepts these, and each generates its own.
     resources.retain(|(_, document)| document["labels"][model::labels::MANAGED_BY].is_null());
-    if profile.is_federation() {
+    if profile == Profile::FromGlobal {
+        federation::keep_from_global(&mut resources)?;
+    } else if profile.is_federation() {
         federation::leave_out(&mut resources, flags.include_admin, client).await?;
     }
     for (kind, document) in ordered(resources) {
-        let document = edited(profile, kind, document);
-        match flags.format.as_str() {
-            "universal" => print!("---\n{}", resource_yaml(&document, kind.form == Form::Proto)),
-            _ => {
-                if let Some(object) = kubernetes(flags, profile, kind, &document, client).await? {
-                    print!("---\n{}", model::yaml::to_string(&object));
-                }
+        let original_name = document["labels"].get(model::labels::DISPLAY_NAME).cloned();
+        let original_name = original_name.filter(|_| profile == Profile::FromGlobal);
+        let mut document = edited(profile, kind, document);
+        if flags.format == "universal" {
+            if let Some(name) = original_name {
+                document["name"] = name;
             }
+            print!("---\n{}", resource_yaml(&document, kind.form == Form::Proto));
+        } else if let Some(mut object) = kubernetes(flags, profile, kind, &document, client).await? {
+            if let Some(name) = original_name {
+                object["metadata"]["name"] = name;
+            }
+            print!("---\n{}", model::yaml::to_string(&object));
         }
     }
     Ok(())
@@ -133,6 +143,9 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
 
 /// The kinds that users can write but the export leaves out, with the flags that include them.
 fn omissions(profile: Profile, include_admin: bool, types: &[ResourceType]) -> Vec<String> {
+    if profile == Profile::FromGlobal {
+        return vec!["Signing keys, and Secrets that were not sent to this zone, are not exported.".to_owned()];
+    }
     let mut omissions = Vec::new();
     if profile == Profile::Federation {
         omissions

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use model::kinds::mesh_trust::rollout::TRUSTED_ZONE;
 use model::kinds::references::identity_of_authority_secret;
 use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
@@ -45,6 +46,20 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
     Ok(())
 }
 
+/// Keeps the copies of what was written on the global control plane. It generates its keys and the trusts of zones again.
+///
+/// # Errors
+/// If there are none.
+pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()> {
+    resources.retain(|(kind, document)| {
+        let labels = &document["labels"];
+        let is_generated = !labels[TRUSTED_ZONE].is_null() || (kind.admin_only && is_for_tokens(name_of(document)));
+        labels[ORIGIN] == ORIGIN_GLOBAL && !is_generated && !is_of_other_zone(*kind, document, false)
+    });
+    ensure!(!resources.is_empty(), "this control plane has no resources from a global one: run the export in a zone");
+    Ok(())
+}
+
 /// Removes the labels that this control plane has computed. The global one would refuse them.
 pub(super) fn remove_computed(labels: &mut Map<String, Value>) {
     labels.retain(|key, _| key == MESH || !COMPUTED.contains(&key.as_str()));
@@ -54,6 +69,11 @@ pub(super) fn remove_computed(labels: &mut Map<String, Value>) {
 fn is_namespaced_policy(document: &Value) -> bool {
     let labels = &document["labels"];
     labels[POLICY_ROLE].as_str().is_some_and(|role| role != "system") || !labels[HTTP_ROUTE_OWNER].is_null()
+}
+
+fn is_for_tokens(name: &str) -> bool {
+    name == "admin-user-token"
+        || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
 }
 
 fn key_of(kind: Kind, document: &Value) -> Key {
@@ -76,10 +96,6 @@ fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
 /// Only the name of a Secret decides, because users can change for a moment what generates it or refers to it.
 fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
     let keys: BTreeSet<_> = resources.iter().map(|(kind, document)| key_of(*kind, document)).collect();
-    let is_for_tokens = |name: &str| {
-        name == "admin-user-token"
-            || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
-    };
     let is_generated = |key: &&Key| match key.kind {
         kind if kind == registry::MESH_TRUST => {
             keys.contains(&Key { kind: registry::MESH_IDENTITY, ..Key::clone(key) })
