@@ -1,0 +1,169 @@
+//! Every version opens the data directories and backups of all releases before it.
+//!
+//! `releases/<version>.tar.gz` has the work directory of a killed control plane (a snapshot and a log after it), a backup, and
+//! what the API answered. Its keys protect nothing. **Never change an archive**: if a test fails, add a migration.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use sandbox::manual::code_blocks;
+use sandbox::{
+    ControlPlaneProcess, ControlPlaneSettings, JoinRole, Process, Proxy, RunningWorkload, Sandbox, free_port,
+};
+use serde_json::{Map, Value, json};
+use tokio::process::Command;
+
+use crate::kumactl::Kumactl;
+use crate::world::{SOON, allow_all, identity};
+
+const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
+const WORK_DIR: &str = "kuma-cp";
+/// What a control plane generates once, and proxies and users depend on.
+const GENERATED: [&str; 4] = [
+    "/meshes/default/meshtrusts/identity",
+    "/meshes/default/secrets/dataplane-token-signing-key-default-1",
+    "/global-secrets/zone-token-signing-key-1",
+    "/global-secrets/envoy-admin-ca",
+];
+
+#[tokio::test]
+async fn the_data_directory_and_the_backup_of_each_release_open() -> Result<()> {
+    let releases = Path::new(PACKAGE).join("releases");
+    let current = releases.join(concat!(env!("CARGO_PKG_VERSION"), ".tar.gz"));
+    if !current.exists() {
+        ensure!(
+            std::env::var_os("UPDATE_EXPECT").is_some(),
+            "record this version: UPDATE_EXPECT=1 ./test.sh releases::"
+        );
+        record(&current).await?;
+    }
+    for archive in files(&releases)? {
+        open(&archive).await.with_context(|| archive.display().to_string())?;
+    }
+    Ok(())
+}
+
+async fn open(archive: &Path) -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    tar(&sandbox, "-xzf", archive, &["--no-same-owner"]).await?;
+    let expected: Value = serde_json::from_slice(&std::fs::read(sandbox.dir().join("expected.json"))?)?;
+
+    let mut upgraded = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings::default()).await?;
+    check(&upgraded, &expected).await.context("after the upgrade")?;
+    call_with_mtls(&sandbox, &upgraded, "new").await?;
+    upgraded.process().kill().await?;
+    upgraded.start_again().await?;
+    check(&upgraded, &expected).await.context("after new writes and a restart")?;
+
+    let (work_dir, data) = (sandbox.dir().join("restored"), sandbox.dir().join("restored/data"));
+    std::fs::create_dir_all(&data)?;
+    std::fs::copy(upgraded.work_dir().join("data/cluster.keys"), data.join("cluster.keys"))?;
+    let variables = [("KUMA_GENERAL_WORK_DIR", work_dir), ("KUMA_STORE_RAFT_DATA_DIR", data)];
+    let variables = variables.map(|(name, path)| (name, path.display().to_string()));
+    let (arguments, log) = (["restore".into(), sandbox.dir().join("backup.bin")], sandbox.dir().join("restore.log"));
+    let mut restore = Process::start("restore", &sandbox.bin("kuma-cp"), &arguments, &variables, log)?;
+    ensure!(restore.ended(SOON).await?.success(), restore.log());
+    let restored = ControlPlaneProcess::start(&sandbox, "restored", ControlPlaneSettings::default()).await?;
+    check(&restored, &expected).await.context("after a restore")
+}
+
+async fn check(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<()> {
+    for (path, recorded) in expected["resources"].as_object().context("no resources")? {
+        let found = control_plane.get(path).await?;
+        ensure!(includes(&found, recorded), "{path} was {recorded:#}, and is {found:#}");
+    }
+    ensure!(control_plane.get("/meshes/deleted").await.is_err(), "a deleted mesh is back");
+    let ca = reqwest::Certificate::from_pem_bundle(expected["ca"].as_str().context("no CA")?.as_bytes())?;
+    let http = reqwest::Client::builder().no_proxy().tls_certs_only(ca).build()?;
+    http.get(control_plane.dp_server()).send().await.context("proxies no longer trust its certificate")?;
+    let request = http.get(format!("{}/who-am-i", control_plane.api()));
+    // A request from localhost would be that of the administrator, whatever its token.
+    let request = request.header("x-forwarded-for", "192.0.2.1");
+    let user: Value = request.bearer_auth(expected["token"].as_str().context("no token")?).send().await?.json().await?;
+    ensure!(user["name"] == "ada", "the user token is no longer valid: {user}");
+    Ok(())
+}
+
+/// Later versions may add fields.
+fn includes(found: &Value, recorded: &Value) -> bool {
+    match (found, recorded) {
+        (Value::Object(_), Value::Object(fields)) => fields.iter().all(|(name, value)| includes(&found[name], value)),
+        (Value::Array(new), Value::Array(old)) => {
+            new.len() == old.len() && new.iter().zip(old).all(|(new, old)| includes(new, old))
+        }
+        _ => found == recorded,
+    }
+}
+
+/// Joins a server and a client, which need the stored CA and permission.
+async fn call_with_mtls(sandbox: &Sandbox, control_plane: &ControlPlaneProcess, workload: &str) -> Result<[Proxy; 2]> {
+    let (application, port) = (RunningWorkload::start(workload).await?, free_port()?);
+    let role = JoinRole::Service { workload, address: "127.0.0.1", port, service_port: application.port() };
+    let server = Proxy::join(sandbox, control_plane, workload, role).await?;
+    let (name, outbounds) = (format!("{workload}-client"), [format!("{workload}:{port}")]);
+    let client = Proxy::join(sandbox, control_plane, &name, JoinRole::Client(&outbounds)).await?;
+    client.call_until(SOON, |_, body| body.ends_with("/workload/client")).await?;
+    Ok([server, client])
+}
+
+async fn record(archive: &Path) -> Result<()> {
+    let sandbox = Sandbox::new().await?;
+    let variables = vec![("KUMA_STORE_RAFT_SNAPSHOT_AFTER_ENTRIES", "40".to_owned())];
+    let mut control_plane = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings { variables }).await?;
+    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let [examples, deleted] = ["examples", "deleted"].map(|name| json!({"type": "Mesh", "name": name}));
+    for resource in [identity("24h"), allow_all(), examples, deleted] {
+        control_plane.apply(&resource).await?;
+    }
+    let _proxies = call_with_mtls(&sandbox, &control_plane, "old").await?;
+    for page in files(&Path::new(PACKAGE).join("../../docs/tasks"))? {
+        let blocks = code_blocks(&std::fs::read_to_string(page)?, "yaml");
+        for block in blocks.iter().filter(|block| block.contains("\nmesh: default\n")) {
+            let example = block.replace("mesh: default", "mesh: examples");
+            let (code, _, errors) = kumactl.run(&["apply", "-f", "-"], &example).await?;
+            ensure!(code == Some(0), errors);
+        }
+    }
+    control_plane.delete("/meshes/deleted").await?;
+
+    let user = json!({"name": "ada", "groups": ["team"], "validFor": "876000h"});
+    let expected = json!({
+        "resources": lasting_resources(&control_plane).await?,
+        "token": control_plane.token("user", &user).await?,
+        "ca": std::fs::read_to_string(control_plane.ca_file())?,
+    });
+    std::fs::write(sandbox.dir().join("expected.json"), format!("{expected:#}"))?;
+    kumactl.ok(&["backup", "create", &sandbox.dir().join("backup.bin").to_string_lossy()], "").await?;
+    control_plane.process().kill().await?;
+    ensure!(!files(&control_plane.work_dir().join("data/snapshots"))?.is_empty(), "no snapshot was written");
+    tar(&sandbox, "-czf", archive, &[WORK_DIR, "backup.bin", "expected.json"]).await
+}
+
+/// The resources that do not expire, by path.
+async fn lasting_resources(control_plane: &ControlPlaneProcess) -> Result<Map<String, Value>> {
+    let mut paths = GENERATED.map(str::to_owned).to_vec();
+    for kind in model::registry::KINDS.iter().filter(|kind| kind.is_policy || kind.is_destination) {
+        let list = format!("/meshes/examples/{}", kind.path);
+        let found = control_plane.get(&list).await?;
+        let names = found["items"].as_array().into_iter().flatten().filter_map(|item| item["name"].as_str());
+        paths.extend(names.map(|name| format!("{list}/{name}")));
+    }
+    let mut resources = Map::new();
+    for path in paths {
+        let mut resource = control_plane.get(&path).await?;
+        resource.as_object_mut().context("no resource")?.remove("modificationTime");
+        resources.insert(path, resource);
+    }
+    Ok(resources)
+}
+
+fn files(directory: &Path) -> Result<Vec<PathBuf>> {
+    Ok(std::fs::read_dir(directory)?.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect())
+}
+
+async fn tar(sandbox: &Sandbox, action: &str, archive: &Path, arguments: &[&str]) -> Result<()> {
+    let status =
+        Command::new("tar").current_dir(sandbox.dir()).arg(action).arg(archive).args(arguments).status().await?;
+    ensure!(status.success(), "tar {action} {} failed", archive.display());
+    Ok(())
+}
