@@ -101,6 +101,9 @@ check_sandbox() {
 check_upgrade() {
     say "an upgrade restarts only the control plane, keeps its settings, and loses no call"
     local control_plane proxy
+    # Each connection from before the permission would deny one more call.
+    systemctl restart 'kuma-dp*'
+    eventually hello call
     control_plane=$(show MainPID kuma-cp) proxy=$(show MainPID kuma-dp)
     echo '# changed' >>/etc/kuma/kuma-cp.yaml
     until [ -e /run/upgraded ]; do call || true; sleep 0.1; done >/run/calls 2>&1 &
@@ -152,6 +155,44 @@ second_boot() {
     prints '.*' install_release
     systemctl start kuma-cp
     prints test kumactl get meshidentities
+    [ "$method" = rpm ] || check_failed_upgrade
+    [ "$method" != deb ] || check_replica
+}
+
+check_failed_upgrade() {
+    say "an upgrade fails if the control plane does not start again"
+    cp /etc/kuma/kuma-cp.env /run && echo KUMA_MODE=zon >>/etc/kuma/kuma-cp.env
+    refuses 'kuma-cp is not ready' install_release
+    cp /run/kuma-cp.env /etc/kuma
+    if [ "$method" = deb ]; then prints '.*' apt-get install --yes /release/*.deb; else prints '.*' install_release; fi
+    prints '^active' show ActiveState kuma-cp
+}
+
+check_replica() {
+    say "the user of the control plane restores a backup"
+    prints '.*' kumactl backup create /root/backup
+    systemctl stop kuma-cp && find /var/lib/kuma-cp/.kuma/store -mindepth 1 ! -name cluster.keys -delete
+    install -m 640 -g kuma-cp /root/backup /etc/kuma
+    prints '.*' runuser -u kuma-cp -- kuma-cp restore -c /etc/kuma/kuma-cp.yaml /etc/kuma/backup
+    systemctl start kuma-cp
+    prints test kumactl get meshidentities
+
+    say "the example in kuma-cp.env joins a group, and the replica reports a lost quorum"
+    systemctl stop kuma-cp && rm -r /var/lib/kuma-cp/.kuma
+    ip address flush eth0 && ip address add 10.0.0.2/24 dev eth0
+    ip netns add first && ip link set peer netns first up
+    ip -n first link set lo up && ip -n first address add 10.0.0.1/24 dev peer
+    systemd-run --quiet --unit first --uid 0 --service-type notify -p NetworkNamespacePath=/run/netns/first \
+        --setenv KUMA_STORE_RAFT_LISTEN=10.0.0.1:5684 kuma-cp run
+    prints '.*' nsenter --net=/run/netns/first kumactl raft add 10.0.0.2:5684
+    install -m 640 -g kuma-cp join-token /etc/kuma
+    sed -i 's/^#KUMA/KUMA/' /etc/kuma/kuma-cp.env
+    timeout 60 systemctl start kuma-cp
+    eventually '10.0.0.2:5684 +(voter|follower)' kumactl raft status
+    systemctl stop first
+    eventually Degraded show StatusText kuma-cp
+    timeout 60 systemctl restart kuma-cp
+    prints Degraded show StatusText kuma-cp
 }
 
 check_proxy_without_join() {
@@ -181,7 +222,7 @@ tutorial() {
     useradd --create-home reader
     prints Installed su - reader -c 'sh /release/install.sh'
     sed -n '/^```sh/,/^```/{//!p}' ~reader/.local/share/doc/kuma/docs/start/machines.md >/tmp/tutorial.sh
-    prints 'spiffe://.*access denied.*[0-9] v1.*[0-9] v2' su - reader -c 'bash /tmp/tutorial.sh'
+    prints 'spiffe://.*[0-9] v1.*[0-9] v2' su - reader -c 'bash /tmp/tutorial.sh'
     prints Uninstalled su - reader -c 'sh /release/install.sh --uninstall'
 }
 
