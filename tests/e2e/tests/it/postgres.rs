@@ -72,10 +72,10 @@ async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> R
     let zone = ControlPlaneProcess::join(&sandbox, "east", &one, other.zone_port()).await?;
     database.run("pg_dump", &["--format=custom", "--file=dump"]).await?;
     one.apply(&allow_all()).await?;
-    zone.until("/meshtrafficpermissions", SOON, |list| list["total"] == 1).await?;
+    zone.until("/meshes/default/meshtrafficpermissions", SOON, |list| list["total"] == 1).await?;
     database.run("dropdb", &["--force", "kuma"]).await?;
     database.run("pg_restore", &["--create", "--dbname=postgres", "dump"]).await?;
-    zone.until("/meshtrafficpermissions", SOON, |list| list["total"] == 0).await?;
+    zone.until("/meshes/default/meshtrafficpermissions", SOON, |list| list["total"] == 0).await?;
     one.until("/faults", SOON, |faults| faults["unknown"].is_null() && faults.to_string().contains("WritesLost"))
         .await?;
     Ok(())
