@@ -79,7 +79,9 @@ async fn requests_are_explained_on_kubernetes() -> Result<()> {
     eventually("tokens are issued", async || control_plane.dataplane_token("default", "web", "web").await.is_ok())
         .await?;
     let create = async |plural: &str, it: Value| {
-        let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": it["type"], "metadata": {"name": it["name"]}, "spec": it["spec"]});
+        let metadata = json!({"name": it["name"], "labels": it["labels"]});
+        let object =
+            json!({"apiVersion": "kuma.io/v1alpha1", "kind": it["type"], "metadata": metadata, "spec": it["spec"]});
         cluster.request(Method::POST, &format!("{OBJECTS}/{plural}"), &object).await
     };
     let mut identity = identity("24h");
@@ -96,7 +98,10 @@ async fn requests_are_explained_on_kubernetes() -> Result<()> {
 
     web.call_until(SOON, |status, _| status == 403).await?;
     prints(kumactl, "request --from web --to api.kuma-system:80", 0, "Result:  Denied").await?;
-    create("meshtrafficpermissions", allow("Exact", "spiffe://default.default.mesh.local/shop")).await?;
+    let mut permission = allow("Exact", "spiffe://default.default.mesh.local/shop");
+    // The webhook, which is not installed here, adds this label.
+    permission["labels"] = json!({"k8s.kuma.io/namespace": "kuma-system"});
+    create("meshtrafficpermissions", permission).await?;
     web.call_until(SOON, |status, _| status == 200).await?;
     prints(
         kumactl,

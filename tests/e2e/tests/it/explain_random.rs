@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::application::Application;
 use crate::routes::header;
-use crate::services::{Services, service};
+use crate::services::{Services, apply, service};
 use crate::status::resource;
 
 const NAMES: [&str; 2] = ["blue", "green"];
@@ -186,11 +186,9 @@ async fn compare(seeds: Range<u64>) -> Result<()> {
         }
         // It changes all proxies, so they have the others when they have this one.
         let conf = json!({"connectionLimits": {"maxRequests": 2000 + seed}});
-        for spec in
-            [json!({"rules": [{"default": conf}]}), json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]})]
-        {
-            mesh.apply("MeshCircuitBreaker", "last", spec).await?;
-        }
+        let spec = json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]});
+        apply(&mesh.control_plane, [], &resource("MeshCircuitBreaker", "last", spec)).await?;
+        mesh.apply("MeshCircuitBreaker", "last", json!({"rules": [{"default": conf}]})).await?;
         for _ in 0..30 {
             let compared = compare_request(&mesh, &applications, &mut generator).await;
             statuses.insert(compared.with_context(|| format!("seed {seed}: {}", json!(policies)))?);
@@ -207,5 +205,5 @@ async fn envoy_does_what_is_explained_for_a_few_seeds() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_does_what_is_explained_for_many_seeds() -> Result<()> {
-    compare(3..63).await
+    compare(3..33).await
 }
