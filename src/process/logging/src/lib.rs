@@ -4,8 +4,8 @@
 mod line;
 mod rate;
 mod rotate;
-mod service_state;
 mod spans;
+mod systemd_state;
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -19,7 +19,7 @@ use tracing_subscriber::{Layer, Registry};
 pub use line::ConsoleLine;
 use rate::LimitedLines;
 pub use rotate::{Limits, RotatingFile};
-pub use service_state::ServiceState;
+pub use systemd_state::SystemdState;
 
 /// Starts the log of a server: what `filter` lets pass is written to `writer`, at a limited rate for each statement.
 ///

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use logging::ServiceState;
+use logging::SystemdState;
 use store::Store;
 
 use crate::server::quorum::is_available;
@@ -39,14 +39,14 @@ impl Readiness {
 
     /// Keeps the status in systemd current, forever. As for `/ready`, a replica that serves its last state is ready.
     pub(crate) async fn report_to_systemd(self: Arc<Self>, store: Arc<dyn Store>) {
-        while ServiceState::is_watched() {
+        while SystemdState::is_watched() {
             let missing = self.missing();
             let (state, text) = if !missing.is_empty() {
-                (ServiceState::Waiting, format!("Waiting for: {}", missing.join(", ")))
+                (SystemdState::Waiting, format!("Waiting for: {}", missing.join(", ")))
             } else if is_available(&*store).await {
-                (ServiceState::Ready, "Ready".to_owned())
+                (SystemdState::Ready, "Ready".to_owned())
             } else {
-                (ServiceState::Ready, "Degraded: no quorum or no database, so writes fail".to_owned())
+                (SystemdState::Ready, "Degraded: no quorum or no database, so writes fail".to_owned())
             };
             state.report(&text);
             tokio::time::sleep(state.check_interval()).await;

@@ -7,7 +7,7 @@ use actors::ControlPlane;
 use anyhow::{Context, Result, bail};
 use api::{ApiState, DirectAdmin};
 use futures::FutureExt;
-use logging::ServiceState;
+use logging::SystemdState;
 use metric_catalog::{MetricRegistry, MetricSource};
 use model::version::VERSION;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -116,7 +116,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
 ///
 /// The store need not be closed first: acknowledged writes are on disk, and the kernel releases its locks.
 fn restart() -> Result<()> {
-    ServiceState::Restarting.report("Restarting with the new settings of the group");
+    SystemdState::Restarting.report("Restarting with the new settings of the group");
     let mut arguments = std::env::args_os();
     let program = arguments.next().context("could not restart: the name of the program is unknown")?;
     Err(std::process::Command::new(program).args(arguments).exec()).context("could not restart")
@@ -280,7 +280,7 @@ async fn until_the_end(open: &OpenStore, signals: &mut StopSignals) -> Result<Ne
     tokio::select! {
         name = signals.next() => {
             tracing::info!("{name}: draining");
-            ServiceState::Stopping.report("Draining");
+            SystemdState::Stopping.report("Draining");
             Ok(Next::Exit)
         }
         () = group_settings::until_changed(&*open.store, &open.settings.tree), if open.group.is_some() => {

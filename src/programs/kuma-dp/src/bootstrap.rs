@@ -157,7 +157,7 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> 
         let why = format!("{failure:#}");
         if logged.allows(&why) {
             tracing::warn!(retry_every = ?wait, "could not fetch bootstrap configuration: {why}");
-            logging::ServiceState::Waiting.report(&format!("Waiting for the control plane: {why}"));
+            logging::SystemdState::Waiting.report(&format!("Waiting for the control plane: {why}"));
         }
         number += 1;
         tokio::time::sleep(wait).await;

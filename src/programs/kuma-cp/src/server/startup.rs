@@ -7,7 +7,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use kubernetes_client::KubernetesApi;
-use logging::ServiceState;
+use logging::SystemdState;
 use server::http::{HttpServer, HttpServerSettings, OpenConnections};
 use server::tls_files::ServedCertificate;
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ pub(crate) struct StartupServer {
 impl StartupServer {
     /// Starts it if possible. The diagnostics server reports a port or certificate that cannot be used.
     pub(crate) async fn start(settings: &Settings, limits: &SharedLimits) -> Self {
-        ServiceState::Waiting.report("Opening the store, which may wait for other control planes or the database");
+        SystemdState::Waiting.report("Opening the store, which may wait for other control planes or the database");
         let startup = Self::default();
         let cluster = Arc::clone(&startup.cluster);
         let router = Router::new().route("/healthy", get(async || StatusCode::OK)).fallback(async move || {

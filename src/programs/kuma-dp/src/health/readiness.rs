@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Response, StatusCode};
 use axum::routing::any;
-use logging::ServiceState;
+use logging::SystemdState;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -67,7 +67,7 @@ impl Readiness {
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Release);
-        ServiceState::Stopping.report("Draining");
+        SystemdState::Stopping.report("Draining");
     }
 
     /// The DNS server has its configuration.
@@ -82,7 +82,7 @@ impl Readiness {
 
     /// Keeps the status in systemd current until the proxy terminates.
     pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
-        while ServiceState::is_watched() {
+        while SystemdState::is_watched() {
             let mut is_ready = self.state().await.0.is_success();
             // `state` asks Envoy only on a Unix socket.
             if let (None, Some(admin)) = (&self.envoy, admin) {
@@ -93,10 +93,10 @@ impl Readiness {
             }
             let outage = self.outage.borrow().clone();
             let (state, text) = match (is_ready, outage) {
-                (true, None) => (ServiceState::Ready, "Ready".to_owned()),
-                (true, Some(why)) => (ServiceState::Ready, format!("Degraded: gets no configuration changes: {why}")),
-                (false, None) => (ServiceState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
-                (false, Some(why)) => (ServiceState::Waiting, format!("Waiting for the control plane: {why}")),
+                (true, None) => (SystemdState::Ready, "Ready".to_owned()),
+                (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
+                (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
+                (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
             state.report(&text);
             tokio::time::sleep(state.check_interval()).await;

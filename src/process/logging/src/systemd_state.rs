@@ -6,7 +6,7 @@ use sd_notify::NotifyState;
 
 /// The state of a systemd service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ServiceState {
+pub enum SystemdState {
     /// It does not serve. A service that was ready before stays active, and only its status text changes.
     Waiting,
     /// It serves.
@@ -17,7 +17,7 @@ pub enum ServiceState {
     Stopping,
 }
 
-impl ServiceState {
+impl SystemdState {
     /// Whether systemd expects reports from this process.
     pub fn is_watched() -> bool {
         std::env::var_os("NOTIFY_SOCKET").is_some()
