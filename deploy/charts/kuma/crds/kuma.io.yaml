@@ -180,23 +180,23 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a HostnameGenerator.
+            description: Gives services DNS names from a template.
             properties:
               extension:
-                description: An extension that makes hostnames known elsewhere.
+                description: Accepted for compatibility with Kuma. There are no extensions.
                 properties:
                   config:
-                    description: Its configuration.
+                    description: The configuration of the extension.
                     x-kubernetes-preserve-unknown-fields: true
                   type:
-                    description: Its type.
+                    description: The type of the extension.
                     type: string
                 required:
                 - type
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               selector:
-                description: The destinations that get a hostname.
+                description: The services that get a name. Set exactly one of its fields.
                 properties:
                   meshExternalService:
                     description: MeshExternalServices by label.
@@ -204,7 +204,7 @@ spec:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -214,7 +214,7 @@ spec:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -224,14 +224,14 @@ spec:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               template:
-                description: The hostname, a Go template.
+                description: A Go template with `.Name`, `.DisplayName`, `.Namespace`, `.Mesh`, `.Zone` and `label "key"`.
                 type: string
             required:
             - template
@@ -274,37 +274,37 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshAccessLog.
+            description: Logs requests and connections to a file, a TCP server or an OpenTelemetry collector.
             properties:
               rules:
-                description: Logs of calls that they take.
+                description: The configuration for incoming traffic.
                 items:
                   description: A conf for calls that are taken.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         backends:
-                          description: The backends; none switches logging off.
+                          description: Where logs are sent. An empty list disables logging.
                           items:
                             description: Where calls are logged.
                             properties:
                               file:
-                                description: For `File`.
+                                description: Writes to a file on the machine of the proxy.
                                 properties:
                                   format:
-                                    description: What is logged; absent means the default.
+                                    description: The format of an entry. If absent, a standard line of text.
                                     properties:
                                       json:
-                                        description: Fields with placeholders.
+                                        description: The fields of a JSON object.
                                         items:
                                           description: A field or an attribute with placeholders.
                                           properties:
                                             key:
-                                              description: Its key.
+                                              description: The name of the field.
                                               type: string
                                             value:
-                                              description: Its value.
+                                              description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                               type: string
                                           required:
                                           - key
@@ -317,10 +317,10 @@ spec:
                                         description: Whether fields without a value are left out.
                                         type: boolean
                                       plain:
-                                        description: A line with placeholders.
+                                        description: A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
                                         type: string
                                       type:
-                                        description: Which branch is meant; when both are there, `plain` counts.
+                                        description: The type of the format. If both `plain` and `json` are set, `plain` is used.
                                         enum:
                                         - Plain
                                         - Json
@@ -330,7 +330,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   path:
-                                    description: Its absolute path.
+                                    description: The absolute path of the file, such as `/dev/stdout`.
                                     minLength: 1
                                     type: string
                                 required:
@@ -338,7 +338,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               openTelemetry:
-                                description: For `OpenTelemetry`.
+                                description: Sends entries to an OpenTelemetry collector.
                                 properties:
                                   attributes:
                                     description: Attributes of each record.
@@ -346,11 +346,11 @@ spec:
                                       description: A field or an attribute with placeholders.
                                       properties:
                                         key:
-                                          description: Its key.
+                                          description: The name of the field.
                                           pattern: ^[a-z]([a-z0-9]|[._][a-z0-9])*$
                                           type: string
                                         value:
-                                          description: Its value.
+                                          description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                           type: string
                                       required:
                                       - key
@@ -359,7 +359,7 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     type: array
                                   backendRef:
-                                    description: The collector.
+                                    description: The MeshOpenTelemetryBackend that describes the collector.
                                     properties:
                                       kind:
                                         description: Always `MeshOpenTelemetryBackend`.
@@ -369,7 +369,7 @@ spec:
                                       labels:
                                         additionalProperties:
                                           type: string
-                                        description: Labels that the backend must have; the oldest one that has them counts.
+                                        description: The labels that the backend must have. If several match, the oldest is used.
                                         type: object
                                     required:
                                     - kind
@@ -381,25 +381,25 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               tcp:
-                                description: For `Tcp`.
+                                description: Sends each entry to a TCP server.
                                 properties:
                                   address:
-                                    description: Host and port.
+                                    description: The `host:port` of the server.
                                     minLength: 1
                                     type: string
                                   format:
-                                    description: What is logged; absent means the default.
+                                    description: The format of an entry. If absent, a standard line of text.
                                     properties:
                                       json:
-                                        description: Fields with placeholders.
+                                        description: The fields of a JSON object.
                                         items:
                                           description: A field or an attribute with placeholders.
                                           properties:
                                             key:
-                                              description: Its key.
+                                              description: The name of the field.
                                               type: string
                                             value:
-                                              description: Its value.
+                                              description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                               type: string
                                           required:
                                           - key
@@ -412,10 +412,10 @@ spec:
                                         description: Whether fields without a value are left out.
                                         type: boolean
                                       plain:
-                                        description: A line with placeholders.
+                                        description: A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
                                         type: string
                                       type:
-                                        description: Which branch is meant; when both are there, `plain` counts.
+                                        description: The type of the format. If both `plain` and `json` are set, `plain` is used.
                                         enum:
                                         - Plain
                                         - Json
@@ -429,7 +429,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               type:
-                                description: Which branch counts.
+                                description: The type. Set the field of the same name.
                                 enum:
                                 - Tcp
                                 - File
@@ -443,20 +443,20 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     matches:
-                      description: The calls; none means all.
+                      description: 'The rule applies to calls that match any item. Default: all calls.'
                       items:
                         description: 'One match: all of its fields must hold.'
                         properties:
                           sni:
-                            description: The server name.
+                            description: Matches the TLS server name (SNI) that the caller asks for.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: How the server name is compared.
                                 enum:
                                 - Exact
                                 type: string
                               value:
-                                description: The name.
+                                description: The server name.
                                 type: string
                             required:
                             - type
@@ -464,16 +464,16 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           spiffeID:
-                            description: The caller's SPIFFE ID.
+                            description: Matches the SPIFFE ID in the certificate of the caller.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: Whether `value` is a whole SPIFFE ID or a prefix.
                                 enum:
                                 - Exact
                                 - Prefix
                                 type: string
                               value:
-                                description: The identifier or its beginning.
+                                description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                 type: string
                             required:
                             - type
@@ -489,10 +489,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -500,44 +500,44 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Logs of calls that they make.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         backends:
-                          description: The backends; none switches logging off.
+                          description: Where logs are sent. An empty list disables logging.
                           items:
                             description: Where calls are logged.
                             properties:
                               file:
-                                description: For `File`.
+                                description: Writes to a file on the machine of the proxy.
                                 properties:
                                   format:
-                                    description: What is logged; absent means the default.
+                                    description: The format of an entry. If absent, a standard line of text.
                                     properties:
                                       json:
-                                        description: Fields with placeholders.
+                                        description: The fields of a JSON object.
                                         items:
                                           description: A field or an attribute with placeholders.
                                           properties:
                                             key:
-                                              description: Its key.
+                                              description: The name of the field.
                                               type: string
                                             value:
-                                              description: Its value.
+                                              description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                               type: string
                                           required:
                                           - key
@@ -550,10 +550,10 @@ spec:
                                         description: Whether fields without a value are left out.
                                         type: boolean
                                       plain:
-                                        description: A line with placeholders.
+                                        description: A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
                                         type: string
                                       type:
-                                        description: Which branch is meant; when both are there, `plain` counts.
+                                        description: The type of the format. If both `plain` and `json` are set, `plain` is used.
                                         enum:
                                         - Plain
                                         - Json
@@ -563,7 +563,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   path:
-                                    description: Its absolute path.
+                                    description: The absolute path of the file, such as `/dev/stdout`.
                                     minLength: 1
                                     type: string
                                 required:
@@ -571,7 +571,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               openTelemetry:
-                                description: For `OpenTelemetry`.
+                                description: Sends entries to an OpenTelemetry collector.
                                 properties:
                                   attributes:
                                     description: Attributes of each record.
@@ -579,11 +579,11 @@ spec:
                                       description: A field or an attribute with placeholders.
                                       properties:
                                         key:
-                                          description: Its key.
+                                          description: The name of the field.
                                           pattern: ^[a-z]([a-z0-9]|[._][a-z0-9])*$
                                           type: string
                                         value:
-                                          description: Its value.
+                                          description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                           type: string
                                       required:
                                       - key
@@ -592,7 +592,7 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                     type: array
                                   backendRef:
-                                    description: The collector.
+                                    description: The MeshOpenTelemetryBackend that describes the collector.
                                     properties:
                                       kind:
                                         description: Always `MeshOpenTelemetryBackend`.
@@ -602,7 +602,7 @@ spec:
                                       labels:
                                         additionalProperties:
                                           type: string
-                                        description: Labels that the backend must have; the oldest one that has them counts.
+                                        description: The labels that the backend must have. If several match, the oldest is used.
                                         type: object
                                     required:
                                     - kind
@@ -614,25 +614,25 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               tcp:
-                                description: For `Tcp`.
+                                description: Sends each entry to a TCP server.
                                 properties:
                                   address:
-                                    description: Host and port.
+                                    description: The `host:port` of the server.
                                     minLength: 1
                                     type: string
                                   format:
-                                    description: What is logged; absent means the default.
+                                    description: The format of an entry. If absent, a standard line of text.
                                     properties:
                                       json:
-                                        description: Fields with placeholders.
+                                        description: The fields of a JSON object.
                                         items:
                                           description: A field or an attribute with placeholders.
                                           properties:
                                             key:
-                                              description: Its key.
+                                              description: The name of the field.
                                               type: string
                                             value:
-                                              description: Its value.
+                                              description: The value. It can contain Envoy's command operators, such as `%RESPONSE_CODE%`.
                                               type: string
                                           required:
                                           - key
@@ -645,10 +645,10 @@ spec:
                                         description: Whether fields without a value are left out.
                                         type: boolean
                                       plain:
-                                        description: A line with placeholders.
+                                        description: A line with Envoy's command operators, such as `%START_TIME% %RESPONSE_CODE%`.
                                         type: string
                                       type:
-                                        description: Which branch is meant; when both are there, `plain` counts.
+                                        description: The type of the format. If both `plain` and `json` are set, `plain` is used.
                                         enum:
                                         - Plain
                                         - Json
@@ -662,7 +662,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               type:
-                                description: Which branch counts.
+                                description: The type. Set the field of the same name.
                                 enum:
                                 - Tcp
                                 - File
@@ -676,10 +676,10 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -690,10 +690,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -746,109 +746,109 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshCircuitBreaker.
+            description: Limits connections and requests, and temporarily ejects endpoints that fail.
             properties:
               rules:
-                description: Confs for calls that they take.
+                description: The configuration for incoming traffic.
                 items:
                   description: A conf for calls that are taken.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         connectionLimits:
-                          description: Limits of connections and requests.
+                          description: Limits for each proxy and destination. Calls above a limit fail immediately.
                           properties:
                             maxConnectionPools:
-                              description: Connection pools.
+                              description: 'The maximum number of connection pools. Default: no limit.'
                               format: int32
                               type: integer
                             maxConnections:
-                              description: Connections to all endpoints.
+                              description: 'The maximum number of connections to all endpoints together. Default: `1024`.'
                               format: int32
                               type: integer
                             maxPendingRequests:
-                              description: Requests that wait for a connection.
+                              description: 'The maximum number of requests that wait for a connection. Default: `1024`.'
                               format: int32
                               type: integer
                             maxRequests:
-                              description: Requests at a time.
+                              description: 'The maximum number of concurrent requests. Default: `1024`.'
                               format: int32
                               type: integer
                             maxRetries:
-                              description: Retries at a time.
+                              description: 'The maximum number of concurrent retries. Default: `maxPendingRequests`.'
                               format: int32
                               type: integer
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         outlierDetection:
-                          description: Endpoints that are left out.
+                          description: Ejects failing endpoints from load balancing, based on the results of real calls.
                           properties:
                             baseEjectionTime:
-                              description: How long an endpoint is left out, times how often it was.
+                              description: How long an endpoint is ejected. It is multiplied by the number of consecutive ejections.
                               type: string
                             detectors:
-                              description: What makes an endpoint an outlier.
+                              description: The conditions that eject an endpoint.
                               properties:
                                 failurePercentage:
-                                  description: A share of failures.
+                                  description: Ejects endpoints whose failure rate reaches a threshold.
                                   properties:
                                     minimumHosts:
-                                      description: Endpoints that must have been called.
+                                      description: The number of endpoints that must reach `requestVolume` before any is ejected.
                                       format: int32
                                       type: integer
                                     requestVolume:
-                                      description: Requests that each of them must have got.
+                                      description: The number of requests that an endpoint must get in an interval to be evaluated.
                                       format: int32
                                       type: integer
                                     threshold:
-                                      description: The share in percent.
+                                      description: The percentage of failed requests that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 gatewayFailures:
-                                  description: Failures of a gateway in a row.
+                                  description: Counts the responses 502, 503 and 504.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 localOriginFailures:
-                                  description: Failures of the connection in a row.
+                                  description: Counts connection errors and timeouts. Needs `splitExternalAndLocalErrors`.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 successRate:
-                                  description: Fewer successes than others.
+                                  description: Ejects endpoints whose success rate is far below the mean.
                                   properties:
                                     minimumHosts:
-                                      description: Endpoints that must have been called.
+                                      description: The number of endpoints that must reach `requestVolume` before any is ejected.
                                       format: int32
                                       type: integer
                                     requestVolume:
-                                      description: Requests that each of them must have got.
+                                      description: The number of requests that an endpoint must get in an interval to be evaluated.
                                       format: int32
                                       type: integer
                                     standardDeviationFactor:
                                       anyOf:
                                       - type: integer
                                       - type: string
-                                      description: Standard deviations below the mean.
+                                      description: 'How many standard deviations below the mean eject an endpoint. Quote decimals: `"1.9"`.'
                                       x-kubernetes-int-or-string: true
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 totalFailures:
-                                  description: Failures of any kind in a row.
+                                  description: Counts 5xx responses, and connection errors unless `splitExternalAndLocalErrors` is set.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
@@ -856,23 +856,23 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             disabled:
-                              description: Whether it is switched off.
+                              description: Disables outlier detection.
                               type: boolean
                             healthyPanicThreshold:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Share of healthy endpoints below which all are used.
+                              description: If less than this percentage of endpoints is healthy, calls go to all of them. 0 disables this.
                               x-kubernetes-int-or-string: true
                             interval:
-                              description: Time between evaluations.
+                              description: The time between two evaluations of all endpoints.
                               type: string
                             maxEjectionPercent:
-                              description: Greatest share of endpoints that are left out.
+                              description: The maximum percentage of endpoints that are ejected at the same time.
                               format: int32
                               type: integer
                             splitExternalAndLocalErrors:
-                              description: Whether violations of the connection count apart from those of responses.
+                              description: Counts connection errors and timeouts separately from error responses.
                               type: boolean
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -882,10 +882,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -893,116 +893,116 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Confs for calls that they make.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         connectionLimits:
-                          description: Limits of connections and requests.
+                          description: Limits for each proxy and destination. Calls above a limit fail immediately.
                           properties:
                             maxConnectionPools:
-                              description: Connection pools.
+                              description: 'The maximum number of connection pools. Default: no limit.'
                               format: int32
                               type: integer
                             maxConnections:
-                              description: Connections to all endpoints.
+                              description: 'The maximum number of connections to all endpoints together. Default: `1024`.'
                               format: int32
                               type: integer
                             maxPendingRequests:
-                              description: Requests that wait for a connection.
+                              description: 'The maximum number of requests that wait for a connection. Default: `1024`.'
                               format: int32
                               type: integer
                             maxRequests:
-                              description: Requests at a time.
+                              description: 'The maximum number of concurrent requests. Default: `1024`.'
                               format: int32
                               type: integer
                             maxRetries:
-                              description: Retries at a time.
+                              description: 'The maximum number of concurrent retries. Default: `maxPendingRequests`.'
                               format: int32
                               type: integer
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         outlierDetection:
-                          description: Endpoints that are left out.
+                          description: Ejects failing endpoints from load balancing, based on the results of real calls.
                           properties:
                             baseEjectionTime:
-                              description: How long an endpoint is left out, times how often it was.
+                              description: How long an endpoint is ejected. It is multiplied by the number of consecutive ejections.
                               type: string
                             detectors:
-                              description: What makes an endpoint an outlier.
+                              description: The conditions that eject an endpoint.
                               properties:
                                 failurePercentage:
-                                  description: A share of failures.
+                                  description: Ejects endpoints whose failure rate reaches a threshold.
                                   properties:
                                     minimumHosts:
-                                      description: Endpoints that must have been called.
+                                      description: The number of endpoints that must reach `requestVolume` before any is ejected.
                                       format: int32
                                       type: integer
                                     requestVolume:
-                                      description: Requests that each of them must have got.
+                                      description: The number of requests that an endpoint must get in an interval to be evaluated.
                                       format: int32
                                       type: integer
                                     threshold:
-                                      description: The share in percent.
+                                      description: The percentage of failed requests that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 gatewayFailures:
-                                  description: Failures of a gateway in a row.
+                                  description: Counts the responses 502, 503 and 504.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 localOriginFailures:
-                                  description: Failures of the connection in a row.
+                                  description: Counts connection errors and timeouts. Needs `splitExternalAndLocalErrors`.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 successRate:
-                                  description: Fewer successes than others.
+                                  description: Ejects endpoints whose success rate is far below the mean.
                                   properties:
                                     minimumHosts:
-                                      description: Endpoints that must have been called.
+                                      description: The number of endpoints that must reach `requestVolume` before any is ejected.
                                       format: int32
                                       type: integer
                                     requestVolume:
-                                      description: Requests that each of them must have got.
+                                      description: The number of requests that an endpoint must get in an interval to be evaluated.
                                       format: int32
                                       type: integer
                                     standardDeviationFactor:
                                       anyOf:
                                       - type: integer
                                       - type: string
-                                      description: Standard deviations below the mean.
+                                      description: 'How many standard deviations below the mean eject an endpoint. Quote decimals: `"1.9"`.'
                                       x-kubernetes-int-or-string: true
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 totalFailures:
-                                  description: Failures of any kind in a row.
+                                  description: Counts 5xx responses, and connection errors unless `splitExternalAndLocalErrors` is set.
                                   properties:
                                     consecutive:
-                                      description: How many.
+                                      description: The number of consecutive failures that ejects an endpoint.
                                       format: int32
                                       type: integer
                                   type: object
@@ -1010,33 +1010,33 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             disabled:
-                              description: Whether it is switched off.
+                              description: Disables outlier detection.
                               type: boolean
                             healthyPanicThreshold:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Share of healthy endpoints below which all are used.
+                              description: If less than this percentage of endpoints is healthy, calls go to all of them. 0 disables this.
                               x-kubernetes-int-or-string: true
                             interval:
-                              description: Time between evaluations.
+                              description: The time between two evaluations of all endpoints.
                               type: string
                             maxEjectionPercent:
-                              description: Greatest share of endpoints that are left out.
+                              description: The maximum percentage of endpoints that are ejected at the same time.
                               format: int32
                               type: integer
                             splitExternalAndLocalErrors:
-                              description: Whether violations of the connection count apart from those of responses.
+                              description: Counts connection errors and timeouts separately from error responses.
                               type: boolean
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -1047,10 +1047,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -1137,25 +1137,25 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshExternalService.
+            description: Makes a server outside the mesh a destination for workloads and policies.
             properties:
               endpoints:
-                description: Where it runs.
+                description: The real addresses of the service.
                 items:
                   description: Where an external service runs.
                   properties:
                     address:
-                      description: An IP address or a name.
+                      description: The IP address or DNS name of the server.
                       minLength: 1
                       type: string
                     port:
-                      description: A port.
+                      description: The port of the server.
                       format: int32
                       maximum: 65535
                       minimum: 1
                       type: integer
                     priority:
-                      description: Envoy's priority; lower is preferred.
+                      description: Endpoints with a lower number are preferred while they are healthy.
                       format: int32
                       maximum: 128
                       minimum: 0
@@ -1167,30 +1167,30 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               extension:
-                description: An extension that provides its endpoints.
+                description: Accepted for compatibility with Kuma. There are no extensions.
                 properties:
                   config:
-                    description: Its configuration.
+                    description: The configuration of the extension.
                     x-kubernetes-preserve-unknown-fields: true
                   type:
-                    description: Its type.
+                    description: The type of the extension.
                     type: string
                 required:
                 - type
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               match:
-                description: How proxies of the mesh see it.
+                description: The port and protocol with which workloads call the service.
                 properties:
                   port:
-                    description: Its port in the mesh.
+                    description: The port that workloads call.
                     format: int32
                     maximum: 65535
                     minimum: 1
                     type: integer
                   protocol:
                     default: tcp
-                    description: Its protocol.
+                    description: The protocol that workloads use.
                     enum:
                     - tcp
                     - grpc
@@ -1199,7 +1199,7 @@ spec:
                     type: string
                   type:
                     default: HostnameGenerator
-                    description: How it is recognised.
+                    description: Workloads call the service by a name from a HostnameGenerator.
                     enum:
                     - HostnameGenerator
                     type: string
@@ -1208,7 +1208,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               tls:
-                description: TLS towards it.
+                description: Lets the proxy open TLS connections to the endpoints.
                 properties:
                   allowRenegotiation:
                     default: false
@@ -1216,46 +1216,46 @@ spec:
                     type: boolean
                   enabled:
                     default: false
-                    description: Whether it is used.
+                    description: Enables TLS.
                     type: boolean
                   verification:
                     description: How the server is verified.
                     properties:
                       caCert:
-                        description: The authority to trust.
+                        description: 'The CA that signed the certificate of the server, as PEM. Default: the system''s CAs.'
                         properties:
                           envVar:
-                            description: For `EnvVar`.
+                            description: An environment variable of the control plane.
                             properties:
                               name:
-                                description: Its name.
+                                description: The name of the variable.
                                 type: string
                             required:
                             - name
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           file:
-                            description: For `File`.
+                            description: A file on the control plane, below its setting `general.dataSourceDirectory`.
                             properties:
                               path:
-                                description: Its absolute path.
+                                description: The absolute path of the file.
                                 type: string
                             required:
                             - path
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           insecureInline:
-                            description: For `InsecureInline`.
+                            description: A value in this resource. Do not use it for private keys in production.
                             properties:
                               value:
-                                description: The value.
+                                description: The value as plain text.
                                 type: string
                             required:
                             - value
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           secretRef:
-                            description: For `Secret`.
+                            description: A Secret of the same mesh.
                             properties:
                               kind:
                                 description: Always `Secret`.
@@ -1263,7 +1263,7 @@ spec:
                                 - Secret
                                 type: string
                               name:
-                                description: Its name.
+                                description: The name of the Secret.
                                 type: string
                             required:
                             - kind
@@ -1271,7 +1271,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: Which branch counts.
+                            description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
                             enum:
                             - File
                             - Secret
@@ -1283,40 +1283,40 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCert:
-                        description: The certificate to show.
+                        description: The client certificate for mutual TLS, as PEM.
                         properties:
                           envVar:
-                            description: For `EnvVar`.
+                            description: An environment variable of the control plane.
                             properties:
                               name:
-                                description: Its name.
+                                description: The name of the variable.
                                 type: string
                             required:
                             - name
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           file:
-                            description: For `File`.
+                            description: A file on the control plane, below its setting `general.dataSourceDirectory`.
                             properties:
                               path:
-                                description: Its absolute path.
+                                description: The absolute path of the file.
                                 type: string
                             required:
                             - path
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           insecureInline:
-                            description: For `InsecureInline`.
+                            description: A value in this resource. Do not use it for private keys in production.
                             properties:
                               value:
-                                description: The value.
+                                description: The value as plain text.
                                 type: string
                             required:
                             - value
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           secretRef:
-                            description: For `Secret`.
+                            description: A Secret of the same mesh.
                             properties:
                               kind:
                                 description: Always `Secret`.
@@ -1324,7 +1324,7 @@ spec:
                                 - Secret
                                 type: string
                               name:
-                                description: Its name.
+                                description: The name of the Secret.
                                 type: string
                             required:
                             - kind
@@ -1332,7 +1332,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: Which branch counts.
+                            description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
                             enum:
                             - File
                             - Secret
@@ -1344,40 +1344,40 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: Its key.
+                        description: The private key of the client certificate, as PEM.
                         properties:
                           envVar:
-                            description: For `EnvVar`.
+                            description: An environment variable of the control plane.
                             properties:
                               name:
-                                description: Its name.
+                                description: The name of the variable.
                                 type: string
                             required:
                             - name
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           file:
-                            description: For `File`.
+                            description: A file on the control plane, below its setting `general.dataSourceDirectory`.
                             properties:
                               path:
-                                description: Its absolute path.
+                                description: The absolute path of the file.
                                 type: string
                             required:
                             - path
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           insecureInline:
-                            description: For `InsecureInline`.
+                            description: A value in this resource. Do not use it for private keys in production.
                             properties:
                               value:
-                                description: The value.
+                                description: The value as plain text.
                                 type: string
                             required:
                             - value
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           secretRef:
-                            description: For `Secret`.
+                            description: A Secret of the same mesh.
                             properties:
                               kind:
                                 description: Always `Secret`.
@@ -1385,7 +1385,7 @@ spec:
                                 - Secret
                                 type: string
                               name:
-                                description: Its name.
+                                description: The name of the Secret.
                                 type: string
                             required:
                             - kind
@@ -1393,7 +1393,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: Which branch counts.
+                            description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
                             enum:
                             - File
                             - Secret
@@ -1406,7 +1406,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       mode:
                         default: Secured
-                        description: What is verified.
+                        description: '`Secured` verifies the CA and the name of the server. The other modes skip one or both checks.'
                         enum:
                         - SkipSAN
                         - SkipCA
@@ -1417,19 +1417,19 @@ spec:
                         description: The server name to send and to expect.
                         type: string
                       subjectAltNames:
-                        description: The names to expect.
+                        description: The certificate of the server must have one of these names.
                         items:
                           description: A subject alternative name to expect.
                           properties:
                             type:
                               default: Exact
-                              description: How it is compared.
+                              description: Whether `value` is a whole name or a prefix.
                               enum:
                               - Exact
                               - Prefix
                               type: string
                             value:
-                              description: The name or its beginning.
+                              description: The name or prefix.
                               type: string
                           required:
                           - value
@@ -1439,11 +1439,11 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   version:
-                    description: Versions.
+                    description: The allowed TLS versions.
                     properties:
                       max:
                         default: TLSAuto
-                        description: The highest.
+                        description: The highest TLS version.
                         enum:
                         - TLSAuto
                         - TLS10
@@ -1453,7 +1453,7 @@ spec:
                         type: string
                       min:
                         default: TLSAuto
-                        description: The lowest.
+                        description: The lowest TLS version.
                         enum:
                         - TLSAuto
                         - TLS10
@@ -1508,33 +1508,33 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshFaultInjection.
+            description: Injects errors and delays into HTTP requests, to test how callers handle them.
             properties:
               rules:
-                description: Faults of calls that they take.
+                description: The configuration for incoming traffic.
                 items:
                   description: A conf for calls that are taken.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         http:
-                          description: Faults of HTTP requests.
+                          description: The faults to inject into HTTP requests.
                           items:
                             description: Faults of HTTP requests.
                             properties:
                               abort:
-                                description: Requests that are answered at once.
+                                description: Responds with an error instead of forwarding the request.
                                 properties:
                                   httpStatus:
-                                    description: The status.
+                                    description: The status code of the response.
                                     format: int32
                                     type: integer
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of requests in percent.
+                                    description: 'The percentage of requests to abort. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                 required:
                                 - httpStatus
@@ -1542,16 +1542,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               delay:
-                                description: Requests that are held up.
+                                description: Delays requests.
                                 properties:
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of requests in percent.
+                                    description: 'The percentage of requests to delay. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                   value:
-                                    description: For how long.
+                                    description: The length of the delay.
                                     type: string
                                 required:
                                 - value
@@ -1559,16 +1559,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               responseBandwidth:
-                                description: Responses that are slowed down.
+                                description: Limits the speed of responses.
                                 properties:
                                   limit:
-                                    description: 'To how much: a number with `kbps`, `Mbps` or `Gbps`.'
+                                    description: 'The bandwidth: a number with `kbps`, `Mbps` or `Gbps`.'
                                     type: string
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of responses in percent.
+                                    description: 'The percentage of responses to limit. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                 required:
                                 - limit
@@ -1581,20 +1581,20 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     matches:
-                      description: The calls; none means all.
+                      description: 'The rule applies to calls that match any item. Default: all calls.'
                       items:
                         description: 'One match: all of its fields must hold.'
                         properties:
                           sni:
-                            description: The server name.
+                            description: Matches the TLS server name (SNI) that the caller asks for.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: How the server name is compared.
                                 enum:
                                 - Exact
                                 type: string
                               value:
-                                description: The name.
+                                description: The server name.
                                 type: string
                             required:
                             - type
@@ -1602,16 +1602,16 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           spiffeID:
-                            description: The caller's SPIFFE ID.
+                            description: Matches the SPIFFE ID in the certificate of the caller.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: Whether `value` is a whole SPIFFE ID or a prefix.
                                 enum:
                                 - Exact
                                 - Prefix
                                 type: string
                               value:
-                                description: The identifier or its beginning.
+                                description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                 type: string
                             required:
                             - type
@@ -1627,10 +1627,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -1638,40 +1638,40 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Faults of calls that they make.
+                description: Accepted for compatibility with Kuma, but has no effect. Use `rules`.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         http:
-                          description: Faults of HTTP requests.
+                          description: The faults to inject into HTTP requests.
                           items:
                             description: Faults of HTTP requests.
                             properties:
                               abort:
-                                description: Requests that are answered at once.
+                                description: Responds with an error instead of forwarding the request.
                                 properties:
                                   httpStatus:
-                                    description: The status.
+                                    description: The status code of the response.
                                     format: int32
                                     type: integer
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of requests in percent.
+                                    description: 'The percentage of requests to abort. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                 required:
                                 - httpStatus
@@ -1679,16 +1679,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               delay:
-                                description: Requests that are held up.
+                                description: Delays requests.
                                 properties:
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of requests in percent.
+                                    description: 'The percentage of requests to delay. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                   value:
-                                    description: For how long.
+                                    description: The length of the delay.
                                     type: string
                                 required:
                                 - value
@@ -1696,16 +1696,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               responseBandwidth:
-                                description: Responses that are slowed down.
+                                description: Limits the speed of responses.
                                 properties:
                                   limit:
-                                    description: 'To how much: a number with `kbps`, `Mbps` or `Gbps`.'
+                                    description: 'The bandwidth: a number with `kbps`, `Mbps` or `Gbps`.'
                                     type: string
                                   percentage:
                                     anyOf:
                                     - type: integer
                                     - type: string
-                                    description: The share of responses in percent.
+                                    description: 'The percentage of responses to limit. Quote decimals: `"0.5"`.'
                                     x-kubernetes-int-or-string: true
                                 required:
                                 - limit
@@ -1718,10 +1718,10 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -1732,10 +1732,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -1785,13 +1785,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshHealthCheck.
+            description: Lets callers probe the endpoints of a service, and avoid the unhealthy ones.
             properties:
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -1799,81 +1799,81 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Confs by destination.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         alwaysLogHealthCheckFailures:
                           description: Whether every failure is logged.
                           type: boolean
                         eventLogPath:
-                          description: File for events.
+                          description: A file to which the proxy logs changes of health.
                           type: string
                         failTrafficOnPanic:
-                          description: Whether requests fail when too few endpoints are healthy.
+                          description: If too few endpoints are healthy, fails calls instead of sending them to all endpoints.
                           type: boolean
                         grpc:
-                          description: Checks of gRPC.
+                          description: Checks with the gRPC health checking protocol.
                           properties:
                             authority:
-                              description: The authority of the request.
+                              description: The `:authority` header of the request.
                               type: string
                             disabled:
-                              description: Whether they are switched off.
+                              description: Disables gRPC checks.
                               type: boolean
                             serviceName:
-                              description: The service that is asked for.
+                              description: The service name in the health check request.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         healthyThreshold:
-                          description: Successes until an endpoint is healthy.
+                          description: 'The number of successful checks after which it is healthy again. Default: `1`.'
                           format: int32
                           type: integer
                         http:
-                          description: Checks of HTTP.
+                          description: Checks with an HTTP request.
                           properties:
                             disabled:
-                              description: Whether they are switched off.
+                              description: Disables HTTP checks.
                               type: boolean
                             expectedStatuses:
-                              description: Statuses that count as healthy.
+                              description: 'The status codes that count as healthy. Default: `200`.'
                               items:
                                 format: int32
                                 type: integer
                               type: array
                             path:
-                              description: The path; absent means `/`.
+                              description: 'The path of the request. Default: `/`.'
                               type: string
                             requestHeadersToAdd:
                               description: Headers of the request.
                               properties:
                                 add:
-                                  description: Headers beside what is there.
+                                  description: Headers to add, keeping existing values.
                                   items:
                                     description: A header.
                                     properties:
                                       name:
-                                        description: Its name.
+                                        description: The name of the header, in lower case.
                                         maxLength: 256
                                         minLength: 1
                                         pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                         type: string
                                       value:
-                                        description: Its value.
+                                        description: The value of the header.
                                         type: string
                                     required:
                                     - name
@@ -1883,18 +1883,18 @@ spec:
                                   maxItems: 16
                                   type: array
                                 set:
-                                  description: Headers that replace what is there.
+                                  description: Headers to set, replacing existing values.
                                   items:
                                     description: A header.
                                     properties:
                                       name:
-                                        description: Its name.
+                                        description: The name of the header, in lower case.
                                         maxLength: 256
                                         minLength: 1
                                         pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                         type: string
                                       value:
-                                        description: Its value.
+                                        description: The value of the header.
                                         type: string
                                     required:
                                     - name
@@ -1908,16 +1908,16 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         initialJitter:
-                          description: Greatest delay of the first check.
+                          description: The maximum random delay of the first check.
                           type: string
                         interval:
-                          description: Time between checks.
+                          description: 'The time between checks. Default: `1m`.'
                           type: string
                         intervalJitter:
-                          description: Greatest delay of each check.
+                          description: The maximum random time that is added to each interval.
                           type: string
                         intervalJitterPercent:
-                          description: Greatest delay of each check as a share of the interval.
+                          description: The same as a percentage of the interval.
                           format: int32
                           type: integer
                         noTrafficInterval:
@@ -1927,35 +1927,35 @@ spec:
                           description: Whether checks share a connection.
                           type: boolean
                         tcp:
-                          description: Checks of TCP.
+                          description: Checks by opening a TCP connection.
                           properties:
                             disabled:
-                              description: Whether they are switched off.
+                              description: Disables TCP checks.
                               type: boolean
                             receive:
-                              description: What must come back, in base64.
+                              description: Texts that the response must contain, in this order.
                               items:
                                 type: string
                               type: array
                             send:
-                              description: What is sent, in base64.
+                              description: Text to send after connecting. It is sent as written, without base64 decoding.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         timeout:
-                          description: Time until a check has failed.
+                          description: 'The timeout of a check. Default: `15s`.'
                           type: string
                         unhealthyThreshold:
-                          description: Failures until an endpoint is unhealthy.
+                          description: 'The number of failed checks after which an endpoint is unhealthy. Default: `5`.'
                           format: int32
                           type: integer
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -1966,10 +1966,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -2019,13 +2019,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshHTTPRoute.
+            description: Routes, splits, redirects, rewrites and mirrors HTTP requests.
             properties:
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -2033,17 +2033,17 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Routes by destination.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: Routes of a destination.
                   properties:
@@ -2053,20 +2053,20 @@ spec:
                         type: string
                       type: array
                     rules:
-                      description: Its rules.
+                      description: The routing rules. The most specific match wins.
                       items:
                         description: 'A rule: requests and what becomes of them.'
                         properties:
                           default:
-                            description: What becomes of them.
+                            description: What to do with matching requests.
                             properties:
                               backendRefs:
-                                description: The destinations with their shares; absent means the original one.
+                                description: 'The services that get the requests, by weight. Default: the called service.'
                                 items:
                                   description: A destination of a rule, with changes that apply only to its share of the requests.
                                   properties:
                                     kind:
-                                      description: What it points at.
+                                      description: The kind of the target.
                                       enum:
                                       - Mesh
                                       - MeshService
@@ -2078,7 +2078,7 @@ spec:
                                     labels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that the target must have; absent and empty both mean all of the kind.
+                                      description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                                       type: object
                                     port:
                                       description: A port of the destination.
@@ -2088,18 +2088,18 @@ spec:
                                       description: Changes headers of requests, after the filters of the rule. Not in Kuma.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2115,18 +2115,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2141,18 +2141,18 @@ spec:
                                       description: Changes headers of responses, after the filters of the rule. Not in Kuma.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2168,18 +2168,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2191,11 +2191,11 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     sectionName:
-                                      description: 'A section of the target: an inbound or a port.'
+                                      description: The name of one inbound or port of the target.
                                       type: string
                                     weight:
                                       default: 1
-                                      description: Its share relative to the weights of its neighbours.
+                                      description: Its share of the traffic, relative to the other weights in the list.
                                       maximum: 4294967295
                                       minimum: 0
                                       type: integer
@@ -2205,7 +2205,7 @@ spec:
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
                               cors:
-                                description: Which other origins may send them. Not in Kuma.
+                                description: Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
                                 properties:
                                   allowCredentials:
                                     description: Whether requests may have credentials.
@@ -2243,26 +2243,26 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               filters:
-                                description: Changes on the way.
+                                description: Changes to requests and responses.
                                 items:
                                   description: A change on the way.
                                   properties:
                                     requestHeaderModifier:
-                                      description: For `RequestHeaderModifier`.
+                                      description: Changes the headers of requests.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2278,18 +2278,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2301,13 +2301,13 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     requestMirror:
-                                      description: For `RequestMirror`.
+                                      description: Sends a copy of requests to another service, and ignores its responses.
                                       properties:
                                         backendRef:
-                                          description: Where it goes.
+                                          description: The service that gets the copies.
                                           properties:
                                             kind:
-                                              description: What it points at.
+                                              description: The kind of the target.
                                               enum:
                                               - Mesh
                                               - MeshService
@@ -2319,18 +2319,18 @@ spec:
                                             labels:
                                               additionalProperties:
                                                 type: string
-                                              description: Labels that the target must have; absent and empty both mean all of the kind.
+                                              description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                                               type: object
                                             port:
                                               description: A port of the destination.
                                               format: int32
                                               type: integer
                                             sectionName:
-                                              description: 'A section of the target: an inbound or a port.'
+                                              description: The name of one inbound or port of the target.
                                               type: string
                                             weight:
                                               default: 1
-                                              description: Its share relative to the weights of its neighbours.
+                                              description: Its share of the traffic, relative to the other weights in the list.
                                               maximum: 4294967295
                                               minimum: 0
                                               type: integer
@@ -2342,32 +2342,32 @@ spec:
                                           anyOf:
                                           - type: integer
                                           - type: string
-                                          description: 'The share of requests in percent: a number or a decimal; absent means all.'
+                                          description: 'The percentage of requests to copy. Quote decimals: `"0.5"`. Default: `100`.'
                                           x-kubernetes-int-or-string: true
                                       required:
                                       - backendRef
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     requestRedirect:
-                                      description: For `RequestRedirect`.
+                                      description: Responds with a redirect.
                                       properties:
                                         hostname:
-                                          description: The host.
+                                          description: The host in the `Location` header.
                                           maxLength: 253
                                           minLength: 1
                                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                                           type: string
                                         path:
-                                          description: The path.
+                                          description: The path in the `Location` header.
                                           properties:
                                             replaceFullPath:
-                                              description: For `ReplaceFullPath`.
+                                              description: Replaces the whole path.
                                               type: string
                                             replacePrefixMatch:
-                                              description: For `ReplacePrefixMatch`.
+                                              description: Replaces the prefix that a `PathPrefix` has matched.
                                               type: string
                                             type:
-                                              description: Which branch counts.
+                                              description: The type. Set the field of the same name.
                                               enum:
                                               - ReplaceFullPath
                                               - ReplacePrefixMatch
@@ -2377,20 +2377,20 @@ spec:
                                           type: object
                                           x-kubernetes-preserve-unknown-fields: true
                                         port:
-                                          description: The port.
+                                          description: The port in the `Location` header.
                                           format: int32
                                           maximum: 65535
                                           minimum: 1
                                           type: integer
                                         scheme:
-                                          description: '`http` or `https`.'
+                                          description: The scheme in the `Location` header.
                                           enum:
                                           - http
                                           - https
                                           type: string
                                         statusCode:
                                           default: 302
-                                          description: The status.
+                                          description: The status code of the redirect.
                                           enum:
                                           - 301
                                           - 302
@@ -2401,21 +2401,21 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     responseHeaderModifier:
-                                      description: For `ResponseHeaderModifier`.
+                                      description: Changes the headers of responses.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2431,18 +2431,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -2454,7 +2454,7 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     type:
-                                      description: Which branch counts.
+                                      description: The type. Set the field of the same name.
                                       enum:
                                       - RequestHeaderModifier
                                       - ResponseHeaderModifier
@@ -2463,28 +2463,28 @@ spec:
                                       - RequestMirror
                                       type: string
                                     urlRewrite:
-                                      description: For `URLRewrite`.
+                                      description: Changes the host or path before forwarding.
                                       properties:
                                         hostToBackendHostname:
                                           description: Not supported; must not be true.
                                           type: boolean
                                         hostname:
-                                          description: The host.
+                                          description: The new `Host` header.
                                           maxLength: 253
                                           minLength: 1
                                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                                           type: string
                                         path:
-                                          description: The path.
+                                          description: The new path.
                                           properties:
                                             replaceFullPath:
-                                              description: For `ReplaceFullPath`.
+                                              description: Replaces the whole path.
                                               type: string
                                             replacePrefixMatch:
-                                              description: For `ReplacePrefixMatch`.
+                                              description: Replaces the prefix that a `PathPrefix` has matched.
                                               type: string
                                             type:
-                                              description: Which branch counts.
+                                              description: The type. Set the field of the same name.
                                               enum:
                                               - ReplaceFullPath
                                               - ReplacePrefixMatch
@@ -2501,14 +2501,14 @@ spec:
                                   x-kubernetes-preserve-unknown-fields: true
                                 type: array
                               retry:
-                                description: When they are retried. Not in Kuma.
+                                description: Replaces the retries of a MeshRetry, for all methods. Not in Kuma.
                                 properties:
                                   attempts:
-                                    description: The maximum number of retries; absent means 1.
+                                    description: 'The maximum number of retries. Default: `1`.'
                                     format: int32
                                     type: integer
                                   backoff:
-                                    description: The base of the exponential, random delay before a retry; absent means 25ms.
+                                    description: 'The base of the exponential, random delay before a retry. Default: `25ms`.'
                                     type: string
                                   codes:
                                     description: The status codes that are retried, in addition to connection errors.
@@ -2521,37 +2521,37 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               timeouts:
-                                description: How long they may take. Not in Kuma.
+                                description: Replaces the request timeout of a MeshTimeout. `0s` disables a timeout. Not in Kuma.
                                 properties:
                                   backendRequest:
-                                    description: For each attempt.
+                                    description: The timeout of each attempt.
                                     type: string
                                   request:
-                                    description: For a request with all its retries.
+                                    description: The timeout of a request with all its retries.
                                     type: string
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
-                            description: 'The requests: one of these must hold.'
+                            description: The rule applies if any item matches. All fields of that item must match.
                             items:
                               description: 'A match of requests: all of its parts must hold.'
                               properties:
                                 headers:
-                                  description: Headers.
+                                  description: Headers that must all match.
                                   items:
                                     description: A match of a header.
                                     properties:
                                       name:
-                                        description: Its name.
+                                        description: The name of the header, in lower case.
                                         maxLength: 256
                                         minLength: 1
                                         pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                         type: string
                                       type:
                                         default: Exact
-                                        description: How it is compared; absent means equal.
+                                        description: How the header is compared.
                                         enum:
                                         - Exact
                                         - Present
@@ -2560,7 +2560,7 @@ spec:
                                         - Prefix
                                         type: string
                                       value:
-                                        description: Its value, the beginning of it or an expression.
+                                        description: The value, prefix or RE2 regular expression. Omit it for `Present` and `Absent`.
                                         type: string
                                     required:
                                     - name
@@ -2568,7 +2568,7 @@ spec:
                                     x-kubernetes-preserve-unknown-fields: true
                                   type: array
                                 method:
-                                  description: The method.
+                                  description: Matches the HTTP method.
                                   enum:
                                   - CONNECT
                                   - DELETE
@@ -2581,17 +2581,17 @@ spec:
                                   - TRACE
                                   type: string
                                 path:
-                                  description: The path.
+                                  description: Matches the path.
                                   properties:
                                     type:
-                                      description: How it is compared.
+                                      description: How the path is compared. A prefix matches whole segments.
                                       enum:
                                       - Exact
                                       - PathPrefix
                                       - RegularExpression
                                       type: string
                                     value:
-                                      description: The path, its beginning or an expression.
+                                      description: The path, prefix or RE2 regular expression.
                                       minLength: 1
                                       type: string
                                   required:
@@ -2600,22 +2600,22 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 queryParams:
-                                  description: Query parameters.
+                                  description: Query parameters that must all match.
                                   items:
                                     description: A match of a query parameter.
                                     properties:
                                       name:
-                                        description: Its name.
+                                        description: The name of the parameter.
                                         minLength: 1
                                         type: string
                                       type:
-                                        description: How it is compared.
+                                        description: How the value is compared.
                                         enum:
                                         - Exact
                                         - RegularExpression
                                         type: string
                                       value:
-                                        description: Its value or an expression.
+                                        description: The value or RE2 regular expression.
                                         type: string
                                     required:
                                     - type
@@ -2635,10 +2635,10 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       type: array
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -2649,10 +2649,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -2699,60 +2699,60 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshIdentity.
+            description: Gives proxies SPIFFE IDs and certificates, which enables mTLS.
             properties:
               provider:
-                description: Who issues certificates; absent means that identities are only named.
+                description: The issuer of certificates. Without one, the SPIFFE IDs are announced but no certificates are issued.
                 properties:
                   bundled:
-                    description: For `Bundled`.
+                    description: The control plane issues the certificates.
                     properties:
                       autogenerate:
-                        description: Whether the control plane makes the authority.
+                        description: Lets the control plane generate the CA.
                         properties:
                           enabled:
-                            description: Whether it does.
+                            description: Generates a self-signed CA.
                             type: boolean
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       ca:
-                        description: The authority, when the control plane does not make it.
+                        description: Your own CA, instead of a generated one.
                         properties:
                           certificate:
-                            description: Its certificate.
+                            description: The certificate of the CA, as PEM.
                             properties:
                               envVar:
-                                description: For `EnvVar`.
+                                description: An environment variable of the control plane.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the variable.
                                     type: string
                                 required:
                                 - name
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               file:
-                                description: For `File`.
+                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
                                 properties:
                                   path:
-                                    description: Its absolute path.
+                                    description: The absolute path of the file.
                                     type: string
                                 required:
                                 - path
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               insecureInline:
-                                description: For `InsecureInline`.
+                                description: A value in this resource. Do not use it for private keys in production.
                                 properties:
                                   value:
-                                    description: The value.
+                                    description: The value as plain text.
                                     type: string
                                 required:
                                 - value
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               secretRef:
-                                description: For `Secret`.
+                                description: A Secret of the same mesh.
                                 properties:
                                   kind:
                                     description: Always `Secret`.
@@ -2760,7 +2760,7 @@ spec:
                                     - Secret
                                     type: string
                                   name:
-                                    description: Its name.
+                                    description: The name of the Secret.
                                     type: string
                                 required:
                                 - kind
@@ -2768,7 +2768,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               type:
-                                description: Which branch counts.
+                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
                                 enum:
                                 - File
                                 - Secret
@@ -2780,40 +2780,40 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           privateKey:
-                            description: Its private key.
+                            description: The private key of the CA, as PEM.
                             properties:
                               envVar:
-                                description: For `EnvVar`.
+                                description: An environment variable of the control plane.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the variable.
                                     type: string
                                 required:
                                 - name
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               file:
-                                description: For `File`.
+                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
                                 properties:
                                   path:
-                                    description: Its absolute path.
+                                    description: The absolute path of the file.
                                     type: string
                                 required:
                                 - path
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               insecureInline:
-                                description: For `InsecureInline`.
+                                description: A value in this resource. Do not use it for private keys in production.
                                 properties:
                                   value:
-                                    description: The value.
+                                    description: The value as plain text.
                                     type: string
                                 required:
                                 - value
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               secretRef:
-                                description: For `Secret`.
+                                description: A Secret of the same mesh.
                                 properties:
                                   kind:
                                     description: Always `Secret`.
@@ -2821,7 +2821,7 @@ spec:
                                     - Secret
                                     type: string
                                   name:
-                                    description: Its name.
+                                    description: The name of the Secret.
                                     type: string
                                 required:
                                 - kind
@@ -2829,7 +2829,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               type:
-                                description: Which branch counts.
+                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
                                 enum:
                                 - File
                                 - Secret
@@ -2846,15 +2846,15 @@ spec:
                         description: Parameters of workload certificates.
                         properties:
                           expiry:
-                            description: How long they are valid.
+                            description: 'The lifetime of a certificate. Certificates are renewed automatically. Default: `120h`.'
                             type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       insecureAllowSelfSigned:
-                        description: Whether a self-signed authority is good enough.
+                        description: Allows a self-signed CA, such as a generated one.
                         type: boolean
                       meshTrustCreation:
-                        description: Whether a MeshTrust is made from the authority; absent means yes.
+                        description: 'Whether to create a MeshTrust for the CA, so that proxies trust it. Default: `Enabled`.'
                         enum:
                         - Enabled
                         - Disabled
@@ -2862,33 +2862,33 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   extension:
-                    description: For `Extension`.
+                    description: 'Not supported: there are no extensions.'
                     properties:
                       config:
-                        description: Its configuration.
+                        description: The configuration of the extension.
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: Its name.
+                        description: The name of the extension.
                         type: string
                     required:
                     - name
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   spire:
-                    description: For `Spire`.
+                    description: A SPIRE agent issues the certificates.
                     properties:
                       agent:
                         description: The agent on the node.
                         properties:
                           timeout:
-                            description: How long to wait for a connection; absent means one second.
+                            description: 'The timeout for connecting to the agent. Default: `1s`.'
                             type: string
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   type:
-                    description: Which branch counts.
+                    description: The type. Set the field of the same name.
                     enum:
                     - Bundled
                     - Spire
@@ -2899,28 +2899,28 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               selector:
-                description: The dataplanes that it is for; absent means none.
+                description: 'The proxies that get this identity. Default: none.'
                 properties:
                   dataplane:
-                    description: Dataplanes by label; absent means none.
+                    description: 'Selects Dataplanes by their labels. Default: none.'
                     properties:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               spiffeID:
-                description: How SPIFFE IDs are made.
+                description: Go templates for the SPIFFE IDs of the proxies.
                 properties:
                   path:
-                    description: The path.
+                    description: The path. If absent, `/workload/{{ .Workload }}`, or on Kubernetes `/ns/{{ .Namespace }}/sa/{{ .ServiceAccount }}`.
                     type: string
                   trustDomain:
-                    description: The trust domain.
+                    description: 'The trust domain. Default: `{{ .Mesh }}.{{ .Zone }}.mesh.local`.'
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -3000,13 +3000,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshLoadBalancingStrategy.
+            description: Chooses the load balancing algorithm, and which zones and endpoints callers prefer.
             properties:
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -3014,58 +3014,58 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Confs by destination.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         hashPolicies:
-                          description: What of a request is hashed.
+                          description: The parts of a request that `RingHash` and `Maglev` hash.
                           items:
                             description: What of a request is hashed.
                             properties:
                               connection:
-                                description: For `Connection`.
+                                description: Hashes a property of the connection.
                                 properties:
                                   sourceIP:
-                                    description: Whether its source address is hashed.
+                                    description: Hashes the source IP address.
                                     type: boolean
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               cookie:
-                                description: For `Cookie`.
+                                description: Hashes a cookie.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the cookie.
                                     minLength: 1
                                     type: string
                                   path:
-                                    description: Its path.
+                                    description: The path of a created cookie.
                                     type: string
                                   ttl:
-                                    description: How long it is valid.
+                                    description: If set, the proxy creates a missing cookie with this lifetime.
                                     type: string
                                 required:
                                 - name
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               filterState:
-                                description: For `FilterState`.
+                                description: Hashes an object in Envoy's filter state.
                                 properties:
                                   key:
-                                    description: Its key.
+                                    description: The name of the object.
                                     minLength: 1
                                     type: string
                                 required:
@@ -3073,10 +3073,10 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               header:
-                                description: For `Header`.
+                                description: Hashes a request header.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the header or query parameter.
                                     minLength: 1
                                     type: string
                                 required:
@@ -3084,10 +3084,10 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               queryParameter:
-                                description: For `QueryParameter`.
+                                description: Hashes a query parameter.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the header or query parameter.
                                     minLength: 1
                                     type: string
                                 required:
@@ -3095,10 +3095,10 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               terminal:
-                                description: Whether the policies after it are left out when it gives a hash.
+                                description: Skips the remaining items if this one produces a hash.
                                 type: boolean
                               type:
-                                description: Which branch counts.
+                                description: The type. Set the field of the same name.
                                 enum:
                                 - Header
                                 - Cookie
@@ -3112,26 +3112,26 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           type: array
                         loadBalancer:
-                          description: How one of the preferred is chosen.
+                          description: The algorithm that chooses among the preferred endpoints.
                           properties:
                             leastRequest:
-                              description: For `LeastRequest`.
+                              description: Prefers endpoints with fewer active requests.
                               properties:
                                 activeRequestBias:
                                   anyOf:
                                   - type: integer
                                   - type: string
-                                  description: How much requests count against weights.
+                                  description: How strongly active requests lower the weight of an endpoint. 0 ignores them.
                                   x-kubernetes-int-or-string: true
                                 choiceCount:
-                                  description: Among how many it is looked for.
+                                  description: 'The number of random endpoints that are compared. Default: `2`.'
                                   format: int32
                                   minimum: 2
                                   type: integer
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             maglev:
-                              description: For `Maglev`.
+                              description: Consistent hashing with a table of fixed size.
                               properties:
                                 tableSize:
                                   description: Size of the table, a prime.
@@ -3142,11 +3142,11 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             random:
-                              description: For `Random`.
+                              description: Chooses an endpoint at random. It has no options.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             ringHash:
-                              description: For `RingHash`.
+                              description: Consistent hashing with a ring.
                               properties:
                                 hashFunction:
                                   description: The hash function.
@@ -3155,13 +3155,13 @@ spec:
                                   - MurmurHash2
                                   type: string
                                 maxRingSize:
-                                  description: Most places on the ring.
+                                  description: The maximum number of entries in the ring.
                                   format: int32
                                   maximum: 8000000
                                   minimum: 1
                                   type: integer
                                 minRingSize:
-                                  description: Fewest places on the ring.
+                                  description: 'The minimum number of entries in the ring. More entries spread calls more evenly. Default: `1024`.'
                                   format: int32
                                   maximum: 8000000
                                   minimum: 1
@@ -3169,11 +3169,11 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             roundRobin:
-                              description: For `RoundRobin`.
+                              description: Uses the endpoints in turn. It has no options.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             type:
-                              description: Which branch counts.
+                              description: The algorithm. The field of the same name has its options.
                               enum:
                               - RoundRobin
                               - LeastRequest
@@ -3186,10 +3186,10 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         localityAwareness:
-                          description: Which endpoints are preferred.
+                          description: Prefers endpoints near the caller.
                           properties:
                             crossZone:
-                              description: Among zones.
+                              description: When calls fail over to other zones, and to which.
                               properties:
                                 failover:
                                   description: Where calls go when the zone has too few endpoints, in order.
@@ -3197,10 +3197,10 @@ spec:
                                     description: Where calls go when the zone has too few endpoints.
                                     properties:
                                       from:
-                                        description: The zones of callers; absent means all.
+                                        description: 'The zones of the callers to which this item applies. Default: all zones.'
                                         properties:
                                           zones:
-                                            description: Their names.
+                                            description: The names of the zones.
                                             items:
                                               type: string
                                             type: array
@@ -3209,10 +3209,10 @@ spec:
                                         type: object
                                         x-kubernetes-preserve-unknown-fields: true
                                       to:
-                                        description: The zones of endpoints.
+                                        description: The zones that get the calls.
                                         properties:
                                           type:
-                                            description: Which.
+                                            description: How the zones are selected. `None` ends the failover.
                                             enum:
                                             - None
                                             - Only
@@ -3220,7 +3220,7 @@ spec:
                                             - AnyExcept
                                             type: string
                                           zones:
-                                            description: Their names, for `Only` and `AnyExcept`.
+                                            description: The names of the zones, for `Only` and `AnyExcept`.
                                             items:
                                               type: string
                                             type: array
@@ -3234,13 +3234,13 @@ spec:
                                     x-kubernetes-preserve-unknown-fields: true
                                   type: array
                                 failoverThreshold:
-                                  description: Share of healthy endpoints below which calls go elsewhere.
+                                  description: When calls start to go to other zones.
                                   properties:
                                     percentage:
                                       anyOf:
                                       - type: integer
                                       - type: string
-                                      description: The share in percent.
+                                      description: 'Calls fail over if less than this percentage of endpoints is healthy. Default: `50`.'
                                       x-kubernetes-int-or-string: true
                                   required:
                                   - percentage
@@ -3249,10 +3249,10 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             disabled:
-                              description: Whether all zones are equal.
+                              description: Spreads calls over all zones instead of preferring the local one.
                               type: boolean
                             localZone:
-                              description: Within the zone.
+                              description: Preferences among the endpoints in the zone of the caller.
                               properties:
                                 affinityTags:
                                   description: Tags that endpoints should share with the caller, most important first.
@@ -3260,10 +3260,10 @@ spec:
                                     description: A tag that endpoints should share with the caller.
                                     properties:
                                       key:
-                                        description: Its key.
+                                        description: The label, such as `topology.kubernetes.io/zone`.
                                         type: string
                                       weight:
-                                        description: Its weight.
+                                        description: The relative weight of endpoints that share it. If absent, it follows from the order of the list.
                                         format: int32
                                         type: integer
                                     required:
@@ -3278,10 +3278,10 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -3292,10 +3292,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -3345,28 +3345,28 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshMetric.
+            description: Publishes the metrics of proxies and applications to Prometheus or OpenTelemetry.
             properties:
               default:
-                description: The conf.
+                description: The configuration to apply.
                 properties:
                   applications:
-                    description: Metrics of the workload.
+                    description: Prometheus endpoints of the application, whose metrics the proxy publishes with its own.
                     items:
                       description: Metrics of the workload.
                       properties:
                         address:
-                          description: The address; absent means that of the workload.
+                          description: 'The address at which it serves them. Default: that of the workload.'
                           type: string
                         name:
-                          description: The name that they are labelled with.
+                          description: The name of the application in its metrics.
                           type: string
                         path:
                           default: /metrics
-                          description: The path.
+                          description: The path at which the application serves metrics.
                           type: string
                         port:
-                          description: The port.
+                          description: The port on which the application serves metrics.
                           format: int32
                           type: integer
                       required:
@@ -3375,15 +3375,15 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   backends:
-                    description: Who gets them.
+                    description: Where metrics are published.
                     items:
                       description: Who gets metrics.
                       properties:
                         openTelemetry:
-                          description: For `OpenTelemetry`.
+                          description: Pushes metrics to an OpenTelemetry collector.
                           properties:
                             backendRef:
-                              description: The collector.
+                              description: The MeshOpenTelemetryBackend that describes the collector.
                               properties:
                                 kind:
                                   description: Always `MeshOpenTelemetryBackend`.
@@ -3393,38 +3393,38 @@ spec:
                                 labels:
                                   additionalProperties:
                                     type: string
-                                  description: Labels that the backend must have; the oldest one that has them counts.
+                                  description: The labels that the backend must have. If several match, the oldest is used.
                                   type: object
                               required:
                               - kind
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             refreshInterval:
-                              description: Time between pushes; absent means a minute.
+                              description: 'The time between pushes. Default: `1m`.'
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         prometheus:
-                          description: For `Prometheus`.
+                          description: Serves metrics for Prometheus to scrape.
                           properties:
                             clientId:
-                              description: The Prometheus that may ask; absent means any.
+                              description: 'Only the Prometheus with this `client_id` in its `kuma_sd_configs` discovers the proxy. Default: any.'
                               type: string
                             path:
                               default: /metrics
-                              description: The path.
+                              description: The path at which the proxy serves metrics.
                               type: string
                             port:
                               default: 5670
-                              description: The port on which the proxy answers.
+                              description: The port on which the proxy serves metrics.
                               format: int32
                               type: integer
                             tls:
-                              description: TLS towards Prometheus.
+                              description: TLS on that port.
                               properties:
                                 mode:
                                   default: Disabled
-                                  description: Which.
+                                  description: '`ProvidedTLS` uses the certificate in `--metrics-cert-path` of `kuma-dp`, and `ActiveMTLSBackend` that of the mesh.'
                                   enum:
                                   - Disabled
                                   - ProvidedTLS
@@ -3435,7 +3435,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         type:
-                          description: Which branch counts.
+                          description: The type. Set the field of the same name.
                           enum:
                           - Prometheus
                           - OpenTelemetry
@@ -3446,21 +3446,21 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   sidecar:
-                    description: Metrics of Envoy.
+                    description: Selects the metrics of Envoy.
                     properties:
                       includeUnused:
-                        description: Whether those that never counted are given.
+                        description: Includes metrics that were never updated.
                         type: boolean
                       profiles:
-                        description: Which of them.
+                        description: Selects metrics by profile and by name.
                         properties:
                           appendProfiles:
-                            description: Known sets of metrics.
+                            description: Predefined sets of metrics.
                             items:
                               description: A known set of metrics.
                               properties:
                                 name:
-                                  description: Its name.
+                                  description: The name of the profile.
                                   enum:
                                   - All
                                   - Basic
@@ -3472,12 +3472,12 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             type: array
                           exclude:
-                            description: Metrics that are left out of the sets.
+                            description: Metrics to remove from the profiles.
                             items:
                               description: Metrics by name.
                               properties:
                                 match:
-                                  description: The name, a part of it or an expression.
+                                  description: The name of a metric, a part of it, or a regular expression.
                                   type: string
                                 type:
                                   description: How the name is compared.
@@ -3494,12 +3494,12 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             type: array
                           include:
-                            description: Metrics that are given whatever the sets say.
+                            description: Metrics to add. This takes precedence over `exclude`.
                             items:
                               description: Metrics by name.
                               properties:
                                 match:
-                                  description: The name, a part of it or an expression.
+                                  description: The name of a metric, a part of it, or a regular expression.
                                   type: string
                                 type:
                                   description: How the name is compared.
@@ -3522,10 +3522,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -3533,10 +3533,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -3583,22 +3583,22 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshMultiZoneService.
+            description: Combines MeshServices of several zones under one name, with failover between them.
             properties:
               ports:
-                description: Its ports.
+                description: The ports that workloads call.
                 items:
                   description: A port of a MeshMultiZoneService.
                   properties:
                     appProtocol:
                       default: tcp
-                      description: Its protocol.
+                      description: '`tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.'
                       type: string
                     name:
-                      description: Its name.
+                      description: The name by which `sectionName` of a policy refers to the port.
                       type: string
                     port:
-                      description: Its number.
+                      description: The port number. The MeshServices must have the same port.
                       format: int32
                       type: integer
                   required:
@@ -3608,7 +3608,7 @@ spec:
                 minItems: 1
                 type: array
               selector:
-                description: The services behind it.
+                description: The MeshServices that get its calls.
                 properties:
                   meshService:
                     description: MeshServices by label.
@@ -3616,7 +3616,7 @@ spec:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -3664,32 +3664,32 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshOpenTelemetryBackend.
+            description: An OpenTelemetry collector that MeshAccessLog, MeshMetric and MeshTrace can refer to.
             properties:
               endpoint:
-                description: Where the collector is; absent means on the node.
+                description: 'The address of the collector. Default: the node of the proxy.'
                 properties:
                   address:
-                    description: An IP address or a name; absent means on the node.
+                    description: 'The IP address or DNS name. Default: the node of the proxy.'
                     type: string
                   path:
                     description: A path before `v1/<signal>`, for HTTP.
                     type: string
                   port:
-                    description: A port; absent means 4317.
+                    description: 'The port of the collector. Default: `4317`.'
                     format: int32
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               env:
-                description: What the environment of kuma-dp may say.
+                description: How the `OTEL_EXPORTER_OTLP_*` variables of `kuma-dp` are used.
                 properties:
                   allowSignalOverrides:
-                    description: Whether it may differ by signal; absent means yes.
+                    description: 'Allows separate variables for logs, metrics and traces. Default: `true`.'
                     type: boolean
                   mode:
                     default: Optional
-                    description: Whether it counts.
+                    description: 'Whether the variables are ignored, used if present, or required. Default: `Optional`.'
                     enum:
                     - Disabled
                     - Optional
@@ -3697,7 +3697,7 @@ spec:
                     type: string
                   precedence:
                     default: EnvFirst
-                    description: Who wins.
+                    description: 'Whether the variables or this resource take precedence. Default: `EnvFirst`.'
                     enum:
                     - ExplicitFirst
                     - EnvFirst
@@ -3705,7 +3705,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               protocol:
-                description: What it speaks; absent means gRPC.
+                description: 'The OTLP transport. Default: `grpc`.'
                 enum:
                 - grpc
                 - http
@@ -3751,13 +3751,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshPassthrough.
+            description: Controls which addresses outside the mesh workloads can reach with transparent proxying.
             properties:
               default:
-                description: The conf.
+                description: The configuration to apply.
                 properties:
                   appendMatch:
-                    description: Destinations; policies add to one another.
+                    description: The allowed destinations. The lists of all policies that apply are combined.
                     items:
                       description: A destination outside the mesh.
                       properties:
@@ -3767,7 +3767,7 @@ spec:
                           type: integer
                         protocol:
                           default: tcp
-                          description: The protocol.
+                          description: The protocol that the workload uses. For HTTPS it is `tls`.
                           enum:
                           - tcp
                           - tls
@@ -3777,14 +3777,14 @@ spec:
                           - mysql
                           type: string
                         type:
-                          description: What it is named by.
+                          description: The type of `value`.
                           enum:
                           - Domain
                           - IP
                           - CIDR
                           type: string
                         value:
-                          description: The name, address or range.
+                          description: A domain such as `*.example.com`, an IP address, or a CIDR range.
                           type: string
                       required:
                       - type
@@ -3793,7 +3793,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   passthroughMode:
-                    description: Which; absent means those that match.
+                    description: 'Allows all outside destinations, those in `appendMatch`, or none. Default: `Matched`.'
                     enum:
                     - All
                     - Matched
@@ -3802,10 +3802,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -3813,10 +3813,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -3861,29 +3861,29 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshProxyPatch.
+            description: Changes the generated Envoy configuration, after all other policies.
             properties:
               default:
-                description: The conf.
+                description: The configuration to apply.
                 properties:
                   appendModifications:
-                    description: The changes; policies add to one another.
+                    description: The changes, in order. Each sets exactly one field. The lists of all policies that apply are combined.
                     items:
                       description: A change of exactly one kind of thing.
                       properties:
                         cluster:
-                          description: Of clusters.
+                          description: Changes Envoy clusters.
                           properties:
                             jsonPatches:
-                              description: How, instead of a value.
+                              description: JSON Patch operations for `Patch`, instead of `value`.
                               items:
                                 description: An operation of a JSON patch.
                                 properties:
                                   from:
-                                    description: From where.
+                                    description: A JSON pointer to the source of `move` and `copy`.
                                     type: string
                                   op:
-                                    description: What is done.
+                                    description: The JSON Patch operation.
                                     enum:
                                     - add
                                     - remove
@@ -3892,10 +3892,10 @@ spec:
                                     - copy
                                     type: string
                                   path:
-                                    description: Where.
+                                    description: A JSON pointer to the field, such as `/connectTimeout`.
                                     type: string
                                   value:
-                                    description: With what.
+                                    description: The value for `add` and `replace`.
                                     x-kubernetes-preserve-unknown-fields: true
                                 required:
                                 - op
@@ -3904,43 +3904,43 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             match:
-                              description: Which; absent means all.
+                              description: 'Selects the Envoy resources to change. Default: all.'
                               properties:
                                 name:
-                                  description: Those of this name.
+                                  description: The name in Envoy's configuration.
                                   type: string
                                 origin:
-                                  description: Those that this generator made.
+                                  description: The part of the configuration, such as `inbound`, `outbound` or `transparent`.
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             operation:
-                              description: What is done.
+                              description: The type of the change.
                               enum:
                               - Add
                               - Remove
                               - Patch
                               type: string
                             value:
-                              description: 'With what: YAML of the Envoy message.'
+                              description: The Envoy resource to add, or the fields to merge, as YAML.
                               type: string
                           required:
                           - operation
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         httpFilter:
-                          description: Of HTTP filters.
+                          description: Changes the HTTP filters of listeners.
                           properties:
                             jsonPatches:
-                              description: How, instead of a value.
+                              description: JSON Patch operations for `Patch`, instead of `value`.
                               items:
                                 description: An operation of a JSON patch.
                                 properties:
                                   from:
-                                    description: From where.
+                                    description: A JSON pointer to the source of `move` and `copy`.
                                     type: string
                                   op:
-                                    description: What is done.
+                                    description: The JSON Patch operation.
                                     enum:
                                     - add
                                     - remove
@@ -3949,10 +3949,10 @@ spec:
                                     - copy
                                     type: string
                                   path:
-                                    description: Where.
+                                    description: A JSON pointer to the field, such as `/connectTimeout`.
                                     type: string
                                   value:
-                                    description: With what.
+                                    description: The value for `add` and `replace`.
                                     x-kubernetes-preserve-unknown-fields: true
                                 required:
                                 - op
@@ -3961,26 +3961,26 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             match:
-                              description: Which; absent means all.
+                              description: 'Selects the Envoy resources to change. Default: all.'
                               properties:
                                 listenerName:
-                                  description: Those of listeners of this name.
+                                  description: The name of the listener that has the filter.
                                   type: string
                                 listenerTags:
                                   additionalProperties:
                                     type: string
-                                  description: Those of listeners with these tags.
+                                  description: The tags that this listener must have.
                                   type: object
                                 name:
-                                  description: Those of this name.
+                                  description: The name in Envoy's configuration.
                                   type: string
                                 origin:
-                                  description: Those of listeners that this generator made.
+                                  description: The part of the configuration, such as `inbound`, `outbound` or `transparent`.
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             operation:
-                              description: What is done.
+                              description: The type of the change.
                               enum:
                               - Remove
                               - Patch
@@ -3990,25 +3990,25 @@ spec:
                               - AddLast
                               type: string
                             value:
-                              description: 'With what: YAML of the Envoy message.'
+                              description: The Envoy resource to add, or the fields to merge, as YAML.
                               type: string
                           required:
                           - operation
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         listener:
-                          description: Of listeners.
+                          description: Changes Envoy listeners.
                           properties:
                             jsonPatches:
-                              description: How, instead of a value.
+                              description: JSON Patch operations for `Patch`, instead of `value`.
                               items:
                                 description: An operation of a JSON patch.
                                 properties:
                                   from:
-                                    description: From where.
+                                    description: A JSON pointer to the source of `move` and `copy`.
                                     type: string
                                   op:
-                                    description: What is done.
+                                    description: The JSON Patch operation.
                                     enum:
                                     - add
                                     - remove
@@ -4017,10 +4017,10 @@ spec:
                                     - copy
                                     type: string
                                   path:
-                                    description: Where.
+                                    description: A JSON pointer to the field, such as `/connectTimeout`.
                                     type: string
                                   value:
-                                    description: With what.
+                                    description: The value for `add` and `replace`.
                                     x-kubernetes-preserve-unknown-fields: true
                                 required:
                                 - op
@@ -4029,48 +4029,48 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             match:
-                              description: Which; absent means all.
+                              description: 'Selects the Envoy resources to change. Default: all.'
                               properties:
                                 name:
-                                  description: Those of this name.
+                                  description: The name in Envoy's configuration.
                                   type: string
                                 origin:
-                                  description: Those that this generator made.
+                                  description: The part of the configuration, such as `inbound`, `outbound` or `transparent`.
                                   type: string
                                 tags:
                                   additionalProperties:
                                     type: string
-                                  description: Those with these tags.
+                                  description: The tags that a listener must have.
                                   type: object
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             operation:
-                              description: What is done.
+                              description: The type of the change.
                               enum:
                               - Add
                               - Remove
                               - Patch
                               type: string
                             value:
-                              description: 'With what: YAML of the Envoy message.'
+                              description: The Envoy resource to add, or the fields to merge, as YAML.
                               type: string
                           required:
                           - operation
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         networkFilter:
-                          description: Of network filters.
+                          description: Changes the network filters of listeners.
                           properties:
                             jsonPatches:
-                              description: How, instead of a value.
+                              description: JSON Patch operations for `Patch`, instead of `value`.
                               items:
                                 description: An operation of a JSON patch.
                                 properties:
                                   from:
-                                    description: From where.
+                                    description: A JSON pointer to the source of `move` and `copy`.
                                     type: string
                                   op:
-                                    description: What is done.
+                                    description: The JSON Patch operation.
                                     enum:
                                     - add
                                     - remove
@@ -4079,10 +4079,10 @@ spec:
                                     - copy
                                     type: string
                                   path:
-                                    description: Where.
+                                    description: A JSON pointer to the field, such as `/connectTimeout`.
                                     type: string
                                   value:
-                                    description: With what.
+                                    description: The value for `add` and `replace`.
                                     x-kubernetes-preserve-unknown-fields: true
                                 required:
                                 - op
@@ -4091,26 +4091,26 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             match:
-                              description: Which; absent means all.
+                              description: 'Selects the Envoy resources to change. Default: all.'
                               properties:
                                 listenerName:
-                                  description: Those of listeners of this name.
+                                  description: The name of the listener that has the filter.
                                   type: string
                                 listenerTags:
                                   additionalProperties:
                                     type: string
-                                  description: Those of listeners with these tags.
+                                  description: The tags that this listener must have.
                                   type: object
                                 name:
-                                  description: Those of this name.
+                                  description: The name in Envoy's configuration.
                                   type: string
                                 origin:
-                                  description: Those of listeners that this generator made.
+                                  description: The part of the configuration, such as `inbound`, `outbound` or `transparent`.
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             operation:
-                              description: What is done.
+                              description: The type of the change.
                               enum:
                               - Remove
                               - Patch
@@ -4120,25 +4120,25 @@ spec:
                               - AddLast
                               type: string
                             value:
-                              description: 'With what: YAML of the Envoy message.'
+                              description: The Envoy resource to add, or the fields to merge, as YAML.
                               type: string
                           required:
                           - operation
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         virtualHost:
-                          description: Of virtual hosts.
+                          description: Changes the virtual hosts of route configurations.
                           properties:
                             jsonPatches:
-                              description: How, instead of a value.
+                              description: JSON Patch operations for `Patch`, instead of `value`.
                               items:
                                 description: An operation of a JSON patch.
                                 properties:
                                   from:
-                                    description: From where.
+                                    description: A JSON pointer to the source of `move` and `copy`.
                                     type: string
                                   op:
-                                    description: What is done.
+                                    description: The JSON Patch operation.
                                     enum:
                                     - add
                                     - remove
@@ -4147,10 +4147,10 @@ spec:
                                     - copy
                                     type: string
                                   path:
-                                    description: Where.
+                                    description: A JSON pointer to the field, such as `/connectTimeout`.
                                     type: string
                                   value:
-                                    description: With what.
+                                    description: The value for `add` and `replace`.
                                     x-kubernetes-preserve-unknown-fields: true
                                 required:
                                 - op
@@ -4159,28 +4159,28 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             match:
-                              description: Which.
+                              description: Selects the virtual hosts to change.
                               properties:
                                 name:
-                                  description: Those of this name.
+                                  description: The name in Envoy's configuration.
                                   type: string
                                 origin:
-                                  description: Those of listeners that this generator made.
+                                  description: The part of the configuration, such as `inbound`, `outbound` or `transparent`.
                                   type: string
                                 routeConfigurationName:
-                                  description: Those of route configurations of this name.
+                                  description: The name of the route configuration that has the virtual host.
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             operation:
-                              description: What is done.
+                              description: The type of the change.
                               enum:
                               - Add
                               - Remove
                               - Patch
                               type: string
                             value:
-                              description: 'With what: YAML of the Envoy message.'
+                              description: The Envoy resource to add, or the fields to merge, as YAML.
                               type: string
                           required:
                           - match
@@ -4193,10 +4193,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -4204,10 +4204,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -4254,44 +4254,44 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshRateLimit.
+            description: Limits the rate of requests and connections that each proxy accepts.
             properties:
               rules:
-                description: Limits of calls that they take.
+                description: The configuration for incoming traffic.
                 items:
                   description: A conf for calls that are taken.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         local:
                           description: Limits that each proxy counts for itself.
                           properties:
                             http:
-                              description: Of HTTP requests.
+                              description: Limits HTTP requests.
                               properties:
                                 disabled:
-                                  description: Whether it is switched off.
+                                  description: Disables the limit.
                                   type: boolean
                                 onRateLimit:
-                                  description: The answer to those above it.
+                                  description: The response to requests above the limit.
                                   properties:
                                     headers:
-                                      description: Its headers.
+                                      description: The headers of the response.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -4301,18 +4301,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -4324,19 +4324,19 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     status:
-                                      description: Its status; absent means 429.
+                                      description: 'The status code of the response. Default: `429`.'
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 requestRate:
-                                  description: How many.
+                                  description: The allowed rate of requests.
                                   properties:
                                     interval:
-                                      description: The time.
+                                      description: The length of the interval.
                                       type: string
                                     num:
-                                      description: The number.
+                                      description: The number that is allowed in each interval.
                                       format: int32
                                       type: integer
                                   required:
@@ -4347,16 +4347,16 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             tcp:
-                              description: Of connections.
+                              description: Limits new TCP connections.
                               properties:
                                 connectionRate:
-                                  description: How many.
+                                  description: The allowed rate of new connections.
                                   properties:
                                     interval:
-                                      description: The time.
+                                      description: The length of the interval.
                                       type: string
                                     num:
-                                      description: The number.
+                                      description: The number that is allowed in each interval.
                                       format: int32
                                       type: integer
                                   required:
@@ -4365,7 +4365,7 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 disabled:
-                                  description: Whether it is switched off.
+                                  description: Disables the limit.
                                   type: boolean
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -4374,20 +4374,20 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     matches:
-                      description: The calls; none means all.
+                      description: 'The rule applies to calls that match any item. Default: all calls.'
                       items:
                         description: 'One match: all of its fields must hold.'
                         properties:
                           sni:
-                            description: The server name.
+                            description: Matches the TLS server name (SNI) that the caller asks for.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: How the server name is compared.
                                 enum:
                                 - Exact
                                 type: string
                               value:
-                                description: The name.
+                                description: The server name.
                                 type: string
                             required:
                             - type
@@ -4395,16 +4395,16 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           spiffeID:
-                            description: The caller's SPIFFE ID.
+                            description: Matches the SPIFFE ID in the certificate of the caller.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: Whether `value` is a whole SPIFFE ID or a prefix.
                                 enum:
                                 - Exact
                                 - Prefix
                                 type: string
                               value:
-                                description: The identifier or its beginning.
+                                description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                 type: string
                             required:
                             - type
@@ -4418,10 +4418,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -4429,51 +4429,51 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Limits of calls that they make.
+                description: Accepted for compatibility with Kuma, but has no effect. Use `rules`.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         local:
                           description: Limits that each proxy counts for itself.
                           properties:
                             http:
-                              description: Of HTTP requests.
+                              description: Limits HTTP requests.
                               properties:
                                 disabled:
-                                  description: Whether it is switched off.
+                                  description: Disables the limit.
                                   type: boolean
                                 onRateLimit:
-                                  description: The answer to those above it.
+                                  description: The response to requests above the limit.
                                   properties:
                                     headers:
-                                      description: Its headers.
+                                      description: The headers of the response.
                                       properties:
                                         add:
-                                          description: Headers beside what is there.
+                                          description: Headers to add, keeping existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -4483,18 +4483,18 @@ spec:
                                           maxItems: 16
                                           type: array
                                         set:
-                                          description: Headers that replace what is there.
+                                          description: Headers to set, replacing existing values.
                                           items:
                                             description: A header.
                                             properties:
                                               name:
-                                                description: Its name.
+                                                description: The name of the header, in lower case.
                                                 maxLength: 256
                                                 minLength: 1
                                                 pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                                 type: string
                                               value:
-                                                description: Its value.
+                                                description: The value of the header.
                                                 type: string
                                             required:
                                             - name
@@ -4506,19 +4506,19 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     status:
-                                      description: Its status; absent means 429.
+                                      description: 'The status code of the response. Default: `429`.'
                                       format: int32
                                       type: integer
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 requestRate:
-                                  description: How many.
+                                  description: The allowed rate of requests.
                                   properties:
                                     interval:
-                                      description: The time.
+                                      description: The length of the interval.
                                       type: string
                                     num:
-                                      description: The number.
+                                      description: The number that is allowed in each interval.
                                       format: int32
                                       type: integer
                                   required:
@@ -4529,16 +4529,16 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             tcp:
-                              description: Of connections.
+                              description: Limits new TCP connections.
                               properties:
                                 connectionRate:
-                                  description: How many.
+                                  description: The allowed rate of new connections.
                                   properties:
                                     interval:
-                                      description: The time.
+                                      description: The length of the interval.
                                       type: string
                                     num:
-                                      description: The number.
+                                      description: The number that is allowed in each interval.
                                       format: int32
                                       type: integer
                                   required:
@@ -4547,7 +4547,7 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 disabled:
-                                  description: Whether it is switched off.
+                                  description: Disables the limit.
                                   type: boolean
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
@@ -4556,10 +4556,10 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -4570,10 +4570,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -4623,13 +4623,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshRetry.
+            description: Retries failed requests and connections.
             properties:
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -4637,63 +4637,63 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Confs by destination.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: A conf for calls to a destination.
                   properties:
                     default:
-                      description: The conf.
+                      description: The configuration to apply.
                       properties:
                         grpc:
-                          description: Of gRPC requests.
+                          description: Retries of gRPC requests.
                           properties:
                             backOff:
-                              description: Time between attempts.
+                              description: The random delay before a retry. It grows exponentially.
                               properties:
                                 baseInterval:
-                                  description: The first.
+                                  description: 'The base of the delay. Default: `25ms`.'
                                   type: string
                                 maxInterval:
-                                  description: The greatest.
+                                  description: 'The maximum delay. Default: 10 times the base.'
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             numRetries:
-                              description: How many; 0 configures none.
+                              description: The maximum number of retries.
                               format: int32
                               type: integer
                             perTryTimeout:
                               description: Timeout of each attempt; 0 means none.
                               type: string
                             rateLimitedBackOff:
-                              description: Time between attempts when the server names it.
+                              description: Takes the delay before a retry from a response header.
                               properties:
                                 maxInterval:
-                                  description: The greatest.
+                                  description: The maximum delay that a server can ask for.
                                   type: string
                                 resetHeaders:
-                                  description: Headers in which the server names it.
+                                  description: The response headers that say when to retry, in order of preference.
                                   items:
                                     description: A header in which the server names a time.
                                     properties:
                                       format:
-                                        description: How it names it.
+                                        description: The format of its value.
                                         enum:
                                         - Seconds
                                         - UnixTimestamp
                                         type: string
                                       name:
-                                        description: Its name.
+                                        description: The name of the header, such as `retry-after`.
                                         maxLength: 256
                                         minLength: 1
                                         pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
@@ -4707,7 +4707,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             retryOn:
-                              description: What counts as a failure.
+                              description: The gRPC status codes to retry.
                               items:
                                 enum:
                                 - Canceled
@@ -4720,26 +4720,26 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         http:
-                          description: Of HTTP requests.
+                          description: Retries of HTTP requests.
                           properties:
                             backOff:
-                              description: Time between attempts.
+                              description: The random delay before a retry. It grows exponentially.
                               properties:
                                 baseInterval:
-                                  description: The first.
+                                  description: 'The base of the delay. Default: `25ms`.'
                                   type: string
                                 maxInterval:
-                                  description: The greatest.
+                                  description: 'The maximum delay. Default: 10 times the base.'
                                   type: string
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             hostSelection:
-                              description: Endpoints that are not tried again.
+                              description: The endpoints that a retry avoids.
                               items:
                                 description: Endpoints that are not tried again.
                                 properties:
                                   predicate:
-                                    description: Which.
+                                    description: Which endpoints to avoid.
                                     enum:
                                     - OmitPreviousHosts
                                     - OmitHostsWithTags
@@ -4748,11 +4748,11 @@ spec:
                                   tags:
                                     additionalProperties:
                                       type: string
-                                    description: For `OmitHostsWithTags`.
+                                    description: 'For `OmitHostsWithTags`: the tags of the endpoints to avoid.'
                                     type: object
                                   updateFrequency:
                                     default: 2
-                                    description: 'For `OmitPreviousPriorities`: after how many attempts priorities are weighed anew.'
+                                    description: 'For `OmitPreviousPriorities`: the number of attempts after which priorities are recalculated.'
                                     format: int32
                                     type: integer
                                 required:
@@ -4761,35 +4761,35 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             hostSelectionMaxAttempts:
-                              description: Attempts to find an endpoint.
+                              description: The maximum number of attempts to find an endpoint that is not avoided.
                               format: int64
                               type: integer
                             numRetries:
-                              description: How many; 0 configures none.
+                              description: The maximum number of retries.
                               format: int32
                               type: integer
                             perTryTimeout:
                               description: Timeout of each attempt; 0 means none.
                               type: string
                             rateLimitedBackOff:
-                              description: Time between attempts when the server names it.
+                              description: Takes the delay before a retry from a response header.
                               properties:
                                 maxInterval:
-                                  description: The greatest.
+                                  description: The maximum delay that a server can ask for.
                                   type: string
                                 resetHeaders:
-                                  description: Headers in which the server names it.
+                                  description: The response headers that say when to retry, in order of preference.
                                   items:
                                     description: A header in which the server names a time.
                                     properties:
                                       format:
-                                        description: How it names it.
+                                        description: The format of its value.
                                         enum:
                                         - Seconds
                                         - UnixTimestamp
                                         type: string
                                       name:
-                                        description: Its name.
+                                        description: The name of the header, such as `retry-after`.
                                         maxLength: 256
                                         minLength: 1
                                         pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
@@ -4803,19 +4803,19 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             retriableRequestHeaders:
-                              description: Requests that may be tried again by their headers.
+                              description: Retries only requests that have one of these headers.
                               items:
                                 description: A match of a header.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the header, in lower case.
                                     maxLength: 256
                                     minLength: 1
                                     pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                     type: string
                                   type:
                                     default: Exact
-                                    description: How it is compared; absent means equal.
+                                    description: How the header is compared.
                                     enum:
                                     - Exact
                                     - Present
@@ -4824,7 +4824,7 @@ spec:
                                     - Prefix
                                     type: string
                                   value:
-                                    description: Its value, the beginning of it or an expression.
+                                    description: The value, prefix or RE2 regular expression. Omit it for `Present` and `Absent`.
                                     type: string
                                 required:
                                 - name
@@ -4832,19 +4832,19 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             retriableResponseHeaders:
-                              description: Responses that count as failures by their headers.
+                              description: Retries a request if its response has one of these headers.
                               items:
                                 description: A match of a header.
                                 properties:
                                   name:
-                                    description: Its name.
+                                    description: The name of the header, in lower case.
                                     maxLength: 256
                                     minLength: 1
                                     pattern: ^[a-z0-9!#$%&'*+\-.^_\x60|~]+$
                                     type: string
                                   type:
                                     default: Exact
-                                    description: How it is compared; absent means equal.
+                                    description: How the header is compared.
                                     enum:
                                     - Exact
                                     - Present
@@ -4853,7 +4853,7 @@ spec:
                                     - Prefix
                                     type: string
                                   value:
-                                    description: Its value, the beginning of it or an expression.
+                                    description: The value, prefix or RE2 regular expression. Omit it for `Present` and `Absent`.
                                     type: string
                                 required:
                                 - name
@@ -4861,17 +4861,17 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             retryOn:
-                              description: What counts as a failure.
+                              description: 'The failures to retry: status codes such as `"503"`, `5xx`, `GatewayError`, `Reset`, `Retriable4xx`, `ConnectFailure`, `EnvoyRatelimited`, `RefusedStream` or `Http3PostConnectFailure`. Items such as `HttpMethodGet` restrict the methods. If absent, requests that were not sent are retried, and GET, HEAD and OPTIONS also after 502, 503 and 504.'
                               items:
                                 type: string
                               type: array
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         tcp:
-                          description: Of connections.
+                          description: Retries of TCP connections.
                           properties:
                             maxConnectAttempt:
-                              description: Attempts to connect.
+                              description: The maximum number of attempts to connect, including the first.
                               format: int32
                               type: integer
                           type: object
@@ -4879,10 +4879,10 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -4893,10 +4893,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -4946,13 +4946,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshScope.
+            description: Limits the services that a proxy can call, which keeps its configuration small. Not in Kuma.
             properties:
               default:
                 description: The services that these proxies can call.
                 properties:
                   mode:
-                    description: How the services are chosen. Required.
+                    description: '`All` services, those `Matched` by `refs`, or those that the proxy is `Permitted` to call by MeshTrafficPermissions. Required.'
                     enum:
                     - All
                     - Matched
@@ -4991,7 +4991,7 @@ spec:
                 description: The proxies that it applies to; all by default.
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -4999,10 +4999,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -5047,20 +5047,20 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshService.
+            description: A service in the mesh, and the proxies that get its calls. The control plane usually generates it.
             properties:
               identities:
-                description: Who its dataplanes are; kept by the control plane.
+                description: The identities that callers accept from its proxies. The control plane sets this.
                 items:
                   description: Who a dataplane of a service is.
                   properties:
                     type:
-                      description: Its type.
+                      description: The type of the identity.
                       enum:
                       - SpiffeID
                       type: string
                     value:
-                      description: Its value.
+                      description: The SPIFFE ID.
                       type: string
                   required:
                   - type
@@ -5069,26 +5069,26 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               ports:
-                description: Its ports.
+                description: The ports that workloads call.
                 items:
                   description: A port of a service.
                   properties:
                     appProtocol:
                       default: tcp
-                      description: Its protocol.
+                      description: '`tcp`, `http`, `http2` or `grpc`. Policies for HTTP have no effect on `tcp`.'
                       type: string
                     name:
-                      description: Its name.
+                      description: The name by which `sectionName` of a policy refers to the port.
                       type: string
                     port:
-                      description: Its number.
+                      description: The port number.
                       format: int32
                       type: integer
                     targetPort:
                       anyOf:
                       - type: integer
                       - type: string
-                      description: 'The inbound behind it: a port or a name. Absent matches nothing.'
+                      description: The port or name of the inbound that gets the calls. Without it, no inbound does.
                       x-kubernetes-int-or-string: true
                   required:
                   - port
@@ -5096,7 +5096,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               selector:
-                description: The dataplanes behind it.
+                description: The Dataplanes that get its calls.
                 properties:
                   dataplaneLabels:
                     description: Dataplanes by label.
@@ -5104,7 +5104,7 @@ spec:
                       matchLabels:
                         additionalProperties:
                           type: string
-                        description: The pairs.
+                        description: The labels that a resource must all have. `{}` selects all resources.
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -5112,7 +5112,7 @@ spec:
                     description: One dataplane by name.
                     properties:
                       name:
-                        description: Its stored name.
+                        description: The name of the Dataplane; on Kubernetes `pod.namespace`.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -5120,7 +5120,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               state:
                 default: Unavailable
-                description: Whether it has a healthy endpoint; kept by the control plane.
+                description: Whether the service has a healthy endpoint. The control plane sets this.
                 enum:
                 - Available
                 - Unavailable
@@ -5166,13 +5166,13 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTCPRoute.
+            description: Sends the TCP connections to a service to other services, by weight.
             properties:
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -5180,17 +5180,17 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Routes by destination.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: Routes of a destination.
                   properties:
@@ -5203,12 +5203,12 @@ spec:
                             description: Where connections go.
                             properties:
                               backendRefs:
-                                description: The destinations with their shares.
+                                description: The services that get the connections, by weight.
                                 items:
                                   description: A destination of a route with its share of the traffic.
                                   properties:
                                     kind:
-                                      description: What it points at.
+                                      description: The kind of the target.
                                       enum:
                                       - Mesh
                                       - MeshService
@@ -5220,18 +5220,18 @@ spec:
                                     labels:
                                       additionalProperties:
                                         type: string
-                                      description: Labels that the target must have; absent and empty both mean all of the kind.
+                                      description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                                       type: object
                                     port:
                                       description: A port of the destination.
                                       format: int32
                                       type: integer
                                     sectionName:
-                                      description: 'A section of the target: an inbound or a port.'
+                                      description: The name of one inbound or port of the target.
                                       type: string
                                     weight:
                                       default: 1
-                                      description: Its share relative to the weights of its neighbours.
+                                      description: Its share of the traffic, relative to the other weights in the list.
                                       maximum: 4294967295
                                       minimum: 0
                                       type: integer
@@ -5249,10 +5249,10 @@ spec:
                       maxItems: 1
                       type: array
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -5263,10 +5263,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -5318,59 +5318,59 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTimeout.
+            description: Sets the timeouts of connections, requests and streams.
             properties:
               rules:
-                description: Timeouts of calls that they take.
+                description: The configuration for incoming traffic.
                 items:
                   description: Timeouts of calls that are taken.
                   properties:
                     default:
-                      description: The timeouts.
+                      description: The timeouts. `0s` disables one.
                       properties:
                         connectionTimeout:
-                          description: TCP connect timeout.
+                          description: The timeout for opening a TCP connection. If absent, 5 seconds, or 3 between zones.
                           type: string
                         http:
-                          description: Timeouts of HTTP.
+                          description: Timeouts for HTTP and gRPC.
                           properties:
                             maxConnectionDuration:
-                              description: Of a connection.
+                              description: Drains and closes a connection of this age.
                               type: string
                             maxStreamDuration:
-                              description: Of a stream.
+                              description: 'The maximum lifetime of a request or stream. Default: no limit.'
                               type: string
                             requestHeadersTimeout:
-                              description: Until the headers of a request have arrived.
+                              description: The timeout for receiving the headers of a request.
                               type: string
                             requestTimeout:
-                              description: Of a whole request.
+                              description: 'The time from the end of a request to the end of its response, including retries. Default: `15s` in `to`.'
                               type: string
                             streamIdleTimeout:
-                              description: Of a stream without activity.
+                              description: Resets a request or stream without activity for this long. If absent, at least 30 minutes.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         idleTimeout:
-                          description: Until an unused connection is closed.
+                          description: 'Closes a connection that was idle for this long. Default: `1h`.'
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     matches:
-                      description: The calls; none means all.
+                      description: 'The rule applies to calls that match any item. Default: all calls.'
                       items:
                         description: 'One match: all of its fields must hold.'
                         properties:
                           sni:
-                            description: The server name.
+                            description: Matches the TLS server name (SNI) that the caller asks for.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: How the server name is compared.
                                 enum:
                                 - Exact
                                 type: string
                               value:
-                                description: The name.
+                                description: The server name.
                                 type: string
                             required:
                             - type
@@ -5378,16 +5378,16 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           spiffeID:
-                            description: The caller's SPIFFE ID.
+                            description: Matches the SPIFFE ID in the certificate of the caller.
                             properties:
                               type:
-                                description: How it is compared.
+                                description: Whether `value` is a whole SPIFFE ID or a prefix.
                                 enum:
                                 - Exact
                                 - Prefix
                                 type: string
                               value:
-                                description: The identifier or its beginning.
+                                description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                 type: string
                             required:
                             - type
@@ -5401,10 +5401,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -5412,56 +5412,56 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               to:
-                description: Timeouts of calls that they make.
+                description: The configuration for outgoing traffic, by destination.
                 items:
                   description: Timeouts of calls to a destination.
                   properties:
                     default:
-                      description: The timeouts.
+                      description: The timeouts. `0s` disables one.
                       properties:
                         connectionTimeout:
-                          description: TCP connect timeout.
+                          description: The timeout for opening a TCP connection. If absent, 5 seconds, or 3 between zones.
                           type: string
                         http:
-                          description: Timeouts of HTTP.
+                          description: Timeouts for HTTP and gRPC.
                           properties:
                             maxConnectionDuration:
-                              description: Of a connection.
+                              description: Drains and closes a connection of this age.
                               type: string
                             maxStreamDuration:
-                              description: Of a stream.
+                              description: 'The maximum lifetime of a request or stream. Default: no limit.'
                               type: string
                             requestHeadersTimeout:
-                              description: Until the headers of a request have arrived.
+                              description: The timeout for receiving the headers of a request.
                               type: string
                             requestTimeout:
-                              description: Of a whole request.
+                              description: 'The time from the end of a request to the end of its response, including retries. Default: `15s` in `to`.'
                               type: string
                             streamIdleTimeout:
-                              description: Of a stream without activity.
+                              description: Resets a request or stream without activity for this long. If absent, at least 30 minutes.
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         idleTimeout:
-                          description: Until an unused connection is closed.
+                          description: 'Closes a connection that was idle for this long. Default: `1h`.'
                           type: string
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     targetRef:
-                      description: The destination.
+                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
                       properties:
                         kind:
-                          description: What it points at.
+                          description: The kind of the target.
                           enum:
                           - Mesh
                           - MeshService
@@ -5472,10 +5472,10 @@ spec:
                         labels:
                           additionalProperties:
                             type: string
-                          description: Labels that the target must have; absent and empty both mean all of the kind.
+                          description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: 'A section of the target: an inbound or a port.'
+                          description: The name of one inbound or port of the target.
                           type: string
                       required:
                       - kind
@@ -5525,24 +5525,24 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTLS.
+            description: Sets whether proxies also accept plaintext, and which TLS versions and ciphers they use.
             properties:
               rules:
-                description: What their inbounds take.
+                description: The configuration for incoming traffic.
                 items:
                   description: One rule.
                   properties:
                     default:
-                      description: What inbounds take.
+                      description: The TLS settings.
                       properties:
                         mode:
-                          description: Whether plaintext is taken; absent means no.
+                          description: '`Strict` accepts only mTLS. `Permissive` also accepts plaintext. Default: `Strict`.'
                           enum:
                           - Permissive
                           - Strict
                           type: string
                         tlsCiphers:
-                          description: Ciphers of TLS 1.2.
+                          description: The allowed cipher suites of TLS 1.2.
                           items:
                             enum:
                             - ECDHE-ECDSA-AES128-GCM-SHA256
@@ -5554,11 +5554,11 @@ spec:
                             type: string
                           type: array
                         tlsVersion:
-                          description: Versions.
+                          description: The allowed TLS versions.
                           properties:
                             max:
                               default: TLSAuto
-                              description: The highest.
+                              description: The highest TLS version.
                               enum:
                               - TLSAuto
                               - TLS10
@@ -5568,7 +5568,7 @@ spec:
                               type: string
                             min:
                               default: TLSAuto
-                              description: The lowest.
+                              description: The lowest TLS version.
                               enum:
                               - TLSAuto
                               - TLS10
@@ -5584,10 +5584,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -5595,10 +5595,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -5643,10 +5643,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTrace.
+            description: Sends traces of HTTP requests to Zipkin, Datadog or an OpenTelemetry collector.
             properties:
               default:
-                description: The conf.
+                description: The configuration to apply.
                 properties:
                   backends:
                     description: One backend, or none to switch tracing off.
@@ -5654,7 +5654,7 @@ spec:
                       description: Where traces go.
                       properties:
                         datadog:
-                          description: For `Datadog`.
+                          description: Sends spans to a Datadog agent.
                           properties:
                             splitService:
                               default: false
@@ -5668,10 +5668,10 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         openTelemetry:
-                          description: For `OpenTelemetry`.
+                          description: Sends spans to an OpenTelemetry collector.
                           properties:
                             backendRef:
-                              description: The collector.
+                              description: The MeshOpenTelemetryBackend that describes the collector.
                               properties:
                                 kind:
                                   description: Always `MeshOpenTelemetryBackend`.
@@ -5681,7 +5681,7 @@ spec:
                                 labels:
                                   additionalProperties:
                                     type: string
-                                  description: Labels that the backend must have; the oldest one that has them counts.
+                                  description: The labels that the backend must have. If several match, the oldest is used.
                                   type: object
                               required:
                               - kind
@@ -5690,18 +5690,18 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         type:
-                          description: Which branch counts.
+                          description: The type. Set the field of the same name.
                           enum:
                           - Zipkin
                           - Datadog
                           - OpenTelemetry
                           type: string
                         zipkin:
-                          description: For `Zipkin`.
+                          description: Sends spans with the Zipkin protocol.
                           properties:
                             apiVersion:
                               default: httpJson
-                              description: '`httpJson` or `httpProto`.'
+                              description: The encoding of spans.
                               enum:
                               - httpJson
                               - httpProto
@@ -5715,7 +5715,7 @@ spec:
                               description: Whether trace ids have 128 bits.
                               type: boolean
                             url:
-                              description: Where spans are sent, see [`CollectorUrl`].
+                              description: The URL of the collector, such as `http://zipkin:9411/api/v2/spans`.
                               type: string
                           required:
                           - url
@@ -5734,45 +5734,45 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Of those that ask for it.
+                        description: The percentage of requests with the header `x-client-trace-id` that are traced.
                         x-kubernetes-int-or-string: true
                       overall:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Upper bound of all.
+                        description: The maximum percentage of requests that are traced, after all other sampling.
                         x-kubernetes-int-or-string: true
                       random:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: By chance.
+                        description: 'The percentage of other requests that are traced. Quote decimals: `"0.5"`.'
                         x-kubernetes-int-or-string: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tags:
-                    description: Tags of spans.
+                    description: Custom tags for each span.
                     items:
                       description: A tag of spans.
                       properties:
                         header:
-                          description: The header with its value.
+                          description: Takes the value from a request header.
                           properties:
                             default:
-                              description: The value when it is absent.
+                              description: The value if the request has no such header.
                               type: string
                             name:
-                              description: Its name.
+                              description: The name of the header.
                               type: string
                           required:
                           - name
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         literal:
-                          description: Its value.
+                          description: A fixed value. Set either this or `header`.
                           type: string
                         name:
-                          description: Its name.
+                          description: The name of the tag.
                           type: string
                       required:
                       - name
@@ -5782,10 +5782,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -5793,10 +5793,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -5843,15 +5843,15 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTrafficPermission.
+            description: Allows and denies calls by the identity of the caller. It needs mTLS.
             properties:
               rules:
-                description: What is allowed and denied.
+                description: Who may call the selected proxies.
                 items:
                   description: One rule.
                   properties:
                     default:
-                      description: What is allowed and denied.
+                      description: The callers. A `deny` in any policy wins, and a caller that no policy allows is denied.
                       properties:
                         allow:
                           description: Callers that are allowed.
@@ -5859,15 +5859,15 @@ spec:
                             description: 'One match: all of its fields must hold.'
                             properties:
                               sni:
-                                description: The server name.
+                                description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: How the server name is compared.
                                     enum:
                                     - Exact
                                     type: string
                                   value:
-                                    description: The name.
+                                    description: The server name.
                                     type: string
                                 required:
                                 - type
@@ -5875,16 +5875,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               spiffeID:
-                                description: The caller's SPIFFE ID.
+                                description: Matches the SPIFFE ID in the certificate of the caller.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: Whether `value` is a whole SPIFFE ID or a prefix.
                                     enum:
                                     - Exact
                                     - Prefix
                                     type: string
                                   value:
-                                    description: The identifier or its beginning.
+                                    description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                     type: string
                                 required:
                                 - type
@@ -5895,20 +5895,20 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           type: array
                         allowWithShadowDeny:
-                          description: Callers that are allowed, and whose denial is only logged.
+                          description: Callers that are allowed but recorded as denied, to test a future `deny`.
                           items:
                             description: 'One match: all of its fields must hold.'
                             properties:
                               sni:
-                                description: The server name.
+                                description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: How the server name is compared.
                                     enum:
                                     - Exact
                                     type: string
                                   value:
-                                    description: The name.
+                                    description: The server name.
                                     type: string
                                 required:
                                 - type
@@ -5916,16 +5916,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               spiffeID:
-                                description: The caller's SPIFFE ID.
+                                description: Matches the SPIFFE ID in the certificate of the caller.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: Whether `value` is a whole SPIFFE ID or a prefix.
                                     enum:
                                     - Exact
                                     - Prefix
                                     type: string
                                   value:
-                                    description: The identifier or its beginning.
+                                    description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                     type: string
                                 required:
                                 - type
@@ -5941,15 +5941,15 @@ spec:
                             description: 'One match: all of its fields must hold.'
                             properties:
                               sni:
-                                description: The server name.
+                                description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: How the server name is compared.
                                     enum:
                                     - Exact
                                     type: string
                                   value:
-                                    description: The name.
+                                    description: The server name.
                                     type: string
                                 required:
                                 - type
@@ -5957,16 +5957,16 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               spiffeID:
-                                description: The caller's SPIFFE ID.
+                                description: Matches the SPIFFE ID in the certificate of the caller.
                                 properties:
                                   type:
-                                    description: How it is compared.
+                                    description: Whether `value` is a whole SPIFFE ID or a prefix.
                                     enum:
                                     - Exact
                                     - Prefix
                                     type: string
                                   value:
-                                    description: The identifier or its beginning.
+                                    description: The SPIFFE ID or prefix, such as `spiffe://default.east.mesh.local/workload/web`.
                                     type: string
                                 required:
                                 - type
@@ -5984,10 +5984,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: The dataplanes that it is for; absent means all.
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
                 properties:
                   kind:
-                    description: What it points at.
+                    description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
@@ -5995,10 +5995,10 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels that the target must have; absent and empty both mean all of the kind.
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: 'A section of the target: an inbound or a port.'
+                    description: The name of one inbound or port of the target.
                     type: string
                 required:
                 - kind
@@ -6039,25 +6039,25 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshTrust.
+            description: The CAs that proxies trust for a trust domain. A MeshIdentity usually generates it.
             properties:
               caBundles:
-                description: Its authorities.
+                description: The trusted CAs.
                 items:
                   description: An authority.
                   properties:
                     pem:
-                      description: For `Pem`.
+                      description: The certificate of the CA.
                       properties:
                         value:
-                          description: The text.
+                          description: The certificate as PEM.
                           type: string
                       required:
                       - value
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     type:
-                      description: Its form.
+                      description: The encoding of the certificate.
                       enum:
                       - Pem
                       type: string
@@ -6068,7 +6068,7 @@ spec:
                 minItems: 1
                 type: array
               trustDomain:
-                description: The trust domain.
+                description: The trust domain of the SPIFFE IDs that these CAs may sign.
                 maxLength: 253
                 type: string
             required:
@@ -6111,14 +6111,14 @@ spec:
           metadata:
             type: object
           spec:
-            description: Spec of a MeshZoneAddress.
+            description: The address at which other zones reach the ingress of a zone.
             properties:
               address:
-                description: An IP address or a name.
+                description: The IP address or DNS name that other zones connect to.
                 minLength: 1
                 type: string
               port:
-                description: A port.
+                description: The port that other zones connect to.
                 format: int32
                 maximum: 65535
                 minimum: 1
@@ -6161,7 +6161,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: 'Spec of a Workload: nothing.'
+            description: A group of Dataplanes that run the same application. The control plane generates it.
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:

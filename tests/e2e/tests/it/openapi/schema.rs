@@ -22,7 +22,10 @@ pub(super) fn mismatches(document: &Value, schema: &Value, path: &str, value: &V
         ("type", has_type(&schema["type"]) || list("type").any(has_type)),
         ("const", schema["const"] == *value),
         ("enum", list("enum").any(|choice| choice == value)),
-        ("required", !value.is_object() || list("required").all(|name| value.get(name.as_str().unwrap()).is_some())),
+        (
+            "required",
+            !value.is_object() || list("required").filter_map(Value::as_str).all(|name| value.get(name).is_some()),
+        ),
     ] {
         found.extend(
             schema.get(keyword).filter(|_| !holds).map(|rule| format!("{path}: {keyword} {rule}, got {value}")),
