@@ -41,6 +41,15 @@ fetch() {
     esac || fail "could not get $source/$1; name the directory or URL of a release"
 }
 
+# In a directory such as /tmp, another user could have planted a release.
+check_owner() {
+    [ -d "$source" ] && [ -n "$(find "$source/" -maxdepth 0 -perm -0002)" ] || return 0
+    case $(stat -c %u -- "$source/SHA256SUMS") in
+        0 | "$(id -u)" | "${SUDO_UID:-0}") ;;
+        *) fail "everyone can write to $source, and it has no SHA256SUMS of yours; put the release into your own directory" ;;
+    esac
+}
+
 # Puts the verified release into $work/tree.
 unpack() {
     case $(uname -sm) in
@@ -49,6 +58,7 @@ unpack() {
         *) fail "releases are for Linux on x86-64 and arm64, and this is $(uname -sm)" ;;
     esac
     case $source in http://*) echo "Warning: without HTTPS, others can replace the release and its checksums." >&2 ;; esac
+    check_owner
     fetch SHA256SUMS
     pattern="^[0-9a-f]{64}  kuma-[0-9][^/ ]*-$platform\.tar\.gz$"
     [ "$(grep -cE "$pattern" "$work/SHA256SUMS")" = 1 ] || fail "$source/SHA256SUMS must list one tarball for $platform"
@@ -159,6 +169,7 @@ main() {
         shift
     done
     [ $action != uninstall ] || [ -z "$source" ] || fail "--uninstall takes no release; did you mean --prefix $source?"
+    [ $action = uninstall ] || [ -n "$source" ] || [ "${0%.sh}" != "$0" ] || fail "name the directory or URL of a release"
     source=${source:-$(dirname "$0")}
     [ "$prefix" = /usr/local ] || prefix=$(realpath -m "$prefix")
     releases=$prefix/lib/kuma

@@ -46,6 +46,12 @@ refuses 'could not get' installer "$work/5"
 refuses 'must list one tarball' installer "$work/3"
 prints '1 1 1' versions
 
+say "runs no release that another user could have planted"
+refuses 'name the directory' env -C "$work/2" HOME="$home" "${as_user[@]}" sh -c 'sh <install.sh'
+mkdir -m 1777 "$work/shared"
+[ "$(id -u)" != 0 ] || install -o daemon "$work"/2/* "$work/shared"
+refuses 'everyone can write' installer "$work/shared"
+
 say "all programs have one version, at whichever step an upgrade is killed"
 for step in tar mv ln sync rm; do
     mkdir "$work/kill-$step"
