@@ -139,7 +139,7 @@ impl Session<'_> {
 
     /// Prepares what another program has written, in the transaction of the reset.
     async fn adopt_rows(&self, head: &Head) -> Result<(), PostgresError> {
-        let mut state = self.tables.mirror(head).await?.state;
+        let mut state = self.tables.mirror(&Head { adopted: 0, ..head.clone() }).await?.state;
         let mut changes = (self.adopt)(&state).map_err(PostgresError::Setup)?;
         changes.extend(orphans(&state));
         let batch = state.observe(changes, Timestamp::now());

@@ -10,7 +10,7 @@ use crate::error::PostgresError;
 use crate::mirror::RowFaults;
 
 /// Returns the changes that the data of another program needs before it is served, or why it must not be served. It is called
-/// each time that such a program has written to the database.
+/// each time that such a program has written to the database. The resources that it wrote last have the version 0.
 pub type AdoptionStep = Arc<dyn Fn(&State) -> Result<Vec<Observation>, String> + Send + Sync>;
 
 /// What the task publishes.

@@ -36,7 +36,7 @@ pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Re
                 let registration = Registration { agent_id: metadata.agent_id().to_owned(), ..Registration::default() };
                 (resource.meta.owner, resource.status) = (mesh.clone(), Some(Spec::of(registration)?));
             }
-            if let Some(grant) = grant(state, stored, now) {
+            if let Some(grant) = is_new_from_kuma(state, stored).then(|| grant(state, stored, now)).flatten() {
                 let mut record = config(ImportedGrant::key(&stored.key), serde_json::to_string(&grant)?, now)?;
                 record.meta.owner = mesh;
                 changed.push(record);
@@ -50,6 +50,16 @@ pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Re
         }
     }
     Ok(changed)
+}
+
+/// Whether Kuma has written a Dataplane or its insight since the last adoption. Otherwise a manual repair of the database, which
+/// also leads to an adoption, would extend grants to all tokens issued so far. Rows that others wrote last have the version 0.
+fn is_new_from_kuma(state: &State, dataplane: &Resource) -> bool {
+    let Some(last) = state.get(&Key::global(CONFIG, IMPORTED_AT)) else { return true };
+    let rows = [DATAPLANE, DATAPLANE_INSIGHT].map(|kind| state.get(&Key { kind, ..dataplane.key.clone() }));
+    rows.into_iter()
+        .flatten()
+        .any(|row| row.meta.version == 0 && row.meta.modification_time > last.meta.modification_time)
 }
 
 /// `state` with the result of [`adopt`].
@@ -127,4 +137,32 @@ fn disconnect(resource: &mut Resource, site: &Site, now: Timestamp) -> Result<()
         resource.spec = Spec::of(ZoneInsight { envoy_admin_streams: None, kds_streams: None, ..insight })?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_adoption_grants_only_what_kuma_has_written_since() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        for (adopted_at, version, written_at, is_granted) in
+            [(None, 0, 1, true), (Some(2), 0, 3, true), (Some(2), 0, 1, false), (Some(2), 7, 3, false)]
+        {
+            let key = Key::new(DATAPLANE, "default", "egress");
+            let labels = [(labels::LISTENER_ZONE_EGRESS.to_owned(), "enabled".to_owned())].into();
+            let meta = Meta { version, labels, ..Meta::new(at(written_at)) };
+            let spec = (DATAPLANE.codec.decode)(serde_json::json!({"networking": {"address": "192.0.2.1"}})).unwrap();
+            let mark =
+                adopted_at.map(|time| config(Key::global(CONFIG, IMPORTED_AT), String::new(), at(time)).unwrap());
+            let egress = Resource { key: key.clone(), meta, spec, status: None };
+            let state = State::restore(store::Revision(9), mark.into_iter().chain([egress]));
+            let changed = adopt(&state, &Site::universal_zone("east"), at(4)).unwrap();
+            assert_eq!(
+                changed.iter().any(|it| it.key == ImportedGrant::key(&key)),
+                is_granted,
+                "{version} {written_at}"
+            );
+        }
+    }
 }

@@ -29,10 +29,12 @@ impl ImportReport {
 impl fmt::Display for ImportReport {
     /// Errors come last, where a terminal still shows them.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Users of Kuma have written parts of the texts.
+        let printable = |text: &str| text.replace(char::is_control, " ");
         for (title, messages) in [("DIFFERENT", &self.differences), ("ERROR", &self.errors)] {
             for (message, subjects) in messages {
-                writeln!(f, "{title}: {message}")?;
-                subjects.iter().try_for_each(|subject| writeln!(f, "  {subject}"))?;
+                writeln!(f, "{title}: {}", printable(message))?;
+                subjects.iter().try_for_each(|subject| writeln!(f, "  {}", printable(subject)))?;
             }
         }
         Ok(())
