@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn an_answer_without_end_is_refused() {
         let item = "a".repeat(100_000);
-        assert!(bounded_response(&Items(|| std::iter::repeat_n(&item, 3))).is_ok());
-        assert!(bounded_response(&Items(|| std::iter::repeat(&item))).is_err());
+        assert!(bounded_response(&Items::new(|| std::iter::repeat_n(&item, 3))).is_ok());
+        assert!(bounded_response(&Items::new(|| std::iter::repeat(&item))).is_err());
     }
 }

@@ -48,11 +48,8 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
     tracing::info!(version = VERSION, "opening the store");
     let recorder = MetricRegistry::install(MetricSource::ControlPlane)?;
-    let keys = if crate::replica::store::is_new(&settings.store) {
-        defaults::Keys::ahead()
-    } else {
-        defaults::Keys::default()
-    };
+    let is_new = crate::replica::store::is_new(&settings.store);
+    let keys = if is_new { defaults::Keys::ahead() } else { defaults::Keys::default() };
     let (mut signals, startup) = (StopSignals::listen()?, StartupServer::start(&settings, &limits).await);
     let mut open =
         signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;

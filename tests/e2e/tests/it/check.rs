@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{
-    ControlPlaneProcess, Proxy, ProxySettings, ReplicaSettings, Replicas, Sandbox, global_settings, zone_settings,
+    ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, ReplicaSettings, Replicas, Sandbox,
+    global_settings, zone_settings,
 };
 use serde_json::{Value, json};
 use test_cluster::eventually;
@@ -42,9 +43,9 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
         (resource("MeshExternalService", "bank", bank), &["NoZoneEgress"]),
         (resource("MeshService", "empty", json!({"ports": [{"port": 80}]})), &["ServiceEmpty"]),
         (json!({"type": "HostnameGenerator", "name": "same", "spec": generator}), &["HostnameSkipped"]),
-        (dataplane("typo", "typo", "nowhere.invalid", 80), &["UnresolvedHostname", "ProxyOffline"]),
-        (dataplane("copy", "a-bbbbbbbbbbbbbbbb", "192.0.2.2", 80), &["NotGenerated"]),
-        (dataplane("backend-2", "backend", "169.254.0.1", port), &["UnusableEndpoint"]),
+        (dataplane("copy", "a-bbbbbbbbbbbbbbbb", "192.0.2.2", 80), &["NotGenerated", "ProxyOffline"]),
+        (dataplane("backend-1", "backend", "169.254.0.1", port), &["UnusableEndpoint"]),
+        (dataplane("backend-1", "backend", "nowhere.invalid", port), &["UnresolvedHostname", "NoDataplane"]),
     ] {
         control_plane.apply(&fault).await?;
         until_codes(control_plane, codes).await?;
@@ -67,14 +68,13 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     let _late = Proxy::launch(&world.sandbox, control_plane, &late).await?;
     until_codes(control_plane, &["IdentityNotReady", "CertificateNotRenewed", "NoCertificate"]).await?;
     control_plane.delete("/meshes/default/meshidentities/broken").await?;
-    control_plane.delete("/meshes/default/dataplanes/client-1").await?;
-    until_codes(control_plane, &["NoMtls", "NoIdentity", "NoDataplane"]).await
+    until_codes(control_plane, &["NoMtls", "NoIdentity"]).await
 }
 
 #[tokio::test]
 async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
     let sandbox = Sandbox::of_control_planes()?;
-    let mut global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
+    let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
     let mut variables = zone_settings(&sandbox, "east", &global, global.zone_port()).await?.variables;
     // The first replica brings its own certificate.
     let (pair, work_dir) = (rcgen::generate_simple_self_signed(["localhost".to_owned()])?, sandbox.dir().join("cp-0"));
@@ -111,12 +111,18 @@ async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
     until_codes(&global, &["ZoneOffline"]).await?;
     ensure!(global.get("/check").await?["complete"] == false);
     eventually("the zone is deleted", async || global.delete("/zones/east").await.is_ok()).await?;
-    until_codes(&global, &[]).await?;
+    until_codes(&global, &[]).await
+}
 
-    let (kumactl, api) = (Kumactl::of(&sandbox, &global).await?, global.api());
+#[tokio::test]
+async fn faults_of_the_connection_have_codes() -> Result<()> {
+    let sandbox = Sandbox::of_control_planes()?;
+    let variables = vec![("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned())];
+    let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let (kumactl, api) = (Kumactl::of(&sandbox, &control_plane).await?, control_plane.api());
     let add = ["config", "control-planes", "add", "--name=test", "--address", &api, "--overwrite"];
     kumactl.run(&[&add[..], &["--auth-type=tokens", "--auth-conf=token=a.b.c"]].concat(), "").await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "error    TokenRefused").await?;
-    global.process().kill().await?;
+    control_plane.process().kill().await?;
     expect(&kumactl, &["check", "-o", "json"], &Value::Null, 1, "\"ControlPlaneUnreachable\"").await
 }

@@ -72,7 +72,7 @@ impl Monitored {
         let activity = async || {
             seconds += 1;
             let to = json!({"targetRef": {"kind": "Mesh"}, "default": {"connectionTimeout": format!("{seconds}s")}});
-            global.apply(&resource("MeshTimeout", "changing", json!({"to": [to]}))).await.unwrap();
+            global.apply(&resource("MeshTimeout", "changing", json!({"to": [to]}))).await.expect("a valid policy");
             for _ in 0..5 {
                 drop(client.call("/").await);
             }

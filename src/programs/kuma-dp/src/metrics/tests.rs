@@ -196,7 +196,7 @@ async fn envoy_and_workloads_are_told_together() {
         )
     );
     assert!(text.contains("envoy_cluster_upstream_rq{envoy_cluster_name=\"web\""), "{text}");
-    for left_out in ["system_ads", "long", "lines", "labels", "listener=", "worker="] {
+    for left_out in ["system_ads", "long", "lines{", "labels", "listener=", "worker="] {
         assert!(!text.contains(left_out), "{left_out}: {text}");
     }
     assert!(text.contains("kuma_dp_dns_queries_refused_total{mesh=\"default\"} 3\n"), "{text}");

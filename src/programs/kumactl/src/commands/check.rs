@@ -32,7 +32,8 @@ struct Facts {
 /// If a check finds an error. Warnings are not errors.
 pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> Result<()> {
     let (report, passed) = ask(server, client).await.unwrap_or_else(|error| {
-        let code = if has_status(&error, 401) { codes::TOKEN_REFUSED } else { codes::CONTROL_PLANE_UNREACHABLE };
+        let is_refused = error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 401);
+        let code = if is_refused { codes::TOKEN_REFUSED } else { codes::CONTROL_PLANE_UNREACHABLE };
         let mut report = Report::default();
         report.add(code, json!({"message": format!("{error:#}")}));
         (report, Vec::new())
@@ -74,21 +75,15 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
 }
 
 async fn read(client: &Client, facts: &Facts) -> Result<Report> {
-    match client.get_json("/check").await {
-        // Only Kuma has no release.
-        Err(error) if has_status(&error, 404) && facts.index["release"].is_null() => {
-            let mut report = Report::default();
-            for code in [codes::NOT_CHECKED].into_iter().chain(checks::unsafe_settings(&facts.config)) {
-                report.add(code, json!({"message": code.meaning}));
-            }
-            Ok(report)
-        }
-        answer => Ok(serde_json::from_value(answer?)?),
+    // Kuma has neither a release nor this path.
+    if !facts.index["release"].is_null() {
+        return Ok(serde_json::from_value(client.get_json("/check").await?)?);
     }
-}
-
-fn has_status(error: &anyhow::Error, status: u16) -> bool {
-    error.downcast_ref::<ApiError>().is_some_and(|error| error.status == status)
+    let mut report = Report::default();
+    for code in [codes::NOT_CHECKED].into_iter().chain(checks::unsafe_settings(&facts.config)) {
+        report.add(code, json!({"message": code.meaning}));
+    }
+    Ok(report)
 }
 
 fn check_client(report: &mut Report, Facts { server, index, user, config }: &Facts) {
