@@ -9,7 +9,7 @@ use fleet::resources::{allow_all, identity, inbound, orders_in, resource, to_mes
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
 
-const AS_KUMA: &str = "KUMA_STORE_TYPE=memory KUMA_DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES=true";
+const TRUSTS_PROXIES: &str = "KUMA_DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES";
 const INGRESS: &str = "/meshes/default/dataplanes/ingress";
 
 fn settings(name: &str) -> String {
@@ -31,7 +31,8 @@ fn start_kuma(fleet: &Fleet) {
     let kuma = std::env::var("KUMA_BIN").map(|dir| format!("{dir}/")).unwrap_or_default();
     for name in ["global", "west", "east"] {
         let machine = fleet.machine(name);
-        machine.start("cp", &format!("{} {AS_KUMA} {kuma}kuma-cp run", settings(name)));
+        machine
+            .start("cp", &format!("{} KUMA_STORE_TYPE=memory {TRUSTS_PROXIES}=true {kuma}kuma-cp run", settings(name)));
         machine.wait_for_control_plane();
         machine.sh("cp .kuma/kuma-cp.crt pinned.crt");
     }
@@ -79,7 +80,7 @@ fn replace(fleet: &Fleet, names: &[&str], clients: &str) {
             "KUMA_STORE_RAFT_PEERS={peers} KUMA_STORE_RAFT_SECRET_FILE=secret KUMA_STORE_RAFT_LISTEN={}",
             address(name)
         );
-        format!("{} {}", settings(names[0]), if names.len() > 1 { &group } else { "" })
+        format!("{} {TRUSTS_PROXIES}=false {}", settings(names[0]), if names.len() > 1 { &group } else { "" })
     };
     let first = fleet.machine(names[0]);
     println!("{}", first.sh(&format!("{} kuma-cp import --from-api http://localhost:5681", variables(&names[0]))));

@@ -25,6 +25,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// These change whenever proxies come and go, and are brought up to date when the proxies reconnect.
 const VOLATILE: [&str; 5] = ["Dataplane", "DataplaneInsight", "MeshService", "Workload", "ZoneInsight"];
 
+const SLOW: &str = "Kuma did not answer: try again, or use --from-database for thousands of proxies";
+
 struct KumaApi {
     client: reqwest::Client,
     url: String,
@@ -113,9 +115,12 @@ impl KumaApi {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token.trim());
         }
-        let response = request.send().await.context("check the address, and --ca-cert-file for https")?;
+        let remedy = if path == "/" { "check the address, and --ca-cert-file for https" } else { SLOW };
+        let response = request.send().await.context(remedy)?;
         match response.status() {
-            StatusCode::OK => serde_json::from_slice(&response.bytes().await?).with_context(|| format!("GET {path}")),
+            StatusCode::OK => {
+                serde_json::from_slice(&response.bytes().await.context(remedy)?).with_context(|| format!("GET {path}"))
+            }
             status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
                 bail!("GET {path}: {status}: pass the token of an administrator with --token-file")
             }
