@@ -2,6 +2,7 @@
 //!
 //! An example is a section with a `yaml` block and a `console` block. The commands must print the documented output with the
 //! resources, and something else without them.
+#![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
 
 mod mesh;
 

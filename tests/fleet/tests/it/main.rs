@@ -1,4 +1,4 @@
-//! Zones and machines that lose power, links that drop packets, and credentials that expire. Only in `./test.sh --all`.
+//! Zones and machines that lose power, links that drop packets, and credentials that expire. The gate runs only `examples`.
 
 mod addresses;
 mod control_plane_ca;
