@@ -71,7 +71,8 @@ async fn pods_get_their_sidecar_from_a_program_of_its_own() {
     let others = client.post(format!("https://localhost:{port}/validate-v1-pod")).json(&review).send().await.unwrap();
     assert_eq!(others.status(), 404, "it has no other webhooks");
     let metrics = client.get(format!("{diagnostics}/metrics")).send().await.unwrap().text().await.unwrap();
-    assert!(metrics.contains("sidecar_injection_total{result=\"success\""), "{metrics}");
+    let injected = metrics.lines().find_map(|line| line.strip_prefix("sidecar_injection_total{result=\"success\"} "));
+    assert!(injected.is_some_and(|count| count != "0"), "{metrics}");
 
     let pid = nix::unistd::Pid::from_raw(injector.id().unwrap().cast_signed());
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
