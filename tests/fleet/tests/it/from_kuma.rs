@@ -122,7 +122,7 @@ fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old
             .iter()
             .for_each(|(file, text)| ingress.write(file, text));
         ingress.start_again("dp");
-        until("another token gets no role", || ingress.log("dp").contains("use a token with the tag"));
+        until("another token gets no role", || ingress.log("dp").contains("listener-zoneingress=enabled,"));
         ingress.stop("dp");
     }
     ingress.write("token", &old_token);
