@@ -49,13 +49,14 @@ skip_step() {
 install_packages() {
     [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
     dpkg --status "$@" >/dev/null 2>&1 ||
-        { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$@" >/dev/null; }
+        { apt-get update -qq &&
+            DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-upgrade --no-install-recommends "$@" >/dev/null; }
 }
 
 install_tools() {
     local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2)
     [ $mode != all ] ||
-        packages+=(containerd runc containernetworking-plugins busybox-static curl nginx mariadb-server-core mariadb-client-core)
+        packages+=(containerd runc containernetworking-plugins busybox-static nginx mariadb-server-core mariadb-client-core)
     tools=$(tests/tools.sh) || tools=$target/tools/bin
     PATH=$tools:$PATH
     command -v cargo-nextest >/dev/null || cargo install --locked --root "$target/tools" cargo-nextest@0.9.132 || return

@@ -29,5 +29,7 @@ fn the_control_plane_has_only_known_http_clients() {
         control_plane.iter().any(|part| path.starts_with(part)) && read(file).contains("Client::builder()")
     });
     let clients: Vec<_> = clients.map(|file| shown(&file)).collect();
-    assert_eq!(clients, ["src/api/src/envoy_admin/direct_admin.rs", "src/programs/kuma-cp/src/peers/tls.rs"]);
+    // `kuma-cp import` is a command of the administrator, who chooses its server.
+    let import = "src/programs/kuma-cp/src/import/kuma_api.rs";
+    assert_eq!(clients, ["src/api/src/envoy_admin/direct_admin.rs", import, "src/programs/kuma-cp/src/peers/tls.rs"]);
 }
