@@ -38,9 +38,6 @@ pub fn reconcile_all(
     }
     if timed {
         close_dead(pass, settings, &mut reconcile_state.heartbeats);
-        if !settings.kubernetes {
-            collect_garbage(pass, settings);
-        }
         let retiring: Vec<_> = pass.index().retiring().cloned().collect();
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
     } else {
@@ -48,6 +45,9 @@ pub fn reconcile_all(
     }
     if !settings.kubernetes {
         offline_instances::reconcile(pass, timed, settings, &mut reconcile_state.offline_timers);
+        if timed {
+            collect_garbage(pass, settings);
+        }
     }
     if timed || pass.work_set().token_secrets {
         revoked_tokens::deregister(pass, settings);
