@@ -71,7 +71,7 @@ check_unused() {
         sed 's/.* run --state-dir/  sudo kuma-dp leave --state-dir/')
     [ -z "$commands" ] || fail "Error: this machine is still in a mesh. Nothing was removed. First run:" "$commands"
     running=$(proxies '*')
-    [ -z "$running" ] || fail "Error: kuma-dp still runs (process $running). Stop it, or run: kuma-dp leave"
+    [ -z "$running" ] || fail "Error: kuma-dp still runs (process $running). Stop it, or run: kuma-dp leave [--state-dir DIRECTORY]"
     [ "$prefix" = /usr ] || [ "$prefix" = /usr/local ] || return 0
     if { iptables-nft-save || iptables-save || true; iptables-legacy-save; } 2>/dev/null | grep -q KUMA_MESH; then
         fail "Error: iptables still redirects the traffic of this machine to a proxy. Nothing was removed." \

@@ -30,7 +30,7 @@ codes! {
         "security/access.md";
     NO_LEADER = Error "NoLeader":
         "no replica that answered knows a leader, so changes fail or are incomplete",
-        "bring back a majority of the replicas, or the database or Kubernetes API server",
+        "bring the store back: the database, the Kubernetes API server, or with Raft a majority of the replicas",
         "operate/incidents.md#writes-fail-with-503-or-504";
     REPLICA_UNREACHABLE = Error "ReplicaUnreachable":
         "a replica does not answer, so the state of its proxies is unknown",

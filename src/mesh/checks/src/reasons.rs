@@ -90,7 +90,7 @@ reasons! {
         "write it in their namespaces, or in that of the control plane";
     DatabaseUnavailable:
         "a replica cannot use PostgreSQL, or Kuma runs on its database",
-        "bring the database back, or stop Kuma",
+        "bring the database back, and keep the replicas running; if the message names an instance of Kuma, stop that one",
         "operate/postgres.md#when-the-database-is-down";
     KubernetesUnavailable:
         "a replica gets no changes from the Kubernetes API server, or there is no leader",

@@ -1,5 +1,6 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
+mod denials;
 mod trust_domains;
 
 use std::collections::BTreeSet;
@@ -35,6 +36,7 @@ where
     if policy.resource.label(ORIGIN) != Some(ORIGIN_GLOBAL) {
         warnings.extend(KnownTrustDomains::read(&in_mesh).iter().flat_map(|domains| domains.warnings(&policy)));
     }
+    warnings.extend(denials::warnings(&policy.resource, &in_mesh));
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
     if (target.kind != RefKind::Mesh || namespace.is_some())

@@ -102,7 +102,7 @@ impl Worker {
         self.shared.step_down();
         let down = Link::Down(error.clone());
         if self.shared.health.send_if_modified(|health| std::mem::replace(&mut health.link, down.clone()) != down) {
-            tracing::warn!(database = %self.settings, %error, "waiting for the database (store.postgres)");
+            tracing::warn!(database = %self.settings, %error, "cannot use the database (store.postgres)");
         }
         while let Ok(request) = requests.try_recv() {
             request.fail(error);

@@ -54,12 +54,20 @@ fn execute(cli: Cli) -> Result<()> {
             _ => std::env::var(name).ok(),
         })
     };
+    // These commands have no log. With a misspelled key, they would use another database or directory.
+    let load_and_warn = |flag: &cli::ConfigFlag| {
+        load(flag.config_file.as_deref(), &[]).inspect(|loaded| {
+            for warning in loaded.warnings.iter().chain(&::settings::unknown_variables()) {
+                eprintln!("Warning: {warning}");
+            }
+        })
+    };
     match cli.command {
         Command::Docs(command) => command.run::<Cli>()?,
         Command::Version { detailed } => println!("{}", model::version::output("kuma-cp", detailed)),
         Command::Migrate { direction } => {
             let (Migration::Up(flag) | Migration::Down(flag)) = &direction;
-            migrate(&load(flag.config_file.as_deref(), &[])?, &direction)?;
+            migrate(&load_and_warn(flag)?, &direction)?;
         }
         Command::Run(flags) | Command::Join { flags, .. } => {
             let log_levels = log::start(&cli.log)?;
@@ -78,11 +86,11 @@ fn execute(cli: Cli) -> Result<()> {
             runtime()?.block_on(import::run(loaded, &flags))?;
         }
         Command::Restore(flags) => {
-            let loaded = load(flags.config.config_file.as_deref(), &[])?;
+            let loaded = load_and_warn(&flags.config)?;
             runtime()?.block_on(offline_recovery::restore(&loaded.settings.store, &flags.file))?;
         }
         Command::Recover(flags) => {
-            let loaded = load(flags.config.config_file.as_deref(), &[])?;
+            let loaded = load_and_warn(&flags.config)?;
             runtime()?.block_on(offline_recovery::recover(&loaded.settings.store))?;
         }
     }

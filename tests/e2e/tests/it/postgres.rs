@@ -80,3 +80,11 @@ async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> R
         .await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn a_migration_warns_of_a_misspelled_setting() -> Result<()> {
+    let mut migrate = tokio::process::Command::new(Sandbox::of_control_planes()?.bin("kuma-cp"));
+    let output = migrate.args(["migrate", "up"]).env("KUMA_STORE_POSTGRES_PROT", "5432").output().await?;
+    ensure!(String::from_utf8(output.stderr)?.contains("KUMA_STORE_POSTGRES_PORT"));
+    Ok(())
+}

@@ -50,6 +50,12 @@ impl Comparison<'_> {
                     self.compare(&format!("{path}.{name}"), old.get(name), new.get(name));
                 }
             }
+            // The rate is at the end of this configuration, where it would be cut off.
+            (None, Some(Value::Object(_)))
+                if path.ends_with(".typedPerFilterConfig") || path.ends_with(".local_ratelimit") =>
+            {
+                self.compare(path, Some(&Value::Object(serde_json::Map::new())), after);
+            }
             (Some(Value::Array(old)), Some(Value::Array(new))) if !is_hidden => self.compare_lists(path, old, new),
             _ => {
                 let show = |value| if is_hidden { REDACTED.to_owned() } else { self.show(value) };
@@ -120,5 +126,18 @@ fn hide_fields(value: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(hide_fields),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn a_new_rate_limit_shows_its_rate() {
+        let limit = json!({"filterEnabled": "x".repeat(300), "tokenBucket": {"maxTokens": 5}});
+        let route = json!({"typedPerFilterConfig": {"envoy.filters.http.local_ratelimit": limit}});
+        let changes = super::field_changes(&json!({}), &route, &[]);
+        assert_eq!(changes.last().unwrap().after.as_deref(), Some(r#"{"maxTokens":5}"#));
     }
 }
