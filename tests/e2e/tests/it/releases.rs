@@ -2,6 +2,7 @@
 //!
 //! `releases/<version>.tar.gz` has the work directory of a killed control plane (a snapshot and a log after it), a backup, and
 //! what the API answered. Its keys protect nothing. **Never change an archive**: if a test fails, add a migration.
+//! Its CAs expire ten years after it was recorded.
 
 use std::path::{Path, PathBuf};
 

@@ -53,7 +53,8 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
 pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()> {
     resources.retain(|(kind, document)| {
         let labels = &document["labels"];
-        let is_generated = !labels[TRUSTED_ZONE].is_null() || (kind.admin_only && is_for_tokens(name_of(document)));
+        let is_generated =
+            !labels[TRUSTED_ZONE].is_null() || (kind.admin_only && controls_any_tokens(name_of(document)));
         labels[ORIGIN] == ORIGIN_GLOBAL && !is_generated && !is_of_other_zone(*kind, document, false)
     });
     ensure!(!resources.is_empty(), "this control plane has no resources from a global one: run the export in a zone");
@@ -71,7 +72,8 @@ fn is_namespaced_policy(document: &Value) -> bool {
     labels[POLICY_ROLE].as_str().is_some_and(|role| role != "system") || !labels[HTTP_ROUTE_OWNER].is_null()
 }
 
-fn is_for_tokens(name: &str) -> bool {
+/// Whether a Secret or GlobalSecret signs, revokes or is a token of users, zones or proxies.
+fn controls_any_tokens(name: &str) -> bool {
     name == "admin-user-token"
         || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
 }
@@ -101,7 +103,7 @@ fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
             keys.contains(&Key { kind: registry::MESH_IDENTITY, ..Key::clone(key) })
         }
         kind if kind == registry::SECRET && identity_of_authority_secret(&key.name).is_some() => true,
-        kind => kind.admin_only && is_for_tokens(&key.name),
+        kind => kind.admin_only && controls_any_tokens(&key.name),
     };
     keys.iter().filter(is_generated).cloned().collect()
 }
