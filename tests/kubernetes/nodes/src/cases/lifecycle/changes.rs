@@ -78,7 +78,7 @@ pub(super) async fn disconnected_sidecar(shop: &Shop<'_>) -> Result<()> {
     admin.kumactl("connect").await?;
     let rule = format!("PREROUTING -t raw -s {} -p tcp --dport 5678 -j DROP", shop.client);
     run(&format!("iptables -A {rule}")).await?;
-    until("check fails", async || admin.fails("check", "their sidecars are offline").await, |()| true).await?;
+    until("check fails", async || admin.fails("check", "SidecarDisconnected").await, |()| true).await?;
     run(&format!("iptables -D {rule}")).await?;
     until("check passes", async || admin.kumactl("check").await, |_| true).await?;
     shop.cluster.say("kumactl check fails while a sidecar is cut off from the control plane");
