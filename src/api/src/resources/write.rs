@@ -47,7 +47,8 @@ where
         match call.api.store.commit(call.authorize(txn)?).await {
             Ok(committed) => return Ok((checked, committed.revision)),
             Err(CommitError::Guard(failure))
-                if is_authorization_conflict(&failure, key) && attempts.next().is_some() =>
+                if (is_authorization_conflict(&failure, key) || expected.is_none() && is_outdated(&failure, key))
+                    && attempts.next().is_some() =>
             {
                 state = call.acknowledged_state().await?;
             }
@@ -62,6 +63,12 @@ pub(crate) fn check_not_internal(key: &Key) -> Result<(), Problem> {
         return Err(Problem::read_only("only the control plane itself changes this GlobalSecret"));
     }
     Ok(())
+}
+
+/// Whether the resource has changed since it was checked. The control plane writes statuses at any time, and a client without
+/// `If-Match` does not depend on the former version.
+fn is_outdated(failure: &GuardFailure, written: &Key) -> bool {
+    matches!(failure, GuardFailure::Version { key, .. } if key == written)
 }
 
 /// Whether another resource has changed, which decides about the rights of the user.

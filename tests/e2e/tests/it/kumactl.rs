@@ -87,3 +87,15 @@ async fn resources_are_applied_shown_and_deleted() -> Result<()> {
     assert!(code == Some(1) && error.contains("failed to validate some resources"), "{error}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_write_without_a_precondition_survives_a_concurrent_one() -> Result<()> {
+    let sandbox = Sandbox::of_control_planes()?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    control_plane.apply(&crate::world::allow_all()).await?;
+    for round in 0..20 {
+        let [one, other] = ["a", "b"].map(|name| crate::world::allow("Exact", &format!("spiffe://td/{name}{round}")));
+        tokio::try_join!(control_plane.apply(&one), control_plane.apply(&other))?;
+    }
+    Ok(())
+}
