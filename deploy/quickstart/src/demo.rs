@@ -6,6 +6,8 @@ use anyhow::{Context, Result};
 use sandbox::Sandbox;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::explore::{self, RunningMesh};
+
 /// How long a change may take to be seen.
 pub(crate) const CHANGE_LIMIT: Duration = Duration::from_secs(60);
 
@@ -17,8 +19,8 @@ pub(crate) trait Demo: Sized {
     /// Shows what it can do.
     async fn show(&mut self, sandbox: &Sandbox, steps: &Steps) -> Result<()>;
 
-    /// What the reader may try afterwards, one command a line.
-    fn commands(&self) -> Vec<String>;
+    /// What the reader can use afterwards.
+    fn running(&mut self) -> RunningMesh<'_>;
 
     /// Stops it in order.
     async fn stop(self) -> Result<()>;
@@ -57,10 +59,7 @@ pub(crate) async fn run<S: Demo>(once: bool) -> Result<()> {
         let shown = async {
             demo.show(&sandbox, &steps).await?;
             if !once {
-                println!("\nThe control planes run on; try");
-                demo.commands().iter().for_each(|command| println!("  {command}"));
-                println!("Press Ctrl-C to stop; nothing will be left.");
-                std::future::pending::<()>().await;
+                explore::run(&sandbox, demo.running()).await?;
             }
             Ok(())
         };

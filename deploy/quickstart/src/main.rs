@@ -1,6 +1,7 @@
 //! A mesh of real Envoys on this machine, from nothing to an answered request.
 
 mod demo;
+mod explore;
 mod one_zone;
 mod resources;
 mod two_zones;

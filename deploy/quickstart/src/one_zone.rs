@@ -8,6 +8,7 @@ use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, R
 use serde_json::{Value, json};
 
 use crate::demo::{CHANGE_LIMIT, Demo, Steps, ms};
+use crate::explore::RunningMesh;
 use crate::resources::{MESH, is_ready, permission};
 
 /// The identity of the client.
@@ -67,11 +68,14 @@ impl Demo for OneZone {
         Ok(())
     }
 
-    fn commands(&self) -> Vec<String> {
-        vec![
-            format!("curl {}/meshes/{MESH}/dataplanes/_overview", self.control_plane.api()),
-            format!("curl http://127.0.0.1:{}/", self.client.outbound_port(0).unwrap_or_default()),
-        ]
+    fn running(&mut self) -> RunningMesh<'_> {
+        RunningMesh {
+            control_planes: vec![("default", &mut self.control_plane)],
+            calls: vec![
+                ("client -> backend", self.client.outbound_port(0)),
+                ("orders -> backend, denied", self.orders.outbound_port(0)),
+            ],
+        }
     }
 
     async fn stop(mut self) -> Result<()> {

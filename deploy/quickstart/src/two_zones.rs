@@ -4,7 +4,7 @@ use anyhow::Result;
 use sandbox::{ControlPlaneProcess, Sandbox, TwoZones, global_settings};
 
 use crate::demo::{Demo, Steps};
-use crate::resources::MESH;
+use crate::explore::RunningMesh;
 use crate::two_zones_steps;
 
 /// How long certificates live: short enough to see one that is renewed.
@@ -33,17 +33,20 @@ impl Demo for Federation {
         two_zones_steps::global_returns(self, steps).await
     }
 
-    fn commands(&self) -> Vec<String> {
-        let port = |at| self.zones.clients[0].outbound_port(at).unwrap_or_default();
-        vec![
-            format!("curl {}/zones/_vitals    # both zones, from the global control plane", self.global.api()),
-            format!(
-                "curl {}/meshes/{MESH}/meshservices    # services, as east knows them",
-                self.zones.east.control_plane.api()
-            ),
-            format!("curl http://127.0.0.1:{}/    # backend, from east", port(TwoZones::BACKEND)),
-            format!("curl http://127.0.0.1:{}/    # orders, from east", port(TwoZones::ORDERS)),
-        ]
+    fn running(&mut self) -> RunningMesh<'_> {
+        let TwoZones { east, west, clients: [east_client, west_client], .. } = &mut self.zones;
+        RunningMesh {
+            control_planes: vec![
+                ("global", &mut self.global),
+                ("east", &mut east.control_plane),
+                ("west", &mut west.control_plane),
+            ],
+            calls: vec![
+                ("client in east -> backend", east_client.outbound_port(TwoZones::BACKEND)),
+                ("client in east -> orders in west", east_client.outbound_port(TwoZones::ORDERS)),
+                ("client in west -> backend", west_client.outbound_port(TwoZones::BACKEND)),
+            ],
+        }
     }
 
     async fn stop(mut self) -> Result<()> {
