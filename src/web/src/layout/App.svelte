@@ -1,0 +1,84 @@
+<!-- @component The frame around all pages. -->
+<script lang="ts">
+  import type { Component } from "svelte";
+  import { live } from "../api/live.svelte";
+  import Loaded from "../components/Loaded.svelte";
+  import { route } from "../routing/route.svelte";
+  import { credentials } from "../session/credentials.svelte";
+  import { session } from "../session/session.svelte";
+  import SignInDialog from "../session/SignInDialog.svelte";
+  import CurrentPage from "./CurrentPage.svelte";
+  import Sidebar from "./Sidebar.svelte";
+  import StaleBanner from "./StaleBanner.svelte";
+
+  const [loadSearch] = Object.values(
+    import.meta.glob<Component<{ onclose: () => void }>>("../pages/search/SearchDialog.svelte", { import: "default" }),
+  );
+  const started = session.start();
+  let main: HTMLElement;
+  let searching = $state(false);
+  let shownPath = route.path;
+
+  // Loads the code of the page while the session loads. CurrentPage reports a failure.
+  route.match?.load().catch(() => {});
+
+  $effect(() => {
+    if (credentials.rejected) session.signingIn = true;
+  });
+
+  $effect(() => {
+    if (route.path === shownPath) return;
+    shownPath = route.path;
+    searching = false;
+    main.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  });
+
+  function onkeydown(event: KeyboardEvent) {
+    if (event.key !== "k" || !(event.ctrlKey || event.metaKey) || event.defaultPrevented) return;
+    event.preventDefault();
+    searching = !searching;
+  }
+</script>
+
+<svelte:document {onkeydown} onvisibilitychange={live.connect} />
+
+<div class="frame" class:stale={live.lost}>
+  <Sidebar access={started.data?.access} onsearch={() => (searching = true)} onskip={() => main.focus()} />
+  <main tabindex="-1" bind:this={main}>
+    <StaleBanner />
+    <div class="page stack">
+      {#if started.data}
+        {#key `${session.mesh}/${route.path}`}<CurrentPage />{/key}
+      {:else}
+        <h1 class="sr-only">Kuma</h1>
+        <Loaded query={started}>{""}</Loaded>
+      {/if}
+    </div>
+  </main>
+  {#if searching && started.data}
+    {#await loadSearch?.() then SearchDialog}<SearchDialog onclose={() => (searching = false)} />{/await}
+  {/if}
+  {#if session.signingIn}<SignInDialog />{/if}
+</div>
+
+<style>
+  main {
+    min-width: 0;
+    outline: none;
+  }
+  .page {
+    max-width: 1440px;
+    margin-inline: auto;
+    padding: 16px 12px 48px;
+  }
+  @media (width >= 860px) {
+    .frame {
+      display: grid;
+      grid-template-columns: 216px 1fr;
+    }
+    .page {
+      padding: 24px 32px 48px;
+    }
+  }
+</style>

@@ -1,0 +1,26 @@
+// Numbers, durations and command arguments as text.
+
+const UNITS = [
+  ["year", 365 * 86_400],
+  ["day", 86_400],
+  ["hour", 3_600],
+  ["minute", 60],
+] as const;
+
+/** "4,000", or with a noun "1 proxy" and "4,000 proxies". */
+export function count(value: number, noun = "", plural = `${noun.replace(/([^aeou])y$/, "$1ie")}s`): string {
+  const digits = value.toLocaleString("en-US");
+  return noun ? `${digits} ${value === 1 ? noun : plural}` : digits;
+}
+
+/** "40 seconds" or "3 days": the largest unit that fits twice, rounded down. */
+export function duration(milliseconds: number): string {
+  const seconds = Math.abs(milliseconds) / 1000;
+  const [unit, length] = UNITS.find(([, length]) => seconds >= 2 * length) ?? ["second", 1];
+  return count(Math.floor(seconds / length), unit);
+}
+
+/** Quotes a value for a shell. Use it for each value of the address or the API in a command that users copy. */
+export function shellWord(value: string): string {
+  return /^[\w@%+=:,./-]+$/.test(value) ? value : `'${value.replaceAll("'", `'\\''`)}'`;
+}

@@ -1,0 +1,51 @@
+// The REST API as the administrator. Resources are restored after each test.
+
+export class TestApi {
+  /** By path; undefined for a resource that did not exist. */
+  #originals = new Map<string, object | undefined>();
+
+  constructor(readonly url: string) {}
+
+  async get<Body>(path: string): Promise<Body> {
+    return (await this.#send("GET", path)).json();
+  }
+
+  /** Is not undone. */
+  post(path: string, body: object): Promise<Response> {
+    return this.#send("POST", path, body);
+  }
+
+  async put(path: string, resource: object): Promise<Response> {
+    await this.restoreLater(path);
+    return this.#send("PUT", path, resource);
+  }
+
+  async delete(path: string): Promise<Response> {
+    await this.restoreLater(path);
+    return this.#send("DELETE", path);
+  }
+
+  /** Call it before the browser writes the resource. */
+  async restoreLater(path: string) {
+    if (!this.#originals.has(path)) this.#originals.set(path, await this.#find(path));
+  }
+
+  async restore() {
+    for (const [path, original] of [...this.#originals].reverse()) {
+      if (original) await this.#send("PUT", path, original);
+      else if (await this.#find(path)) await this.#send("DELETE", path);
+    }
+  }
+
+  async #find(path: string): Promise<object | undefined> {
+    const response = await fetch(this.url + path);
+    return response.status === 404 ? undefined : response.json();
+  }
+
+  async #send(method: string, path: string, body?: object): Promise<Response> {
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(this.url + path, { method, headers, body: JSON.stringify(body) });
+    if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${await response.text()}`);
+    return response;
+  }
+}

@@ -1,0 +1,18 @@
+// Builds `dist`, which kuma-cp embeds. The same sources give the same bytes in any directory.
+
+import { svelte } from "@sveltejs/vite-plugin-svelte";
+import { defineConfig } from "vite";
+
+export default defineConfig({
+  // The control plane adds <base href> to the page, because its path is a setting.
+  base: "./",
+  plugins: [svelte()],
+  build: {
+    // The Content-Security-Policy allows no data: URLs.
+    assetsInlineLimit: 0,
+    cssCodeSplit: false,
+    license: { fileName: "licenses.txt" },
+    modulePreload: { polyfill: false },
+    reportCompressedSize: false,
+  },
+});
