@@ -10,8 +10,9 @@ use serde::Serialize;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::writable::is_read_only;
+use crate::response::errors::Problem;
 use crate::response::json;
-use crate::server::gui;
+use crate::web::page;
 
 /// Name of the `Config` resource with the id of this group of control planes.
 const CLUSTER_ID: &str = "kuma-cluster-id";
@@ -33,11 +34,9 @@ pub(crate) struct Index<'a> {
 /// `GET /`: needs no credential.
 pub(crate) async fn index(call: Call) -> Answer {
     let settings = call.settings();
-    let key = model::Key::global(registry::CONFIG, CLUSTER_ID);
-    let cluster_id = call.api.store.snapshot().get(&key).map(|config| cluster_id(config.spec.json()));
     Ok(json::response(&Index {
-        cluster_id: cluster_id.unwrap_or_default(),
-        gui: gui::url(settings),
+        cluster_id: cluster_id(&call.api.store.snapshot()),
+        gui: page::url(settings),
         hostname: &settings.hostname,
         instance_id: &settings.instance_id,
         product: "Kuma",
@@ -46,7 +45,13 @@ pub(crate) async fn index(call: Call) -> Answer {
     }))
 }
 
-fn cluster_id(spec: &str) -> String {
+pub(crate) fn cluster_id_key() -> model::Key {
+    model::Key::global(registry::CONFIG, CLUSTER_ID)
+}
+
+/// Empty until the first leader has written it.
+pub(crate) fn cluster_id(state: &store::State) -> String {
+    let spec = state.get(&cluster_id_key()).map_or("", |config| config.spec.json());
     let spec: serde_json::Value = serde_json::from_str(spec).unwrap_or_default();
     spec["config"].as_str().unwrap_or_default().to_owned()
 }
@@ -160,6 +165,13 @@ pub(crate) async fn resources(call: Call) -> Answer {
         singular_display_name: kind.singular,
     });
     Ok(json::response(&ResourceTypes { resources: resources.collect() }))
+}
+
+/// The kind in a field or parameter `type`.
+pub(crate) fn served_kind(title: &str, name: &str) -> Result<Kind, Problem> {
+    served().find(|kind| kind.name == name).ok_or_else(|| {
+        Problem::invalid_field(title, "type", format!("unknown type {name:?}{}", model::input::kind_hint(name)))
+    })
 }
 
 /// The kinds that the REST API serves, by name.

@@ -1,5 +1,6 @@
 //! The settings of the API, and the components that it uses.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,16 +17,19 @@ use crate::control_plane::{EnvoyAdmin, ExpirySource, JoinServer, RunningControlP
 use crate::preview::settings::PreviewSettings;
 use crate::replicas::replica_admin::{Group, ReplicaPeers};
 use crate::request::queues::Queues;
+use crate::streams::subscription::Subscriptions;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
 pub struct GuiSettings {
-    /// `apiServer.gui.enabled`; always off on federated zones.
+    /// `apiServer.gui.enabled`.
     pub enabled: bool,
     /// `apiServer.gui.rootUrl`.
     pub root_url: String,
     /// `apiServer.gui.basePath`.
     pub base_path: String,
+    /// `apiServer.gui.links`: the URL templates that are set, by the last part of their key.
+    pub links: BTreeMap<&'static str, String>,
 }
 
 /// Kuma's `apiServer.*` settings, and a few others that affect the API.
@@ -47,6 +51,8 @@ pub struct Settings {
     pub gui: GuiSettings,
     /// `apiServer.authn.localhostIsAdmin`.
     pub localhost_is_admin: bool,
+    /// `apiServer.authn.clientCertificates`.
+    pub certificates_are_users: bool,
     /// `apiServer.authn.tokens.validator.publicKeys`.
     pub user_token_public_keys: Vec<PublicKeyEntry>,
     /// `apiServer.authn.tokens.validator.useSecrets`.
@@ -84,8 +90,14 @@ impl Default for Settings {
             base_path: "/".to_owned(),
             root_url: String::new(),
             cors_allowed_domains: Vec::new(),
-            gui: GuiSettings { enabled: true, root_url: String::new(), base_path: "/gui".to_owned() },
+            gui: GuiSettings {
+                enabled: true,
+                root_url: String::new(),
+                base_path: "/gui".to_owned(),
+                links: BTreeMap::new(),
+            },
             localhost_is_admin: true,
+            certificates_are_users: false,
             user_token_public_keys: Vec::new(),
             validate_user_tokens_with_secrets: true,
             access: AccessRules::default(),
@@ -153,6 +165,7 @@ pub struct ApiState {
     /// Lets one join at a time commit on this replica.
     pub(crate) join_turn: Arc<Semaphore>,
     pub(crate) queues: Queues,
+    pub(crate) subscriptions: Subscriptions,
 }
 
 impl ApiState {
@@ -181,6 +194,7 @@ impl ApiState {
             join_server: Arc::default(),
             join_turn: Arc::new(Semaphore::new(1)),
             queues: Queues::default(),
+            subscriptions: Subscriptions::default(),
         }
     }
 }

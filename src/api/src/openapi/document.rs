@@ -9,7 +9,8 @@ use super::schemas::{NamedSchemas, inline};
 use crate::response::errors::ErrorBody;
 
 /// The parameters in paths.
-const PATH_PARAMETERS: [(&str, &str); 8] = [
+const PATH_PARAMETERS: [(&str, &str); 9] = [
+    ("revision", "The `revision` of an entry of the history."),
     ("mesh", "The name of the mesh."),
     ("name", "The name of the resource; on Kubernetes `name.namespace`."),
     ("kri", "The field `kri` of a resource."),
@@ -56,7 +57,7 @@ pub(crate) fn generate(operations: &[RestOperation]) -> Value {
 fn describe(operation: &RestOperation, schemas: &mut NamedSchemas) -> Value {
     let mut success = json!({"description": "Success.", "content": content(&operation.responses, schemas)});
     if operation.has_revision {
-        let description = "The revision of the last write to the resource.";
+        let description = "The revision of the last write to the resource; for a list, that of the store.";
         success["headers"]["Kuma-Revision"] = json!({"description": description, "schema": {"type": "integer"}});
     }
     let error = json!({"$ref": "#/components/responses/Error"});
@@ -108,7 +109,7 @@ fn parameters(operation: &RestOperation) -> Vec<Value> {
         all.push(parameter("query", query.name, query.required, query.description, inline(query.schema)));
     }
     if operation.has_revision && !operation.method.is_safe() {
-        let description = "Fails with 412 unless the resource still has this `Kuma-Revision`.";
+        let description = "Fails with 412 unless the resource still has this `Kuma-Revision`. `0`: it must not exist.";
         all.push(parameter("header", "If-Match", false, description, json!({"type": "string"})));
     }
     all
@@ -120,6 +121,7 @@ fn content(payloads: &[Payload], schemas: &mut NamedSchemas) -> Value {
 
 fn media_type(payload: Payload) -> &'static str {
     match payload {
+        Payload::Events(_) => crate::streams::subscription::EVENT_STREAM,
         Payload::Text => "text/plain",
         Payload::Binary => "application/octet-stream",
         _ => "application/json",

@@ -2,4 +2,4 @@
 
 pub(crate) mod document;
 pub(crate) mod operation;
-mod schemas;
+pub(crate) mod schemas;

@@ -23,6 +23,8 @@ pub(crate) enum Payload {
     Overview(Kind),
     /// A page of those.
     OverviewPage(Kind),
+    /// Server-sent events, each with JSON of a Rust type.
+    Events(SchemaFn),
     Text,
     Binary,
 }
@@ -114,6 +116,11 @@ impl RestOperation {
     /// The JSON of a successful response.
     pub(crate) fn returns<T: JsonSchema>(&mut self) -> &mut Self {
         self.responds(Payload::Json(SchemaGenerator::subschema_for::<T>))
+    }
+
+    /// The JSON of each server-sent event.
+    pub(crate) fn streams<T: JsonSchema>(&mut self) -> &mut Self {
+        self.responds(Payload::Events(SchemaGenerator::subschema_for::<T>))
     }
 
     pub(crate) fn responds(&mut self, payload: Payload) -> &mut Self {

@@ -24,7 +24,7 @@ impl NamedSchemas {
     /// The schema of a response, or of a resource in a request.
     pub(super) fn of(&mut self, payload: Payload) -> Value {
         match payload {
-            Payload::Json(schema) => schema(&mut self.responses).to_value(),
+            Payload::Json(schema) | Payload::Events(schema) => schema(&mut self.responses).to_value(),
             Payload::Text => json!({"type": "string"}),
             Payload::Binary => json!({"type": "string", "format": "binary"}),
             Payload::Input(kind) => {
@@ -91,6 +91,15 @@ impl NamedSchemas {
         }
         schema
     }
+}
+
+/// The schema of the body of a `PUT`, without references.
+pub(crate) fn of_manifest(kind: Kind) -> Value {
+    let mut schema = NamedSchemas::new().with_spec(kind, names(kind, kind.name));
+    if kind.form == Form::Spec {
+        schema["properties"]["spec"] = inline(kind.codec.describe);
+    }
+    schema
 }
 
 /// The schema of a type as it is read, without references. Kinds restrict shared types field by field.

@@ -10,39 +10,55 @@ use http::{HeaderMap, Uri, header};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{Action, LocalRequest, User};
 use model::{Key, Kind, Timestamp};
-use server::http::{Connection, TlsServerName};
+use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
 
+use crate::history::audit::AuditLine;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 use crate::settings::ApiState;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
-/// The token by which a user was authenticated. It has no `Debug`, so that it gets into no log.
-#[derive(Clone)]
-pub(crate) struct UserToken(Arc<str>);
+/// By what a user was authenticated. It has no `Debug`, so that a token gets into no log.
+#[derive(Clone, Default)]
+pub(crate) enum Credential {
+    #[default]
+    None,
+    Localhost,
+    Token(Arc<str>),
+    Certificate {
+        expires: Timestamp,
+    },
+}
 
 /// The user of a request: the administrator if the request can only come from a program on this machine,
-/// otherwise the user of its token, otherwise the anonymous user.
+/// otherwise the user of its token, otherwise that of its client certificate, otherwise the anonymous user.
 ///
 /// # Errors
-/// When the bearer token is invalid.
-pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Option<UserToken>), Problem> {
+/// When the bearer token is invalid, or the certificate has expired since the handshake.
+pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
     if api.settings.localhost_is_admin
-        && let Some(admin) = local_admin(request)
+        && let Some(admin) = of_connection(request, identity::local_admin)
     {
-        return Ok((admin, None));
+        return Ok((admin, Credential::Localhost));
     }
     let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
-    match authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        Some(token) => Ok((of_token(api, &api.store.snapshot(), token, &|_| {})?, Some(UserToken(token.into())))),
-        None => Ok((User::anonymous(), None)),
+    if let Some(token) = authorization.and_then(|value| value.strip_prefix("Bearer ")) {
+        return Ok((of_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+    }
+    let certificate =
+        request.extensions().get::<TlsClientCertificate>().filter(|_| api.settings.certificates_are_users);
+    match certificate.and_then(|der| of_connection(request, |request| identity::certificate_user(request, &der.0))) {
+        Some((_, expires)) if expires < Timestamp::now() => Err(Problem::unauthenticated()),
+        Some((user, expires)) => Ok((user, Credential::Certificate { expires })),
+        None => Ok((User::anonymous(), Credential::None)),
     }
 }
 
-fn local_admin(request: &Request) -> Option<User> {
+/// Lets `identify` find a user by the connection of a request.
+fn of_connection<T>(request: &Request, identify: impl FnOnce(&LocalRequest<'_>) -> Option<T>) -> Option<T> {
     let (headers, peer) = (request.headers(), request.extensions().get::<Connection>()?.peer);
     let server_name = request.extensions().get::<TlsServerName>().map(|name| &*name.0);
     let values = |name: &str| {
@@ -50,7 +66,7 @@ fn local_admin(request: &Request) -> Option<User> {
         all.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect::<Vec<_>>()
     };
     let host = host(request.uri(), headers).unwrap_or_default();
-    identity::local_admin(&LocalRequest { peer, host: &host, server_name, header: &values })
+    identify(&LocalRequest { peer, host: &host, server_name, header: &values })
 }
 
 /// The user of a token. `reads` is told each Secret that decides about it.
@@ -96,21 +112,21 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
-    let user = match user(&api, &request) {
-        Ok((user, _)) => user,
-        Err(problem) => return problem.into(),
+    let user = user(&api, &request).map(|(user, _)| user);
+    let line = AuditLine::begin(&request, request.uri().path(), user.as_ref().ok());
+    let response = match user.map(|user| api.settings.access.check(&user, Action::ManageDiagnostics)) {
+        Ok(Ok(())) => next.run(request).await,
+        Ok(Err(denied)) => Problem::access_denied(denied.reason).into(),
+        Err(problem) => problem.into(),
     };
-    match api.settings.access.check(&user, Action::ManageDiagnostics) {
-        Ok(()) => next.run(request).await,
-        Err(denied) => Problem::access_denied(denied.reason).into(),
-    }
+    AuditLine::finish(line, response)
 }
 
 impl Call {
     /// Checks the token of the user again, with every revocation that was acknowledged so far. This comes before a change, and before
     /// a secret is shown: the replica may be behind its group, and the client may have sent its body slowly.
     pub(crate) async fn confirm_token(&self) -> Result<(), Problem> {
-        if self.token.is_none() {
+        if !matches!(self.credential, Credential::Token(_)) {
             return Ok(());
         }
         self.check_token(&*self.acknowledged_state().await?)
@@ -124,15 +140,19 @@ impl Call {
     /// Makes a transaction that of the user. It fails if his token is withdrawn before it is applied.
     pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
         let (state, read) = (self.api.store.snapshot(), RefCell::new(Vec::new()));
-        if let Some(UserToken(token)) = &self.token {
+        if let Credential::Token(token) = &self.credential {
             of_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
         }
         Ok(read.into_inner().into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key)).by(&self.user.name))
     }
 
-    /// Returns an error if the user has a token that is not valid in this state.
+    /// Returns an error if the user has a token that is not valid in this state, or a certificate that has expired.
     pub(crate) fn check_token(&self, state: &store::State) -> Result<(), Problem> {
-        self.token.as_ref().map_or(Ok(()), |UserToken(token)| of_token(&self.api, state, token, &|_| {}).map(drop))
+        match &self.credential {
+            Credential::Token(token) => of_token(&self.api, state, token, &|_| {}).map(drop),
+            Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
+            Credential::Certificate { .. } | Credential::Localhost | Credential::None => Ok(()),
+        }
     }
 
     /// Returns an error if the user lacks the permission.

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
 use model::{Key, Kind, Resource, registry};
+use server::http::ConnectionDrain;
 use server::limits::{Client, PoolError};
 use store::{Atomicity, Snapshot};
 
-use crate::request::auth::UserToken;
+use crate::request::auth::Credential;
 use crate::response::errors::Problem;
 use crate::settings::{ApiState, Settings};
 
@@ -18,8 +19,12 @@ use crate::settings::{ApiState, Settings};
 pub(crate) struct Call {
     pub(crate) api: Arc<ApiState>,
     pub(crate) client: Client,
+    /// The address of the connection.
+    pub(crate) address: Option<std::net::IpAddr>,
     pub(crate) user: User,
-    pub(crate) token: Option<UserToken>,
+    pub(crate) credential: Credential,
+    /// Tells a stream that the server stops.
+    pub(crate) drain: ConnectionDrain,
     /// The path of the route with its parameters in braces.
     pub(crate) template: Arc<str>,
     /// The decoded parameters of the path.
@@ -90,6 +95,15 @@ impl Call {
         pool.run(&key, work).await
     }
 
+    /// The mesh in the path. The error has this title, and suggests the nearest name.
+    pub(crate) fn mesh_or_hint(&self, state: &store::State, title: &str) -> Result<Arc<Resource>, Problem> {
+        self.mesh(state).map_err(|_| {
+            let mesh = self.param("mesh");
+            let nearest = model::input::hint(mesh, None, state.of_kind(registry::MESH).map(|it| &*it.key.name));
+            Problem::not_found_because(title, format!("there is no mesh {mesh:?}{nearest}"))
+        })
+    }
+
     /// The mesh in the path.
     pub(crate) fn mesh(&self, state: &store::State) -> Result<Arc<Resource>, Problem> {
         let key = Key::global(registry::MESH, self.param("mesh"));
@@ -116,6 +130,13 @@ impl Query {
     /// The first value of a parameter.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.iter().find(|(key, _)| *key == name).map(|(_, value)| value)
+    }
+
+    /// A parameter such as `10s`.
+    pub(crate) fn duration(&self, name: &str) -> Result<Option<std::time::Duration>, Problem> {
+        let Some(text) = self.get(name).filter(|text| !text.is_empty()) else { return Ok(None) };
+        let parsed = text.parse::<model::kinds::duration::GoDuration>();
+        Ok(Some(parsed.map_err(|error| Problem::bad_request(format_args!("{name}: {error}")))?.to_std()))
     }
 
     /// All values of a parameter.

@@ -37,8 +37,26 @@ impl Queues {
 
     /// The queue for an anonymous read of this route, if it is forwarded.
     pub(crate) fn forwarding(&self, template: &str, is_consistent: bool) -> Option<RequestQueue> {
-        const FORWARDED: [&str; 7] =
-            ["/_vitals", "faults", "/check", "/_config", "/_explain", "/_explain/request", "/dataplanes/{name}/{type}"];
+        const FORWARDED: &[&str] = &[
+            "/_search",
+            "/_services",
+            "/_services/{name}",
+            "/_neighbors",
+            "/_proxies",
+            "/_proxies/{name}",
+            "/_traffic",
+            "/_traffic/{service}",
+            "/history",
+            "/history/{revision}",
+            "/_vitals",
+            "/_states",
+            "faults",
+            "/check",
+            "/_config",
+            "/_explain",
+            "/_explain/request",
+            "/dataplanes/{name}/{type}",
+        ];
         if template.ends_with("/propagation") {
             return Some(self.long_polls.clone());
         }

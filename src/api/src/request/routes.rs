@@ -23,6 +23,7 @@ use crate::request::call::{Call, Query};
 use crate::request::queues::run_read;
 use crate::response::errors::{Problem, Refusal};
 use crate::settings::ApiState;
+use crate::streams::subscription::EVENT_STREAM;
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
@@ -149,8 +150,10 @@ async fn receive(
     let host = auth::host(asked, &parts.headers).unwrap_or_default();
     let call = Call {
         client: client.clone(),
+        address: crate::history::audit::client_address(&parts.extensions),
         user,
-        token: parts.extensions.get().cloned(),
+        credential: parts.extensions.get().cloned().unwrap_or_default(),
+        drain: parts.extensions.get().cloned().unwrap_or_default(),
         template,
         params,
         path: asked.path().to_owned(),
@@ -177,7 +180,9 @@ fn negotiate(method: &Method, headers: &HeaderMap, media_type: &str) -> Result<(
         }
     }
     let mut accepts = headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok()).peekable();
-    let fits = |media: &str| matches!(media.split(';').next().unwrap_or_default().trim(), "application/json" | "*/*");
+    let fits = |media: &str| {
+        matches!(media.split(';').next().unwrap_or_default().trim(), "application/json" | EVENT_STREAM | "*/*")
+    };
     if accepts.peek().is_some() && !accepts.any(|value| value.split(',').any(fits)) {
         let unsized_body = sends && !headers.contains_key(header::CONTENT_LENGTH);
         return Err(if unsized_body { Refusal::UnsupportedMediaType } else { Refusal::NotAcceptable });

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use model::{Key, Kind, Resource, document, registry};
 use store::{Query, State};
 
+use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::routes::Answer;
 use crate::response::paging;
+use crate::streams::watch;
 
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;
@@ -18,6 +20,9 @@ const TITLE: &str = "Could not retrieve resources";
 
 /// `GET /meshes/{mesh}/things` and `GET /things`.
 pub(crate) async fn list(call: Call, kind: Kind) -> Answer {
+    if watch::is_requested(&call)? {
+        return watch::watch(call, kind).await;
+    }
     page(call, kind, |_, resource| document::render(resource)).await
 }
 
@@ -65,5 +70,5 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
         len += item.len();
         items.push(item);
     }
-    Ok(paging::answer(&call, &items, page.total, next))
+    Ok(with_revision(paging::answer(&call, &items, page.total, next), state.revision()))
 }

@@ -122,6 +122,16 @@ impl Problem {
         Self::new(StatusCode::UNAUTHORIZED, "Invalid authentication data", "Unauthenticated")
     }
 
+    /// The changes after a revision are not known.
+    pub(crate) fn revision_gone(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::GONE, "Revision is gone", detail)
+    }
+
+    /// A limit for concurrent requests is reached.
+    pub(crate) fn too_many(detail: impl Into<String>) -> Self {
+        Self::new(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests", detail)
+    }
+
     /// A required component does not answer.
     pub fn unavailable(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "Service unavailable", detail)
@@ -217,7 +227,7 @@ pub(crate) struct ErrorBody<'a> {
 impl From<PoolError> for Problem {
     fn from(error: PoolError) -> Self {
         match error {
-            PoolError::Full(full) => Self::new(StatusCode::TOO_MANY_REQUESTS, "Too Many Requests", full.to_string()),
+            PoolError::Full(full) => Self::too_many(full.to_string()),
             PoolError::Panicked(panic) => Self::internal("Could not answer", panic),
         }
     }
@@ -244,6 +254,8 @@ impl From<Problem> for Response {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
         *response.status_mut() = status;
+        // For the audit log.
+        response.extensions_mut().insert(problem);
         response
     }
 }

@@ -12,6 +12,9 @@ const SIZE_MAX: usize = 1000;
 
 /// The requested size of a page.
 pub(crate) fn size(call: &Call, title: &str) -> Result<usize, Problem> {
+    if crate::streams::watch::is_requested(call)? {
+        return Err(Problem::bad_request("watch: this list is computed; watch a list of stored resources instead"));
+    }
     let Some(text) = call.query.get("size").filter(|text| !text.is_empty()) else { return Ok(SIZE_DEFAULT) };
     let size: i64 = text.parse().map_err(|_| Problem::page_size(title, "invalid format"))?;
     match usize::try_from(size) {

@@ -22,6 +22,8 @@ use crate::resources::{by_kri, delete, list, put, read};
 use crate::response::errors::Problem;
 use crate::response::json;
 use crate::settings::Settings;
+use crate::streams::{live, watch};
+use crate::web::access;
 use crate::zones::zone_vitals;
 use crate::{control_plane_ca, inspect, meta, tokens};
 
@@ -45,9 +47,13 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     }
     routes.section = "Inspection";
     inspect::add(&mut routes);
+    crate::inventory::routes::add(&mut routes);
     crate::explain::routes::add(&mut routes);
+    crate::traffic::routes::add(&mut routes);
     crate::preview::route::add(&mut routes);
+    crate::editing::routes::add(&mut routes);
     status_routes(&mut routes);
+    crate::history::routes::add(&mut routes);
     token_routes(&mut routes);
     certificate_routes(&mut routes);
     routes.section = "Replicas";
@@ -82,6 +88,15 @@ fn control_plane_routes(routes: &mut Routes) {
         .get("/who-am-i", meta::who_am_i)
         .summary("Get the name and groups of the current user")
         .returns::<meta::CurrentUser<'_>>();
+    routes
+        .get("/_access", access::access)
+        .summary("Get the permissions of the current user")
+        .returns::<access::UserAccess<'_>>();
+    routes
+        .get("/_live", live::live)
+        .summary("Follow which kinds change")
+        .description("It sends at most ten events a second, and at least one every two seconds.")
+        .streams::<live::LiveEvent>();
     routes.get("/policies", meta::policies).summary("List the kinds of policies").returns::<meta::PolicyTypes>();
     routes
         .get("/_resources", meta::resources)
@@ -109,6 +124,8 @@ fn status_routes(routes: &mut Routes) {
         .query::<String>("mesh", "The mesh of that resource.")
         .query::<String>("name", "The name of that resource.")
         .query::<String>("wait", "How long to wait for pending proxies, such as `10s`; at most 25 seconds.")
+        .query::<bool>("proxies", "Also names the proxies that run the change.")
+        .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
         .returns::<PropagationTotal>();
     routes
         .get("/zones/_vitals", zone_vitals::zone_vitals)
@@ -183,7 +200,19 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     let list = if is_computed {
         routes.get(&collection, insights::mesh_insights)
     } else {
-        routes.get(&collection, move |call| list::list(call, kind))
+        routes
+            .get(&collection, move |call| list::list(call, kind))
+            .query::<bool>("watch", "Streams the current resources and then their changes, as server-sent events.")
+            .query::<u64>(
+                "from",
+                "With `watch`: only the changes after this revision. Fails with 410 if they are gone.",
+            )
+            .query::<String>(
+                "epoch",
+                "With `from`: the `epoch` of a bookmark. Fails with 410 if the store is another one.",
+            )
+            .with_revision()
+            .streams::<watch::ListEvent>()
     };
     filtered(list, kind).summary("List resources").responds(Payload::Page(kind));
     let read = if is_computed {

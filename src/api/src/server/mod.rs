@@ -2,6 +2,5 @@
 
 mod cors;
 mod endpoints;
-pub(crate) mod gui;
 mod kuma_paths;
 pub(crate) mod router;

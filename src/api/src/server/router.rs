@@ -15,11 +15,12 @@ use tower_http::compression::predicate::{NotForContentType, Predicate};
 use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredicate};
 use tracing::Instrument;
 
+use crate::history::audit::AuditLine;
 use crate::request::auth;
 use crate::request::routes::{Routes, base_path, template};
 use crate::response::errors::{Problem, Refusal};
 use crate::server::cors::Cors;
-use crate::server::{gui, kuma_paths};
+use crate::server::kuma_paths;
 use crate::settings::ApiState;
 use crate::tokens;
 
@@ -64,7 +65,7 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
     let answer = async move {
         if auth::has_several_hosts(request.headers()) {
             Refusal::SeveralHosts.into()
-        } else if let Some(page) = gui::page(&api.settings, request.uri().path()) {
+        } else if let Some(page) = crate::web::files::serve(&api.settings, request.method(), request.uri()) {
             page
         } else {
             let span = tracing::info_span!("request", method, path = request.uri().path());
@@ -77,25 +78,25 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
     let mut response = HttpMetrics::API.measure(method, answer).await;
     // Proxies, zones and users have written parts of many answers. A browser must not run them as scripts.
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    // A cache does not know the user of a response, and would keep secrets on disk.
+    response.headers_mut().entry(header::CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
 }
 
-/// Finds the user of a request. The index needs no credential, so that clients can discover the server.
+/// Finds the user of a request, and audits it. The index needs no credential, so that clients can discover the server.
 async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(|path| template(&api, path.as_str()));
-    let (user, token) = if route.as_deref() == Some("/") {
-        (User::anonymous(), None)
-    } else {
-        match auth::user(&api, &request) {
-            Ok(user) => user,
-            Err(problem) => return problem.into(),
-        }
+    let is_index = route.as_deref() == Some("/");
+    let found = if is_index { Ok((User::anonymous(), auth::Credential::None)) } else { auth::user(&api, &request) };
+    let path = template(&api, request.uri().path());
+    let line = route.and_then(|_| AuditLine::begin(&request, &path, found.as_ref().ok().map(|(user, _)| user)));
+    let (user, credential) = match found {
+        Ok(found) => found,
+        Err(problem) => return AuditLine::finish(line, problem.into()),
     };
     let _authenticated =
         request.extensions().get::<Client>().filter(|_| !user.is_anonymous()).map(Client::authenticated_stream);
     request.extensions_mut().insert(user);
-    if let Some(token) = token {
-        request.extensions_mut().insert(token);
-    }
-    next.run(request).await
+    request.extensions_mut().insert(credential);
+    AuditLine::finish(line, next.run(request).await)
 }

@@ -14,6 +14,7 @@ mod reading;
 mod reference;
 mod revoked_tokens;
 mod server;
+mod streams;
 mod updates;
 mod writing;
 mod zones;

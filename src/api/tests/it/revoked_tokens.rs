@@ -52,7 +52,7 @@ impl Store for Behind {
 }
 
 /// A server, and the header `authorization` of its administrator.
-async fn with_administrator() -> (Server, String) {
+pub(crate) async fn with_administrator() -> (Server, String) {
     let server = Server::new();
     with_user_key(&server).await;
     let user = json!({ "name": "thief", "groups": ["mesh-system:admin"], "validFor": "1h" });
@@ -60,7 +60,7 @@ async fn with_administrator() -> (Server, String) {
     (server, bearer)
 }
 
-async fn replace_key(server: &Server) {
+pub(crate) async fn replace_key(server: &Server) {
     assert_eq!(server.local("DELETE /global-secrets/user-token-signing-key-1", None).await.status, 200);
     with_user_key(server).await;
 }

@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod certificate_chain;
+mod certificate_user;
 pub mod client_tls;
 pub mod client_verifier;
 mod der;
@@ -15,6 +16,7 @@ pub mod user;
 pub mod x509;
 
 pub use access::{AccessDenied, AccessRules, Action, Allowed};
+pub use certificate_user::certificate_user;
 pub use localhost::{LocalRequest, local_admin};
 pub use rsa::{KeyError, RsaPrivateKey, RsaPublicKey};
 pub use user::User;

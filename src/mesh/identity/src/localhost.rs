@@ -43,14 +43,22 @@ pub struct LocalRequest<'a> {
 pub fn local_admin(request: &LocalRequest<'_>) -> Option<User> {
     let header = |name: &str| (request.header)(name);
     let peer_is_local = LOCAL_PEERS.contains(&request.peer.ip().to_canonical());
-    let forwarded = FORWARDING_HEADERS.into_iter().any(|name| header(name).iter().any(|v| !v.is_empty()));
-    let fetch_is_harmless = header("sec-fetch-site").iter().all(|v| matches!(v.as_str(), "" | "same-origin" | "none"));
     let host = loopback_host(request.host)?;
     if let Some(name) = request.server_name {
         loopback_host(name)?;
     }
     let origin_matches = header("origin").iter().all(|origin| same_origin(origin, &host));
-    (peer_is_local && !forwarded && fetch_is_harmless && origin_matches).then(|| User::admin().authenticated())
+    (peer_is_local && is_direct(request) && origin_matches).then(|| User::admin().authenticated())
+}
+
+/// Whether no header says that a proxy has forwarded the request, or that a page of another origin has caused it.
+pub(crate) fn is_direct(request: &LocalRequest<'_>) -> bool {
+    let header = request.header;
+    let forwarded = FORWARDING_HEADERS.into_iter().any(|name| header(name).iter().any(|v| !v.is_empty()));
+    // Browsers send `Sec-Fetch-Site` only to hosts that they trust, and `[::ffff:127.0.0.1]` is not among them.
+    let is_unmarked = request.host.to_ascii_lowercase().starts_with("[::ffff:7f");
+    let is_own_page = header("sec-fetch-site").iter().all(|v| matches!(v.as_str(), "" | "same-origin" | "none"));
+    !forwarded && !is_unmarked && is_own_page
 }
 
 /// A loopback host in canonical form, with its port if it has one.

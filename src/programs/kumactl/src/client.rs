@@ -1,5 +1,6 @@
 //! The HTTP client for a control plane.
 
+mod events;
 mod tunnel;
 
 use std::fmt;
@@ -169,14 +170,32 @@ impl Client {
     /// # Errors
     /// If the control plane cannot be reached.
     pub(crate) async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer> {
+        Ok(self.send_if_match(method, path, body, None).await?.0)
+    }
+
+    /// The same, if the resource is at the `expected` revision. Also returns the header `Kuma-Revision`.
+    ///
+    /// # Errors
+    /// If the control plane cannot be reached.
+    pub(crate) async fn send_if_match(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<String>,
+        expected: Option<u64>,
+    ) -> Result<(Answer, Option<u64>)> {
         let mut head = http::Request::builder().method(method).header("Accept", "application/json");
+        if let Some(revision) = expected {
+            head = head.header("If-Match", format!("\"{revision}\""));
+        }
         if body.is_some() {
             head = head.header("Content-Type", "application/json");
         }
         let response = self.request(head, path, body.map(Bytes::from), self.timeout).await?;
         let status = response.status();
+        let revision = response.headers().get("Kuma-Revision").and_then(|value| value.to_str().ok()?.parse().ok());
         let body = response.text().await.map_err(explain)?;
-        Ok(Answer { status, body })
+        Ok((Answer { status, body }, revision))
     }
 
     /// Requests a path, and returns the response before its body is read.

@@ -45,6 +45,17 @@ pub struct Connection {
 #[derive(Clone, Debug)]
 pub struct TlsServerName(pub Arc<str>);
 
+/// The verified certificate of the client in DER, in the extensions of its requests.
+#[derive(Clone, Debug)]
+pub struct TlsClientCertificate(pub Arc<[u8]>);
+
+/// What the client has sent in its TLS handshake.
+#[derive(Clone, Default)]
+struct Handshake {
+    server_name: Option<TlsServerName>,
+    certificate: Option<TlsClientCertificate>,
+}
+
 /// What all connections of a server share.
 #[derive(Clone, Debug)]
 pub(crate) struct Shared {
@@ -62,14 +73,17 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     }
     let client = stream.client().clone();
     let Some(config) = shared.settings.tls.clone() else {
-        return serve_http(stream, peer, None, client, shared).await;
+        return serve_http(stream, peer, Handshake::default(), client, shared).await;
     };
     // The state of TLS is large. Without the boxes, this future would have room for it at each place that it is moved to.
     let handshake = Box::pin(async { TlsAcceptor::from(config).accept(stream).await.map(Box::new) });
     match tokio::time::timeout(shared.settings.tls_timeout, handshake).await {
         Ok(Ok(stream)) => {
-            let server_name = stream.get_ref().1.server_name().map(|name| TlsServerName(name.into()));
-            serve_http(stream, peer, server_name, client, shared).await;
+            let tls = stream.get_ref().1;
+            let server_name = tls.server_name().map(|name| TlsServerName(name.into()));
+            let certificate = tls.peer_certificates().and_then(<[_]>::first);
+            let certificate = certificate.map(|der| TlsClientCertificate(der[..].into()));
+            serve_http(stream, peer, Handshake { server_name, certificate }, client, shared).await;
         }
         Ok(Err(error)) => shared.handshakes.failed(shared.settings.name, peer, &error),
         Err(_) => {
@@ -79,7 +93,7 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     }
 }
 
-async fn serve_http<S>(stream: S, peer: SocketAddr, server_name: Option<TlsServerName>, client: Client, shared: Shared)
+async fn serve_http<S>(stream: S, peer: SocketAddr, handshake: Handshake, client: Client, shared: Shared)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -87,7 +101,7 @@ where
     let entered = settings.connections.enter();
     let drain = &entered.drain;
     let connection = Connection { peer, tls: settings.tls.is_some() };
-    let requests = Requests { router, connection, server_name, client, drain: drain.clone() };
+    let requests = Requests { router, connection, handshake, client, drain: drain.clone() };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).max_buf_size(HEADERS_LEN_MAX);
     let served = match settings.versions {
@@ -99,7 +113,8 @@ where
             let service = tower::service_fn(move |request| answer(requests.clone(), request, busy.clone()));
             let builder = builder.http1_only();
             let served = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
-            until_drained(served, drain, &stopping).await
+            // HTTP/1.1 has no GOAWAY, so an endless response must end by itself.
+            until_drained(served, drain, &stopping, || drain.close()).await
         }
         HttpVersions::Http1And2(conf) => {
             let Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows, streams_max, .. } = conf;
@@ -111,7 +126,7 @@ where
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-            until_drained(served, drain, &stopping).await
+            until_drained(served, drain, &stopping, || {}).await
         }
     };
     if let Err(error) = served {
@@ -125,6 +140,7 @@ async fn until_drained<C: GracefulConnection>(
     connection: C,
     drain: &ConnectionDrain,
     stopping: &CancellationToken,
+    on_drain: impl FnOnce(),
 ) -> Result<(), C::Error> {
     let mut connection = pin!(connection);
     // A task is cheaper to poll than two tokens, which take locks.
@@ -135,6 +151,7 @@ async fn until_drained<C: GracefulConnection>(
         ended = connection.as_mut() => return ended,
         _ = drained => connection.as_mut().graceful_shutdown(),
     }
+    on_drain();
     if drain.is_aborted() { Ok(()) } else { connection.await }
 }
 
@@ -143,7 +160,7 @@ async fn until_drained<C: GracefulConnection>(
 struct Requests {
     router: Router,
     connection: Connection,
-    server_name: Option<TlsServerName>,
+    handshake: Handshake,
     client: Client,
     drain: ConnectionDrain,
 }
@@ -156,7 +173,10 @@ impl Requests {
         }
         let extensions = request.extensions_mut();
         extensions.insert(self.connection);
-        if let Some(name) = self.server_name {
+        if let Some(certificate) = self.handshake.certificate {
+            extensions.insert(certificate);
+        }
+        if let Some(name) = self.handshake.server_name {
             extensions.insert(name);
         }
         extensions.insert(self.client);

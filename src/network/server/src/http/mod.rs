@@ -20,7 +20,7 @@ mod sockets;
 mod timed_stream;
 
 pub use body::{ReadBodyError, count_response, read_body, read_counted_body};
-pub use connection::{Connection, TlsServerName};
+pub use connection::{Connection, TlsClientCertificate, TlsServerName};
 pub use connection_drain::ConnectionDrain;
 pub use json::Json;
 pub use open_connections::OpenConnections;

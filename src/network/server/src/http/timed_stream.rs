@@ -100,6 +100,13 @@ impl<S> TimedStream<S> {
         self.read_timer.as_mut().poll(cx)
     }
 
+    /// Restarts the idle timeout, because a connection is not idle while a streamed response is sent.
+    fn sending(&mut self) {
+        if let Awaited::Request(since) = &mut self.awaited {
+            *since = Instant::now();
+        }
+    }
+
     /// The result of a write, or an error if the write has made no progress for too long.
     fn written<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if outcome.is_ready() {
@@ -133,6 +140,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TimedStream<S> {
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for TimedStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        self.sending();
         let outcome = Pin::new(&mut self.inner).poll_write(cx, buf);
         self.written(cx, outcome)
     }
@@ -152,6 +160,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TimedStream<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.sending();
         let outcome = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
         self.written(cx, outcome)
     }

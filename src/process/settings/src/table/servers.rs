@@ -80,6 +80,8 @@ pub(super) const KEYS: &[Entry] = &[
         .about("How users authenticate. Only `tokens` exists."),
     flag("apiServer.authn.localhostIsAdmin", "API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", true)
         .about("Treats clients on the same machine as administrators. Disable it on machines with other users."),
+    flag("apiServer.authn.clientCertificates", "API_SERVER_AUTHN_CLIENT_CERTIFICATES", false)
+        .about("Signs in clients with a certificate from `apiServer.https.tlsCaFile`: CN is the user, and each O a group."),
     flag("apiServer.authn.tokens.bootstrapAdminToken", "API_SERVER_AUTHN_TOKENS_BOOTSTRAP_ADMIN_TOKEN", true)
         .about("Creates an administrator token in the GlobalSecret `admin-user-token`."),
     flag("apiServer.authn.tokens.enableIssuer", "API_SERVER_AUTHN_TOKENS_ENABLE_ISSUER", true)
@@ -97,11 +99,17 @@ pub(super) const KEYS: &[Entry] = &[
     text("apiServer.basePath", "API_SERVER_BASE_PATH", "/")
         .about("Path prefix of the API."),
     flag("apiServer.gui.enabled", "API_SERVER_GUI_ENABLED", true)
-        .about("Serves the web page of the control plane."),
+        .about("Serves the web interface."),
     text("apiServer.gui.rootUrl", "API_SERVER_GUI_ROOT_URL", "")
-        .about("The URL at which browsers reach that page behind a reverse proxy."),
+        .about("The URL at which browsers reach the web interface behind a reverse proxy."),
     text("apiServer.gui.basePath", "API_SERVER_GUI_BASE_PATH", "/gui")
-        .about("Path of that page."),
+        .about("Path of the web interface."),
+    text("apiServer.gui.links.serviceDashboard", "API_SERVER_GUI_LINKS_SERVICE_DASHBOARD", "")
+        .about("URL of the dashboard of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced."),
+    text("apiServer.gui.links.proxyDashboard", "API_SERVER_GUI_LINKS_PROXY_DASHBOARD", "")
+        .about("URL of the dashboard of a proxy. `{mesh}`, `{zone}`, `{namespace}` and `{dataplane}` are replaced."),
+    text("apiServer.gui.links.traces", "API_SERVER_GUI_LINKS_TRACES", "")
+        .about("URL of the traces of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced."),
     time("apiServer.readHeaderTimeout", "API_SERVER_READ_HEADER_TIMEOUT", "1s")
         .about("Timeout for reading the headers of a request. `0s` disables it."),
     time("apiServer.readTimeout", "API_SERVER_READ_TIMEOUT", "10s")

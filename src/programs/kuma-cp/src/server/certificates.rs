@@ -20,7 +20,7 @@ use crate::settings::Settings;
 /// Sections of the servers that may use the general certificate.
 const SECTIONS: &[&str] = &["dpServer", "apiServer.https", "diagnostics", "monitoringAssignmentServer"];
 
-/// The TLS configuration of a server. With a file of CAs, clients must present a certificate of one of
+/// The TLS configuration of a server. With a file of CAs, clients are asked for a certificate of one of
 /// them.
 ///
 /// # Errors
@@ -34,7 +34,7 @@ pub(crate) fn server_config(
     let builder = server_builder(settings, section)?;
     let builder = match client_ca_file {
         None => builder.with_no_client_auth(),
-        Some(file) => builder.with_client_cert_verifier(client_verifier(file, section)?),
+        Some(file) => builder.with_client_cert_verifier(client_verifier(file, settings, section)?),
     };
     let mut config = builder.with_cert_resolver(certificate);
     if client_ca_file.is_some() {
@@ -54,10 +54,14 @@ pub(crate) fn server_builder(settings: &Settings, section: &str) -> Result<Confi
     Ok(ServerConfig::builder_with_provider(Arc::new(provider)).with_protocol_versions(&versions)?)
 }
 
-fn client_verifier(file: &Path, section: &str) -> Result<Arc<dyn ClientCertVerifier>> {
+fn client_verifier(file: &Path, settings: &Settings, section: &str) -> Result<Arc<dyn ClientCertVerifier>> {
     let context = || format!("{section}.tlsCaFile: could not read the CAs of clients from {}", file.display());
     let pem = fs::read_to_string(file).with_context(context)?;
-    identity::client_verifier::client_verifier(&pem).with_context(context)
+    if settings.tree.flag(&format!("{section}.requireClientCert")) {
+        identity::client_verifier::client_verifier(&pem).with_context(context)
+    } else {
+        identity::client_verifier::optional_client_verifier(&pem).with_context(context)
+    }
 }
 
 fn protocol_versions(settings: &Settings, section: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {

@@ -74,7 +74,13 @@ impl Settings {
                 enabled: tree.flag("apiServer.gui.enabled"),
                 root_url: tree.text("apiServer.gui.rootUrl").to_owned(),
                 base_path: tree.text("apiServer.gui.basePath").to_owned(),
+                links: ["serviceDashboard", "proxyDashboard", "traces"]
+                    .into_iter()
+                    .map(|name| (name, tree.text(&format!("apiServer.gui.links.{name}")).to_owned()))
+                    .filter(|(_, template)| !template.is_empty())
+                    .collect(),
             },
+            certificates_are_users: tree.flag("apiServer.authn.clientCertificates"),
             localhost_is_admin: tree.flag("apiServer.authn.localhostIsAdmin"),
             user_token_public_keys: self.api.user_token_keys.clone(),
             validate_user_tokens_with_secrets: tree.flag("apiServer.authn.tokens.validator.useSecrets"),

@@ -183,13 +183,15 @@ fn limit(tree: &SettingsTree, key: &str) -> Option<Duration> {
 }
 
 fn client_ca_file(tree: &SettingsTree) -> Result<Option<PathBuf>, SettingsError> {
-    if !tree.flag("apiServer.https.requireClientCert") {
+    let needed_by = [("https", "requireClientCert"), ("authn", "clientCertificates")];
+    let Some((_, flag)) = needed_by.iter().find(|(section, flag)| tree.flag(&format!("apiServer.{section}.{flag}")))
+    else {
         return Ok(None);
-    }
+    };
     match tree.text("apiServer.https.tlsCaFile") {
         "" => {
-            let why = "apiServer.https.tlsCaFile: expected the CAs of clients, as requireClientCert is set";
-            Err(SettingsError::Invalid(why.to_owned()))
+            let why = format!("apiServer.https.tlsCaFile: expected the CAs of clients, as {flag} is set");
+            Err(SettingsError::Invalid(why))
         }
         file => Ok(Some(file.into())),
     }

@@ -136,7 +136,7 @@ pub(crate) struct ApiSettings {
     pub(crate) tls: Option<TlsFiles>,
     /// Public keys of user tokens.
     pub(crate) user_token_keys: Vec<PublicKeyEntry>,
-    /// The CAs of clients, if clients must present a certificate.
+    /// The CAs of clients, if clients are asked for a certificate.
     pub(crate) client_ca_file: Option<PathBuf>,
     /// `apiServer.authn.tokens.bootstrapAdminToken`.
     pub(crate) bootstrap_admin_token: bool,

@@ -113,14 +113,17 @@ pub(crate) struct GetFlags {
     /// the offset that indicates starting element of the resources list to retrieve
     #[arg(long, default_value = "")]
     pub(crate) offset: String,
+    /// after the resources, print their changes as they happen
+    #[arg(short = 'w', long, conflicts_with_all = ["size", "offset"])]
+    pub(crate) watch: bool,
 }
 
 /// `inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectFlags {
-    /// dataplanes, dataplane, zones, meshes, or the type of a policy
+    /// services, service, proxies, proxy, dataplanes, dataplane, zones, meshes, replicas, identity, policies, or the type of a policy
     pub(crate) what: String,
-    /// name of the dataplane or policy
+    /// name of the service, proxy or policy; for a list, a part of the names
     pub(crate) name: Option<String>,
     /// output format
     #[arg(short = 'o', long, default_value = "table")]
@@ -132,6 +135,19 @@ pub(crate) struct InspectFlags {
     /// faults
     #[arg(long = "type", default_value = "policies")]
     pub(crate) inspection: String,
+    /// only policies or services of this kind, such as MeshTimeout
+    #[arg(long)]
+    pub(crate) kind: Option<String>,
+    /// only policies in this state: rejected, notApplied, selectsNothing, warning, shadow, unknown or inEffect
+    /// (for services and proxies: a value of the column STATUS)
+    #[arg(long, visible_alias = "status")]
+    pub(crate) state: Option<String>,
+    /// only services or proxies of this zone
+    #[arg(long)]
+    pub(crate) zone: Option<String>,
+    /// only the proxies of this service
+    #[arg(long)]
+    pub(crate) service: Option<String>,
     /// include endpoints in the config dump
     #[arg(long)]
     pub(crate) include_eds: bool,
@@ -150,10 +166,10 @@ pub(crate) struct InspectFlags {
     /// has no effect
     #[arg(long = "new-api", hide = true)]
     pub(crate) _new_api: bool,
-    /// maximum number of dataplanes of a policy to return; 0 means all
+    /// maximum number of items to return; 0 means all dataplanes of a policy, or 1000 services or proxies
     #[arg(long, default_value_t = 0)]
     pub(crate) size: usize,
-    /// the offset of the first dataplane of a policy to return
+    /// the offset of the first item to return
     #[arg(long, default_value = "")]
     pub(crate) offset: String,
 }

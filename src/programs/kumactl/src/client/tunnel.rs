@@ -88,7 +88,7 @@ impl Tunnel {
     }
 
     /// Sends a request; a `timeout` of zero means none. A write that may have arrived is not repeated.
-    pub(super) async fn send(&self, request: Request<Bytes>, timeout: Duration) -> Result<Response<Bytes>> {
+    pub(super) async fn send(&self, request: Request<Bytes>, timeout: Duration) -> Result<Response<reqwest::Body>> {
         let forwarder = self.forwarder.get_or_try_init(|| PortForwarder::new(&self.address.context)).await;
         let forwarder = forwarder.map_err(|error| anyhow!("{error}"))?;
         let is_write = request.method() != Method::GET;
@@ -117,7 +117,11 @@ impl Tunnel {
         }
     }
 
-    async fn attempt(&self, forwarder: &PortForwarder, request: &Request<Bytes>) -> Result<Response<Bytes>, Failure> {
+    async fn attempt(
+        &self,
+        forwarder: &PortForwarder,
+        request: &Request<Bytes>,
+    ) -> Result<Response<reqwest::Body>, Failure> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(connection) = &mut idle
             && connection.ready().await.is_err()
@@ -136,9 +140,12 @@ impl Tunnel {
             request.headers_mut().entry(header::AUTHORIZATION).or_insert(value.clone());
         }
         let (head, body) = connection.send_request(request).await.map_err(Failure::Interrupted)?.into_parts();
+        if super::events::is_event_stream(&head.headers) {
+            return Ok(Response::from_parts(head, reqwest::Body::wrap(body)));
+        }
         let body = body.collect().await.map_err(Failure::Interrupted)?.to_bytes();
         *self.idle.lock().unwrap_or_else(PoisonError::into_inner) = Some(connection);
-        Ok(Response::from_parts(head, body))
+        Ok(Response::from_parts(head, body.into()))
     }
 
     async fn connect(&self, forwarder: &PortForwarder) -> Result<Connection, Failure> {

@@ -1,5 +1,7 @@
 //! `kumactl get`.
 
+mod watch;
+
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
 use model::registry::{DATAPLANE, ZONE};
@@ -19,16 +21,17 @@ use crate::resources::{by_argument, by_list_argument, item_path, list_path, succ
 /// # Errors
 /// If the type or the resource is unknown, or the control plane returns an error.
 pub(crate) async fn run(flags: &GetFlags, client: &Client, now: Timestamp) -> Result<()> {
+    let kind = match (&flags.name, by_argument(&flags.kind), by_list_argument(&flags.kind)) {
+        (Some(_), Some(kind), _) | (None, _, Some(kind)) => kind,
+        (None, Some(_), None) => bail!("accepts 1 arg(s), received 0"),
+        _ => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
+    };
+    if flags.watch {
+        return watch::run(flags, kind, client).await;
+    }
     let text = match &flags.name {
-        Some(name) => match by_argument(&flags.kind) {
-            Some(kind) => item(flags, kind, name, client, now).await?,
-            None => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
-        },
-        None => match (by_list_argument(&flags.kind), by_argument(&flags.kind)) {
-            (Some(kind), _) => list(flags, kind, client, now).await?,
-            (None, Some(_)) => bail!("accepts 1 arg(s), received 0"),
-            (None, None) => bail!("unknown command {:?} for \"kumactl get\"{}", flags.kind, successor(&flags.kind)),
-        },
+        Some(name) => item(flags, kind, name, client, now).await?,
+        None => list(flags, kind, client, now).await?,
     };
     print!("{text}");
     Ok(())
@@ -100,6 +103,17 @@ fn documents(items: &[&str]) -> Result<Vec<Value>> {
 
 /// One row per resource; for zones also how they do, as far as the control plane tells it.
 fn rows(kind: Kind, documents: &[Value], states: Option<&ZoneStates>, now: Timestamp) -> String {
+    let (headers, rows) = cells(kind, documents, states, now);
+    table(&headers, &rows)
+}
+
+/// The headers and the rows of that table.
+fn cells(
+    kind: Kind,
+    documents: &[Value],
+    states: Option<&ZoneStates>,
+    now: Timestamp,
+) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let text =
         |document: &Value, field: &str| document.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
     let mut headers = Vec::new();
@@ -127,7 +141,7 @@ fn rows(kind: Kind, documents: &[Value], states: Option<&ZoneStates>, now: Times
         row.extend(states.into_iter().flat_map(|states| states.connection(&text(document, "name"), now)));
         row
     };
-    table(&headers, &documents.iter().map(row).collect::<Vec<_>>())
+    (headers, documents.iter().map(row).collect())
 }
 
 /// Labels as `key=value`, sorted.

@@ -1,0 +1,131 @@
+//! `GET /_live`: tells a browser when to ask again for what it shows.
+//!
+//! Connections and rejections of proxies reach all replicas and the global control plane at once, in insights. Acknowledgements
+//! are written there seconds later, and the cause of a rejection never. Both follow a change closely, so the stream repeats its
+//! signal after a change, with pauses that double.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::{CONFIG, DATAPLANE_INSIGHT, ZONE_INSIGHT};
+use model::{Change, Resource};
+use schemars::JsonSchema;
+use serde::Serialize;
+use store::Revision;
+use tokio::time::Instant;
+
+use super::subscription::{EventSource, HEARTBEAT, PACE, StreamEnd, Subscription, frame};
+use crate::request::call::Call;
+use crate::request::routes::Answer;
+
+/// The longest pause between repeated signals. Later acknowledgements are seen in insights.
+const REPEAT_PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// What has changed since the previous event.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct LiveEvent {
+    /// The newest revision of this replica.
+    revision: u64,
+    /// The changed kinds, as far as the user may read them.
+    kinds: BTreeSet<&'static str>,
+    /// Grows when proxies in any zone may have connected, disconnected, acknowledged or rejected something.
+    proxies: u64,
+    /// Anything may have changed: this is the first event, or the client has read too slowly.
+    reload: bool,
+    /// Present while the answers of this replica may be outdated, with the cause.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stale: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    end: Option<StreamEnd>,
+}
+
+pub(crate) async fn live(call: Call) -> Answer {
+    Ok(Subscription::open(call).await?.respond(LiveSource::default()))
+}
+
+#[derive(Default)]
+struct LiveSource {
+    /// The revision of the previous event.
+    sent: Option<Revision>,
+    proxies: u64,
+    /// When `proxies` grows next without a change, and the pause before that.
+    repeat: Option<(Instant, Duration)>,
+}
+
+impl EventSource for LiveSource {
+    async fn next(&mut self, subscription: &Subscription) -> Result<String, StreamEnd> {
+        if let Some(sent) = self.sent {
+            let heartbeat = Instant::now() + HEARTBEAT;
+            subscription.wait(sent, self.repeat.map_or(heartbeat, |(at, _)| at.min(heartbeat))).await;
+        }
+        let state = subscription.state()?;
+        let batches = self.sent.replace(state.revision()).and_then(|sent| state.since(sent));
+        let (reload, mut kinds, mut activity) = (batches.is_none(), BTreeSet::new(), ProxyActivity::None);
+        for change in batches.into_iter().flatten().flat_map(|batch| &batch.changes) {
+            kinds.insert(change.key.kind);
+            activity = activity.max(ProxyActivity::of(change));
+        }
+        // A page that opens just after a change must see its acknowledgements too.
+        let has_recent_change = || state.recent_batches().next().is_some_and(|batch| is_recent(batch.at));
+        self.count(if reload && has_recent_change() { ProxyActivity::Begun } else { activity });
+        kinds.retain(|kind| subscription.call.may_access(*kind).is_ok());
+        let kinds = kinds.iter().map(|kind| kind.name).collect();
+        Ok(frame(&LiveEvent { kinds, reload, stale: subscription.stale(), ..self.heartbeat() }))
+    }
+
+    fn last(&self, end: StreamEnd) -> String {
+        frame(&LiveEvent { end: Some(end), ..self.heartbeat() })
+    }
+}
+
+impl LiveSource {
+    fn heartbeat(&self) -> LiveEvent {
+        LiveEvent { revision: self.sent.unwrap_or_default().0, proxies: self.proxies, ..LiveEvent::default() }
+    }
+
+    fn count(&mut self, activity: ProxyActivity) {
+        let now = Instant::now();
+        let due = self.repeat.take_if(|(at, _)| *at <= now);
+        self.proxies += u64::from(due.is_some() || activity != ProxyActivity::None);
+        let pause = if activity == ProxyActivity::Begun { Some(PACE) } else { due.map(|(_, pause)| 2 * pause) };
+        if let Some(pause) = pause.filter(|pause| *pause <= REPEAT_PAUSE_MAX) {
+            self.repeat = Some((now + pause, pause));
+        }
+    }
+}
+
+fn is_recent(at: model::Timestamp) -> bool {
+    model::Timestamp::now().duration_since(at).unsigned_abs() < REPEAT_PAUSE_MAX
+}
+
+/// What a change says about proxies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ProxyActivity {
+    /// Nothing; for example, it is a heartbeat.
+    None,
+    /// One has acknowledged something.
+    Finished,
+    /// Answers of proxies may follow.
+    Begun,
+}
+
+impl ProxyActivity {
+    fn of(change: &Change) -> Self {
+        if change.key.kind != DATAPLANE_INSIGHT {
+            return if [CONFIG, ZONE_INSIGHT].contains(&change.key.kind) { Self::None } else { Self::Begun };
+        }
+        let summary = |insight: Option<&Arc<Resource>>| {
+            let stream = insight?.spec::<DataplaneInsight>()?.subscriptions.last()?;
+            let total = stream.status.as_ref().and_then(|status| status.total).unwrap_or_default();
+            let connected = stream.connect_time.map(|at| at.0);
+            Some(((connected, stream.is_online(), total.responses_rejected), total.responses_acknowledged))
+        };
+        match (summary(change.before.as_ref()), summary(change.after.as_ref())) {
+            (before, after) if before == after => Self::None,
+            (Some((before, _)), Some((after, _))) if before == after => Self::Finished,
+            _ => Self::Begun,
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The server side of the web interface: its files, its settings, and the permissions of its user.
+
+pub(crate) mod access;
+pub(crate) mod files;
+pub(crate) mod page;
