@@ -37,7 +37,9 @@ pub use health::HealthService;
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
 pub use mesh::addresses::name_of as host_name_of;
 pub use propagation::commit_latency::PropagationLatency;
-pub use propagation::{ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy};
+pub use propagation::{
+    AcknowledgedProxies, ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy,
+};
 pub use proxy_id::{ProxyId, ProxyIdError};
 pub use settings::ActorSettings;
 pub use token_status::{Lockout, Lockouts, TokenCheck};

@@ -19,7 +19,7 @@ use store::Revision;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
 use tracing::{debug, error, info};
-use xds::session::RequestKind;
+use xds::session::{RequestKind, RevisionRange};
 use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
@@ -178,6 +178,7 @@ impl DataplaneActor {
             (identity, self.inputs.admin) = (expected.identity, expected.admin);
         }
         let former_identity = std::mem::replace(&mut self.inputs.identity, identity);
+        let excluded_len = self.exclusions.excluded().len();
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
             Some(config) => {
                 let former = self.offered.as_ref().map(|(_, former)| &**former);
@@ -191,6 +192,11 @@ impl DataplaneActor {
                 // A revision counts as answered only with the certificate that it needs: the old CA is removed after that.
                 let revision = self.offered_revision().filter(|_| self.identity.waits_for_issuer());
                 let revision = revision.unwrap_or(published.revision.0);
+                // Deleting a rejected policy affects the proxy, although it already runs without it.
+                let is_unaltered = !is_changed && excluded_len == self.exclusions.excluded().len();
+                if let Some(after) = self.offered_revision().filter(|after| is_unaltered && *after < revision) {
+                    self.slot.publisher().unaltered(&self.slot, RevisionRange { after, upto: revision });
+                }
                 self.deliver(&published, revision, &config);
                 self.report_unapplied(&config.unapplied);
             }

@@ -8,7 +8,7 @@ use imbl::OrdMap;
 use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::{Notify, watch};
-use xds::session::Rejection;
+use xds::session::{Rejection, RevisionRange};
 use xds::{ExcludedPolicies, MeshView, Touched};
 
 use super::registration_burst::RegistrationBurst;
@@ -129,6 +129,7 @@ impl MeshPublisher {
             id: ProxyId { mesh: Arc::clone(&self.mesh), name: Arc::clone(name) },
             answered: subscriber.answered(),
             rejections: Arc::clone(subscriber.rejections()),
+            rejected_at: subscriber.rejected_at.clone(),
             unapplied: Arc::clone(subscriber.unapplied()),
         });
         members.collect()
@@ -171,6 +172,11 @@ impl MeshPublisher {
     ) {
         self.subscribers().answered(&slot.id.name, slot.stream, revision, rejections);
         self.moved.notify_waiters();
+    }
+
+    /// Records that these revisions left the configuration of the proxy as it was.
+    pub(crate) fn unaltered(&self, slot: &ConnectionSlot, revisions: RevisionRange) {
+        self.subscribers().unaltered(&slot.id.name, slot.stream, revisions);
     }
 
     /// Stored resources whose change may have caused the rejection; `None` when unknown.

@@ -2,7 +2,8 @@
 //!
 //! [`Subscribers`] holds this state for one mesh. Each affected proxy is in one of three states: it has
 //! not answered yet, it runs the revision, or it rejects something in it. A revision also affects proxies
-//! that connect later, because it is part of their first configuration.
+//! that connect later, because it is part of their first configuration. It does not affect a proxy whose configuration
+//! turns out to be the same as before.
 
 pub(crate) mod commit_latency;
 mod rejected_resource;
@@ -11,9 +12,10 @@ mod revision_history;
 mod subscribers;
 #[cfg(test)]
 mod tests;
+mod unaltered;
 
 pub use rejected_resource::RejectedResource;
 pub(crate) use report::RevisionQuery;
-pub use report::{ConnectedProxy, PendingProxy, Propagation, RejectingProxy};
+pub use report::{AcknowledgedProxies, ConnectedProxy, PendingProxy, Propagation, RejectingProxy};
 pub(crate) use revision_history::RevisionEffect;
 pub(crate) use subscribers::{Subscribers, ViewChanges};

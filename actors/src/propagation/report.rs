@@ -1,9 +1,10 @@
 //! Reports which proxies run a revision.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::Unapplied;
+use model::{Timestamp, Unapplied};
 use store::Revision;
 
 use super::RejectedResource;
@@ -18,6 +19,8 @@ pub struct ConnectedProxy {
     pub answered: Option<Revision>,
     /// Resources that the proxy rejected, with its error messages and the causes.
     pub rejections: Arc<[RejectedResource]>,
+    /// When it first rejected each of them on this connection, by name.
+    pub rejected_at: BTreeMap<Arc<str>, Timestamp>,
     /// Policies and other resources that could not be applied to the proxy. The rest is in force.
     pub unapplied: Arc<[Unapplied]>,
 }
@@ -31,10 +34,22 @@ pub struct Propagation {
     pub concerned: usize,
     /// Number of those that run it.
     pub acked: usize,
+    /// Their names; empty in a report on the newest configuration.
+    pub acked_by: Vec<AcknowledgedProxies>,
     /// Those that have not answered yet.
     pub pending: Vec<PendingProxy>,
     /// Those that rejected something in it.
     pub rejected: Vec<RejectingProxy>,
+}
+
+/// The proxies of one mesh that run a revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcknowledgedProxies {
+    pub mesh: Arc<str>,
+    /// Those whose configuration it altered.
+    pub altered: Vec<Arc<str>>,
+    /// Those for which that is unknown: they connected later, or the revision is too old.
+    pub undetermined: Vec<Arc<str>>,
 }
 
 /// A proxy that has not answered yet.

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use model::{Key, Unapplied};
+use model::{Key, Timestamp, Unapplied};
 use store::Revision;
 use xds::Touched;
+use xds::session::RevisionRange;
 
 use super::revision_history::{KnownEffect, RevisionEffect, RevisionHistory};
-use super::{PendingProxy, Propagation, RejectedResource, RejectingProxy, RevisionQuery};
+use super::unaltered::UnalteredRevisions;
+use super::{AcknowledgedProxies, PendingProxy, Propagation, RejectedResource, RejectingProxy, RevisionQuery};
 
 #[derive(Debug)]
 pub(crate) struct Subscriber<T> {
@@ -28,7 +30,10 @@ pub(crate) struct Subscriber<T> {
     behind_since: Instant,
     answered: Option<Revision>,
     rejections: Arc<[RejectedResource]>,
+    /// When it first rejected each of them, by name.
+    pub(crate) rejected_at: BTreeMap<Arc<str>, Timestamp>,
     unapplied: Arc<[Unapplied]>,
+    unaltered: UnalteredRevisions,
 }
 
 /// The state of a proxy for a revision that affects it.
@@ -128,7 +133,9 @@ impl<T> Subscribers<T> {
             behind_since: now,
             answered: None,
             rejections: Arc::new([]),
+            rejected_at: BTreeMap::new(),
             unapplied: Arc::new([]),
+            unaltered: UnalteredRevisions::default(),
         };
         self.by_name.insert(name, subscriber);
         true
@@ -201,9 +208,20 @@ impl<T> Subscribers<T> {
             return;
         };
         if let Some(rejections) = rejections {
+            let former = std::mem::take(&mut subscriber.rejected_at);
+            let with_time =
+                |name: &Arc<str>| (Arc::clone(name), former.get(name).copied().unwrap_or_else(Timestamp::now));
+            subscriber.rejected_at = rejections.iter().map(|it| with_time(&it.rejection.name)).collect();
             subscriber.rejections = rejections;
         }
         subscriber.answered = subscriber.answered.max(revision);
+    }
+
+    /// Records that these revisions left the configuration of the proxy as it was.
+    pub(crate) fn unaltered(&mut self, name: &str, stream: u64, revisions: RevisionRange) {
+        if let Some(subscriber) = self.by_name.get_mut(name).filter(|subscriber| subscriber.stream == stream) {
+            subscriber.unaltered.push(revisions);
+        }
     }
 
     /// Records what could not be applied to the proxy.
@@ -228,11 +246,21 @@ impl<T> Subscribers<T> {
     /// Adds the propagation in this mesh to `total`.
     pub(crate) fn propagation(&self, mesh: &Arc<str>, query: RevisionQuery, now: Instant, total: &mut Propagation) {
         total.folded &= self.folded >= query.revision();
+        let mut acked = AcknowledgedProxies { mesh: Arc::clone(mesh), ..AcknowledgedProxies::default() };
+        let is_forgotten = self.history.seen(query.revision()) == KnownEffect::Forgotten;
         for (name, subscriber, standing) in self.standings(query, |_| true) {
             let (mesh, name) = (Arc::clone(mesh), Arc::clone(name));
             total.concerned += 1;
             match standing {
-                AckState::Acked => total.acked += 1,
+                AckState::Acked => {
+                    total.acked += 1;
+                    let RevisionQuery::Exactly(revision) = query else { continue };
+                    if is_forgotten || revision <= subscriber.joined || subscriber.unaltered.has_forgotten(revision.0) {
+                        acked.undetermined.push(name);
+                    } else {
+                        acked.altered.push(name);
+                    }
+                }
                 AckState::Pending { since } => {
                     total.pending.push(PendingProxy { mesh, name, age: now.saturating_duration_since(since) });
                 }
@@ -241,6 +269,9 @@ impl<T> Subscribers<T> {
                     total.rejected.push(RejectingProxy { mesh, name, rejections });
                 }
             }
+        }
+        if !acked.altered.is_empty() || !acked.undetermined.is_empty() {
+            total.acked_by.push(acked);
         }
     }
 
@@ -262,6 +293,7 @@ impl<T> Subscribers<T> {
     ) -> impl Iterator<Item = (&Arc<str>, &Subscriber<T>, AckState)> {
         let seen = self.history.seen(query.revision());
         self.by_name.iter().filter(move |(_, subscriber)| of(subscriber)).filter_map(move |(name, subscriber)| {
+            let is_refused = subscriber.refused(query).next().is_some();
             let standing = match query {
                 RevisionQuery::UpTo(_) if subscriber.is_behind() => {
                     AckState::Pending { since: subscriber.behind_since }
@@ -276,10 +308,13 @@ impl<T> Subscribers<T> {
                     };
                     let view = if revision <= subscriber.joined { subscriber.first_view } else { subscriber.told };
                     let has_it = subscriber.answered.is_some_and(|answered| answered >= revision.min(view));
+                    // Until then it counts: an earlier revision with the same effect may still be on its way.
+                    if has_it && !is_refused && subscriber.unaltered.contains(revision.0) {
+                        return None;
+                    }
                     if has_it { AckState::Acked } else { AckState::Pending { since } }
                 }
             };
-            let is_refused = subscriber.refused(query).next().is_some();
             Some((name, subscriber, if is_refused { AckState::Refused } else { standing }))
         })
     }

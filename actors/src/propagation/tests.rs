@@ -232,3 +232,21 @@ fn what_may_be_to_blame_is_what_changed_since_the_proxy_joined() {
     assert_eq!(names(5, 7).as_deref(), Some("7"));
     assert_eq!(names(0, 7), None, "its first configuration may be to blame");
 }
+
+#[test]
+fn proxy_whose_configuration_stays_the_same_is_not_concerned_once_it_has_answered() {
+    let mut subscribers = subscribers(&["a"]);
+    for revision in 2..200 {
+        touch(&mut subscribers, revision, &["a"]);
+        if revision % 2 == 0 {
+            subscribers.unaltered("a", 1, RevisionRange { after: revision - 1, upto: revision });
+        }
+    }
+    assert_eq!(counts(&subscribers, 198), is(0, "a", ""));
+    subscribers.answered("a", 1, Some(Revision(199)), None);
+    let named = |revision| {
+        let total = ask(&subscribers, RevisionQuery::Exactly(Revision(revision)));
+        total.acked_by.first().map(|it| (it.altered.len(), it.undetermined.len()))
+    };
+    assert_eq!([198, 199, 2].map(named), [None, Some((1, 0)), Some((0, 1))]);
+}

@@ -8,7 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use actors::ConnectedProxy;
-use model::{Key, Unapplied, UnappliedReason, registry};
+use model::{Key, Timestamp, Unapplied, UnappliedReason, registry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::Revision;
@@ -79,6 +79,10 @@ pub struct UnappliedStatus {
     pub envoy_resource: Option<String>,
     /// The cause, for people.
     pub message: String,
+    /// When Envoy first rejected the resource on its current connection, in RFC 3339.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub since: Option<Timestamp>,
 }
 
 impl From<&Unapplied> for UnappliedStatus {
@@ -132,10 +136,26 @@ pub struct PropagationStatus {
     pub concerned: usize,
     /// Number of those that run it.
     pub acknowledged: usize,
+    /// Their names, with `proxies=true`. A replica or zone that no longer knows the revision only counts its proxies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acknowledged_by: Vec<AcknowledgedNames>,
     /// Those that have not answered yet.
     pub pending: Vec<PendingProxyStatus>,
     /// Those that rejected part of their configuration.
     pub rejected: Vec<RejectingProxyStatus>,
+}
+
+/// The proxies of one mesh and replica that run a revision, by the names of their Dataplanes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AcknowledgedNames {
+    /// Only set by a global control plane.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
+    pub mesh: String,
+    /// Those whose configuration it altered.
+    pub altered: Vec<String>,
+    /// Those for which that is unknown: they connected later, or the revision is too old.
+    pub undetermined: Vec<String>,
 }
 
 /// A proxy that has not answered yet.
@@ -166,6 +186,9 @@ pub struct RejectingProxyStatus {
     pub message: String,
     /// The policies and other resources that caused it, as far as known.
     pub origins: Vec<NamedResource>,
+    /// Whether the causes are known, and the revision wrote none of them. It reached the proxy together with them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub other_cause: bool,
 }
 
 impl RunningControlPlane for actors::ControlPlane {
@@ -252,6 +275,9 @@ pub type AdminAnswer = Pin<Box<dyn Future<Output = Result<Vec<u8>, EnvoyAdminErr
 pub trait EnvoyAdmin: Send + Sync + 'static {
     /// Sends a request to the proxy of a dataplane.
     fn ask(&self, dataplane: &Arc<model::Resource>, request: AdminRequest) -> AdminAnswer;
+
+    /// The same for a path with its query. A response of more than `mib_max` MiB is an error.
+    fn get(&self, dataplane: &Arc<model::Resource>, path: String, mib_max: usize) -> AdminAnswer;
 }
 
 impl fmt::Debug for dyn RunningControlPlane {

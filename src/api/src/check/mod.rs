@@ -2,7 +2,7 @@
 
 mod control_planes;
 mod item;
-mod proxies;
+pub(crate) mod proxies;
 pub(crate) mod route;
 #[cfg(test)]
 mod tests;

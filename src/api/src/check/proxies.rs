@@ -1,6 +1,7 @@
 //! Checks of proxies and services.
 
 use checks::{CheckCode, codes};
+use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity::{MeshIdentity, best_match};
 use model::labels::ZONE;
@@ -28,9 +29,6 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
         let code = if impact.online == 0 { codes::ALL_PROXIES_OFFLINE } else { codes::PROXY_OFFLINE };
         add(code, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
     }
-    for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
-        add(codes::PROXY_STUCK, DATAPLANE, [&proxy.zone, &proxy.mesh, &proxy.name]);
-    }
     // Its remedy would be wrong for Pods that run.
     for outage in impact.outages.offline_meshes.iter().filter(|_| impact.disconnected_pods.is_empty()) {
         add(codes::MESH_OFFLINE, MESH, [&outage.zone, "", &outage.mesh]);
@@ -39,9 +37,14 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
         let code = if service.has_instances { codes::SERVICE_UNAVAILABLE } else { codes::SERVICE_EMPTY };
         add(code, MESH_SERVICE, [&service.zone, &service.mesh, &service.name]);
     }
+    for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
+        let since = model::Timestamp::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
+        let item = CheckItem::new(&proxy.zone, codes::PROXY_STUCK.meaning).about(DATAPLANE, &proxy.mesh, &proxy.name);
+        report.add(codes::PROXY_STUCK, item.since(since));
+    }
 }
 
-/// Proxies without mTLS, or with an unsupported version. A global control plane has copies of all that this reads.
+/// Proxies without mTLS, a ready application or a supported version. A global control plane has copies of all that this reads.
 pub(super) fn check_stored(report: &mut Report, state: &State) {
     for mesh in state.of_kind(MESH).map(|mesh| &*mesh.key.name) {
         let mut plaintext = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
@@ -52,6 +55,9 @@ pub(super) fn check_stored(report: &mut Report, state: &State) {
         }
     }
     for insight in state.of_kind(DATAPLANE_INSIGHT) {
+        if let Some(item) = unready_instance(state, insight) {
+            report.add(codes::INSTANCE_NOT_READY, item);
+        }
         if let Some(version) = incompatible_version(insight) {
             let item = CheckItem::new("", format!("its control plane does not support kuma-dp {version}"));
             report.add(codes::INCOMPATIBLE_PROXY, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
@@ -59,7 +65,18 @@ pub(super) fn check_stored(report: &mut Report, state: &State) {
     }
 }
 
-fn has_identity(state: &State, dataplane: &Resource) -> bool {
+/// An offline proxy has its own code.
+fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
+    insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
+    let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
+    let is_unready = |it: &&Inbound| it.state != InboundState::Ignored && !it.is_ready();
+    let port = dataplane.spec::<Dataplane>()?.inbounds().iter().find(is_unready)?.port;
+    let workload = dataplane.label(model::labels::WORKLOAD).unwrap_or(&dataplane.key.name);
+    let item = CheckItem::new("", format!("this instance of {workload} is not ready on port {port}"));
+    Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
+}
+
+pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {
     let identities = state.in_mesh(MESH_IDENTITY, &dataplane.key.mesh);
     let in_its_zone = identities.filter(|it| it.label(ZONE).zip(dataplane.label(ZONE)).is_none_or(|(a, b)| a == b));
     let identity = best_match(in_its_zone, &dataplane.meta.labels).and_then(|identity| identity.spec::<MeshIdentity>());

@@ -71,3 +71,16 @@ fn a_connected_proxy_of_kuma_2_is_reported() {
     state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
     assert_eq!(codes(|report| check_stored(report, &state)), "IncompatibleProxy");
 }
+
+#[test]
+fn a_short_list_has_the_newest_causes_each_with_its_first_proxy() {
+    let item = |(policy, proxy, second): (&str, &str, i64)| {
+        let origins = json!([{"type": "MeshProxyPatch", "mesh": "m", "name": policy}]);
+        let status = json!({"dataplane": proxy, "origins": origins, "since": Timestamp::constant(second, 0)});
+        from_value::<crate::control_plane::UnappliedStatus>(status).unwrap().into()
+    };
+    let mut items = Vec::from([("old", "a", 1), ("wide", "b", 9), ("wide", "c", 2), ("new", "d", 5)].map(item));
+    super::item::shorten(&mut items, 2);
+    let shown: Vec<_> = items.iter().map(|item| json!([json!(item)["dataplane"], json!(item)["similar"]])).collect();
+    assert_eq!(json!(shown), json!([["d", null], ["c", 1]]));
+}

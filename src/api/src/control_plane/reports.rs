@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use actors::ConnectedProxy;
 use model::UnappliedReason;
 
-use super::{NamedResource, PendingProxyStatus, PropagationStatus, RejectingProxyStatus, UnappliedStatus};
+use super::{
+    AcknowledgedNames, NamedResource, PendingProxyStatus, PropagationStatus, RejectingProxyStatus, UnappliedStatus,
+};
 
 /// The size of the list, shared equally by its proxies. The first item of each is always shown.
 const LIST_BYTES: usize = 4 << 20;
@@ -30,6 +32,7 @@ fn unapplied_on(proxy: &ConnectedProxy) -> impl Iterator<Item = UnappliedStatus>
     let rejected = proxy.rejections.iter().map(|rejected| UnappliedStatus {
         reason: UnappliedReason::RejectedByEnvoy,
         origins: rejected.causes.iter().take(ORIGINS_MAX).map(NamedResource::from).collect(),
+        since: proxy.rejected_at.get(&rejected.rejection.name).copied(),
         envoy_resource: Some(rejected.rejection.name.to_string()),
         message: format!("{}{}", rejected.rejection.message, and_more_causes(rejected.causes.len())),
         ..UnappliedStatus::default()
@@ -90,10 +93,18 @@ impl From<actors::Propagation> for PropagationStatus {
                 origins: causes.into_iter().take(origins_max).map(NamedResource::from).collect(),
                 mesh: proxy.mesh.to_string(),
                 name: proxy.name.to_string(),
+                other_cause: false,
                 message: said + &and_more(proxy.rejections.len().saturating_sub(rejections_max)),
             }
         });
+        let acknowledged_by = seen.acked_by.iter().map(|proxies| AcknowledgedNames {
+            zone: String::new(),
+            mesh: proxies.mesh.to_string(),
+            altered: proxies.altered.iter().map(ToString::to_string).collect(),
+            undetermined: proxies.undetermined.iter().map(ToString::to_string).collect(),
+        });
         Self {
+            acknowledged_by: acknowledged_by.collect(),
             folded: seen.folded,
             concerned: seen.concerned,
             acknowledged: seen.acked,

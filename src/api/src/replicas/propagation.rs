@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use model::kinds::duration::GoDuration;
 use model::{Key, registry};
 use store::Revision;
 use tokio::time::{Instant, timeout_at};
@@ -18,6 +17,7 @@ use crate::replicas::propagation_total::PropagationTotal;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::replicas::replica_question::ReplicaQuestion;
 use crate::request::call::Call;
+use crate::request::patience::with_timeout;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
@@ -30,13 +30,6 @@ const TITLE: &str = "Could not retrieve propagation";
 
 /// Pause before a replica that did not answer is asked again.
 const AGAIN_PAUSE: Duration = Duration::from_millis(250);
-
-/// How long the client wants to wait.
-fn wait(call: &Call) -> Result<Duration, Problem> {
-    let Some(text) = call.query.get("wait").filter(|text| !text.is_empty()) else { return Ok(Duration::ZERO) };
-    let wait: GoDuration = text.parse().map_err(|e| Problem::bad_request(format_args!("wait: {e}")))?;
-    Ok(wait.to_std().min(WAIT_MAX))
-}
 
 /// The write that the client asks about: by `revision`, or by `type`, `mesh` and `name`.
 async fn awaited(call: &Call) -> Result<Awaited, Problem> {
@@ -63,7 +56,7 @@ async fn awaited(call: &Call) -> Result<Awaited, Problem> {
 /// `GET /propagation`. Without a revision or resource it reports on the newest configuration. With `wait` it answers as
 /// soon as nothing is pending or a proxy has rejected something, and at the latest after that time.
 pub(crate) async fn propagation(call: Call) -> Answer {
-    let (api, deadline) = (&call.api, Instant::now() + wait(&call)?);
+    let (api, deadline) = (&call.api, Instant::now() + call.query.duration("wait")?.unwrap_or_default().min(WAIT_MAX));
     let mut awaited = awaited(&call).await?;
     let has_joined = timeout_at(deadline, until_joined(api, &mut awaited)).await.is_ok();
     if let Some(revision) = awaited.revision()
@@ -74,9 +67,19 @@ pub(crate) async fn propagation(call: Call) -> Answer {
         return Err(Problem::not_found_because(TITLE, why));
     }
     let wait = deadline.saturating_duration_since(Instant::now());
-    let mut total = of_everybody(api, &awaited, wait).await?;
+    let timeout = call.query.duration("timeout")?.map(|timeout| timeout.saturating_add(wait));
+    let mut total = with_timeout(timeout, of_everybody(api, &awaited, wait)).await?;
     total.propagation.folded &= has_joined;
     total.complete &= has_joined && (awaited == Awaited::Newest || total.impact.is_applied());
+    if call.query.get("proxies") != Some("true") {
+        total.propagation.acknowledged_by.clear();
+    }
+    if !total.propagation.rejected.is_empty() {
+        let (keys, _) = awaited.resolve(&*api.store);
+        for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
+            proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
+        }
+    }
     Ok(json::response(&total))
 }
 

@@ -74,7 +74,7 @@ pub(crate) struct PropagationQuery {
     pub(crate) position: Option<ReadPosition>,
     /// How long to wait for proxies, in milliseconds.
     pub(crate) wait_ms: u64,
-    /// Whether to report the [`Impact`], which visits the whole mesh.
+    /// Whether to report the [`Impact`], which visits the whole mesh, and the names of all proxies.
     pub(crate) with_impact: bool,
 }
 
@@ -109,6 +109,9 @@ impl PropagationQuery {
         let mut propagation = running.propagation(revision);
         propagation.folded &=
             caught_up.is_ok() && !keys.iter().any(|key| written::awaits_status(&api.store.snapshot(), key));
+        if !self.with_impact {
+            propagation.acknowledged_by.clear();
+        }
         let impact = if self.with_impact { Impact::of(api, running, &keys) } else { Impact::default() };
         PropagationReport { propagation, impact }
     }

@@ -126,6 +126,7 @@ impl PropagationTotal {
         total.folded &= of.folded;
         total.concerned = total.concerned.saturating_add(of.concerned);
         total.acknowledged = total.acknowledged.saturating_add(of.acknowledged);
+        total.acknowledged_by.extend(of.acknowledged_by);
         total.pending.extend(of.pending);
         total.rejected.extend(of.rejected);
     }
@@ -138,6 +139,7 @@ impl PropagationTotal {
 
 /// The report of a zone as the global control plane shows it.
 fn in_zone(mut status: PropagationStatus, zone: &str) -> PropagationStatus {
+    status.acknowledged_by.iter_mut().for_each(|proxies| zone.clone_into(&mut proxies.zone));
     status.pending.iter_mut().for_each(|proxy| zone.clone_into(&mut proxy.zone));
     status.rejected.iter_mut().for_each(|proxy| zone.clone_into(&mut proxy.zone));
     status

@@ -70,6 +70,11 @@ pub async fn propagation(
         of_all_replicas(api, &**running, &revision.map_or(Awaited::Newest, Awaited::Revision), wait.min(WAIT_MAX))
             .await;
     let names = GlobalNames { state: &api.store.snapshot(), name_at_global };
+    for proxies in &mut total.propagation.acknowledged_by {
+        for name in proxies.altered.iter_mut().chain(&mut proxies.undetermined) {
+            names.replace_proxy(&proxies.mesh, name);
+        }
+    }
     for proxy in &mut total.propagation.pending {
         names.replace_proxy(&proxy.mesh, &mut proxy.name);
     }
@@ -80,9 +85,11 @@ pub async fn propagation(
     for items in [&mut total.impact.unapplied, &mut total.impact.warnings] {
         *items = std::mem::take(items).into_iter().map(|item| names.replace_item(item)).collect();
     }
-    for mut proxy in std::mem::take(&mut total.impact.offline) {
-        names.replace_proxy(&proxy.mesh, &mut proxy.name);
-        total.impact.offline.insert(proxy);
+    for proxies in [&mut total.impact.offline, &mut total.impact.disconnected_pods] {
+        for mut proxy in std::mem::take(proxies) {
+            names.replace_proxy(&proxy.mesh, &mut proxy.name);
+            proxies.insert(proxy);
+        }
     }
     serde_json::to_vec(&total).map_err(|error| error.to_string())
 }

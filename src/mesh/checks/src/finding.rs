@@ -45,6 +45,12 @@ pub struct CheckFinding<Item> {
     pub code: String,
     /// Whether it fails the check.
     pub severity: CheckSeverity,
+    /// What is wrong.
+    #[serde(default)]
+    pub meaning: String,
+    /// How often it occurs, also if `items` is shortened.
+    #[serde(default)]
+    pub total: usize,
     /// What to do.
     pub remedy: String,
     /// The page and anchor in the manual.
@@ -57,11 +63,14 @@ impl<Item> CheckReport<Item> {
     /// Adds a problem. Findings of one severity keep the order in which they were added.
     pub fn add(&mut self, code: CheckCode, item: Item) {
         if let Some(finding) = self.findings.iter_mut().find(|finding| finding.code == code.name) {
+            finding.total += 1;
             return finding.items.push(item);
         }
         self.findings.push(CheckFinding {
             code: code.name.to_owned(),
             severity: code.severity,
+            meaning: code.meaning.to_owned(),
+            total: 1,
             remedy: code.remedy.to_owned(),
             manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
             items: vec![item],
