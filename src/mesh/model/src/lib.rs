@@ -40,4 +40,4 @@ pub use meta::{Labels, Meta};
 pub use resource::{Change, Resource, Spec};
 pub use templates::{go_template, mustache};
 pub use unapplied::{Expiry, Unapplied, UnappliedReason};
-pub use violation::{VIOLATIONS_MAX, Violation, Violations, shortened};
+pub use violation::{VIOLATIONS_MAX, Violation, Violations, printable, shortened};

@@ -17,6 +17,11 @@ pub const VIOLATIONS_MAX: usize = 100;
 /// What stands behind the last violation that is told.
 const MORE: &str = "there are more violations, only the first 100 are listed";
 
+/// A text that somebody else wrote, as one line for a terminal or a log: control characters become spaces.
+pub fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
 /// A text that can quote an input, without the middle if it is long. Its end often says what was expected.
 pub fn shortened(text: String) -> String {
     const PART_LEN: usize = 2048;

@@ -15,9 +15,12 @@ pub(crate) fn by_list_argument(argument: &str) -> Option<Kind> {
     named().find(|kind| kind.kumactl_list_arg == argument)
 }
 
-/// The end of the error for an unknown type: its successor, if Kuma 2.x had it.
+/// The end of the error for an unknown type: its successor, if Kuma 2.x had it, or else the nearest other name.
 pub(crate) fn successor(argument: &str) -> String {
-    model::input::hint(argument, model::input::kind_successor(argument), [])
+    let names = named().flat_map(|kind| [kind.kumactl_arg, kind.kumactl_list_arg]).filter(|name| *name != argument);
+    let singular = by_list_argument(argument).map(|kind| kind.kumactl_arg);
+    let names = names.filter(|name| singular.is_none_or(|singular| singular == *name));
+    model::input::hint(argument, model::input::kind_successor(argument), names)
 }
 
 /// The kinds that have a name on the command line.

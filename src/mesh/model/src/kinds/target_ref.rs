@@ -140,7 +140,8 @@ impl TargetRef {
             return violations;
         }
         if !allowed.contains(kind) {
-            violations.add("kind", format!("value '{kind}' is not supported"));
+            let kinds = Vec::from_iter(allowed.iter().map(RefKind::as_str)).join(" or ");
+            violations.add("kind", format!("value '{kind}' is not supported (use {kinds})"));
             return violations;
         }
         let has_labels = self.labels.as_ref().is_some_and(|labels| !labels.is_empty());
@@ -185,8 +186,18 @@ mod tests {
         for (raw, allowed, has_rules, expected) in [
             (json!({"kind": "Mesh"}), TOP, false, ""),
             (json!({"kind": ""}), TOP, false, "kind: must be defined"),
-            (json!({"kind": "MeshSubset"}), TOP, false, "kind: value 'MeshSubset' is not supported"),
-            (json!({"kind": "MeshService"}), TOP, false, "kind: value 'MeshService' is not supported"),
+            (
+                json!({"kind": "MeshSubset"}),
+                TOP,
+                false,
+                "kind: value 'MeshSubset' is not supported (use Mesh or Dataplane)",
+            ),
+            (
+                json!({"kind": "MeshService"}),
+                TOP,
+                false,
+                "kind: value 'MeshService' is not supported (use Mesh or Dataplane)",
+            ),
             (
                 json!({"kind": "Mesh", "labels": {"a": "b"}, "sectionName": "x"}),
                 TOP,

@@ -30,11 +30,10 @@ impl fmt::Display for ImportReport {
     /// Errors come last, where a terminal still shows them.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Users of Kuma have written parts of the texts.
-        let printable = |text: &str| text.replace(char::is_control, " ");
         for (title, messages) in [("DIFFERENT", &self.differences), ("ERROR", &self.errors)] {
             for (message, subjects) in messages {
-                writeln!(f, "{title}: {}", printable(message))?;
-                subjects.iter().try_for_each(|subject| writeln!(f, "  {}", printable(subject)))?;
+                writeln!(f, "{title}: {}", model::printable(message))?;
+                subjects.iter().try_for_each(|subject| writeln!(f, "  {}", model::printable(subject)))?;
             }
         }
         Ok(())

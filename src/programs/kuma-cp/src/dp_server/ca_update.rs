@@ -51,7 +51,7 @@ async fn acknowledge(
     }
     if version == ca.update().version && ca.step.stage != CaStage::Done {
         // The operator's terminal shows it.
-        let error = error.map(|error| short_reason(&error.replace(char::is_control, " ")));
+        let error = error.map(|error| short_reason(&model::printable(&error)));
         let txn = CaAcknowledgement { version, error }.txn(&id.dataplane()).map_err(|e| unavailable(e.to_string()))?;
         store.commit(txn).await.map_err(|error| unavailable(error.to_string()))?;
     }

@@ -42,7 +42,7 @@ fn parse(line: &str) -> Option<StreamClosed> {
     let (_, rest) = line.split_once("AggregatedResources gRPC config stream ")?;
     let (code, message) = rest.split_once(": ")?.1.split_once(", ")?;
     let message = message.split(" (previously ").next()?.trim_end_matches("{via_upstream}");
-    let message = percent_decode_str(message).decode_utf8_lossy().replace(char::is_control, " ");
+    let message = model::printable(&percent_decode_str(message).decode_utf8_lossy());
     Some(StreamClosed { is_refusal: REFUSAL_CODES.contains(&code), message })
 }
 

@@ -158,5 +158,5 @@ async fn statistic(admin: &AdminClient, name: &str) -> Result<u64> {
 }
 
 fn printable(text: &str) -> String {
-    text.trim().replace(char::is_control, " ")
+    model::printable(text.trim())
 }

@@ -114,7 +114,7 @@ fn is_remote(url: &str) -> bool {
     host != "localhost" && !is_loopback
 }
 
-fn render(CheckFinding { code, severity, remedy, manual, items }: &CheckFinding<Value>) -> String {
+fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFinding<Value>) -> String {
     let mut items = items.clone();
     for item in items.iter_mut().filter_map(Value::as_object_mut) {
         item.insert("reason".to_owned(), code.as_str().into());
@@ -123,7 +123,7 @@ fn render(CheckFinding { code, severity, remedy, manual, items }: &CheckFinding<
         CheckSeverity::Error => "error  ",
         CheckSeverity::Warning => "warning",
     };
-    let advice = format!("Remedy: {remedy} ({manual})").replace(char::is_control, " ");
+    let advice = model::printable(&format!("Remedy: {remedy} ({manual})"));
     format!("{severity}{}\n  {advice}", summary(&items)).replace('\n', "\n       ")
 }
 

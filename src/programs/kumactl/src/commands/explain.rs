@@ -143,6 +143,6 @@ fn share(part: &Value) -> String {
 }
 
 /// A string without quotes and line breaks, or else JSON.
-fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), |text| text.replace(char::is_control, " "))
+pub(super) fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), model::printable)
 }

@@ -30,7 +30,7 @@ pub(crate) async fn run(command: GenerateCommand, client: Result<Client>) -> Res
             if !matches!(proxy_type.as_str(), "" | "dataplane") {
                 bail!(
                     "{proxy_type} is not a valid proxy type{}",
-                    crate::resources::successor(&format!("zone-{proxy_type}"))
+                    model::input::hint(&proxy_type, model::input::kind_successor(&format!("zone-{proxy_type}")), [])
                 );
             }
             let tags = key_values::parse(&tag)?;

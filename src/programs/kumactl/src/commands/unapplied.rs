@@ -71,5 +71,5 @@ pub(super) fn qualified(value: &Value, field: &str) -> String {
 
 /// Proxies and zones write these texts, so they are shortened and lose their control characters.
 pub(super) fn text(value: &Value, field: &str) -> String {
-    format!("{:.500}", value[field].as_str().unwrap_or_default()).replace(char::is_control, " ")
+    model::printable(&format!("{:.500}", value[field].as_str().unwrap_or_default()))
 }

@@ -4,6 +4,7 @@ use super::{
     BackOff, GrpcRetry, HostPredicate, HostSelection, HttpRetry, MeshRetry, RateLimitedBackOff, RetryConf, TcpRetry,
 };
 use crate::envoy::size;
+use crate::input::hint;
 use crate::kinds::duration::GoDuration;
 use crate::kinds::policy_parts;
 use crate::kinds::registered::SpecType;
@@ -135,7 +136,11 @@ impl HttpRetry {
             }
         }
         for (n, item) in self.retry_on.iter().flatten().enumerate().filter(|(_, item)| !is_http_retry_on(item)) {
-            violations.add(format!("retryOn[{n}]"), format!("unknown item '{item}'"));
+            let mut remedy = hint(item, None, HTTP_RETRY_ON.iter().copied());
+            if remedy.is_empty() {
+                remedy = format!(" (use a registered HTTP status, or one of {})", HTTP_RETRY_ON.join(", "));
+            }
+            violations.add(format!("retryOn[{n}]"), format!("unknown item '{item}'{remedy}"));
         }
         let mut priorities = 0;
         for (n, selection) in self.host_selection.iter().flatten().enumerate() {

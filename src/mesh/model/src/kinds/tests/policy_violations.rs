@@ -69,8 +69,11 @@ fn retries() {
                     json!({"http": {"retryOn": ["5XX", "952"], "hostSelection": [{"predicate": "OmitHostsWithTags"},
                     {"predicate": "OmitPreviousPriorities", "updateFrequency": 0}, {"predicate": "OmitPreviousPriorities"}]}}),
                 ),
-                "spec.to[0].default.conf.http.retryOn[0]: unknown item '5XX'; \
-                 spec.to[0].default.conf.http.retryOn[1]: unknown item '952'; \
+                "spec.to[0].default.conf.http.retryOn[0]: unknown item '5XX' (did you mean \"5xx\"?); \
+                 spec.to[0].default.conf.http.retryOn[1]: unknown item '952' (use a registered HTTP status, or one of 5xx, \
+                 GatewayError, Reset, Retriable4xx, ConnectFailure, EnvoyRatelimited, RefusedStream, Http3PostConnectFailure, \
+                 HttpMethodConnect, HttpMethodDelete, HttpMethodGet, HttpMethodHead, HttpMethodOptions, HttpMethodPatch, \
+                 HttpMethodPost, HttpMethodPut, HttpMethodTrace); \
                  spec.to[0].default.conf.http.hostSelection[0].tags: must be defined; \
                  spec.to[0].default.conf.http.hostSelection[1].updateFrequency: must be defined and greater than zero; \
                  spec.to[0].default.conf.http.hostSelection[2].predicate: OmitPreviousPriorities must only be specified once",

@@ -397,7 +397,8 @@ fn routes() {
             ),
             (
                 rule(json!({"matches": [path("Exact", "/")], "default": {"backendRefs": [{"kind": "Mesh"}]}})),
-                "spec.to[0].rules[0].default.backendRefs[0].kind: value 'Mesh' is not supported",
+                "spec.to[0].rules[0].default.backendRefs[0].kind: value 'Mesh' is not supported \
+                 (use MeshService or MeshExternalService or MeshMultiZoneService)",
             ),
         ],
     );
