@@ -45,7 +45,7 @@ pub(crate) async fn answer(api: &ApiState, mesh: &str, question: &ExplainQuestio
     })
 }
 
-pub(super) fn is_online(state: &State, dataplane: &Key) -> bool {
+pub(crate) fn is_online(state: &State, dataplane: &Key) -> bool {
     state.spec(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.clone() }).is_some_and(DataplaneInsight::is_online)
 }
 

@@ -5,8 +5,7 @@ use answers::explain::{
 };
 use futures::future::join_all;
 use identity::Action;
-use model::input::hint;
-use model::registry::{DATAPLANE, MESH};
+use model::registry::DATAPLANE;
 use serde::de::DeserializeOwned;
 
 use super::in_zone::{self, ExplainQuestion, is_online};
@@ -19,6 +18,9 @@ use crate::zones::admin::ProxyInZone;
 use crate::zones::zone_query::{self, ZoneQuery};
 
 const TITLE: &str = "Could not explain";
+
+/// Why the answer of a zone lacks the other zones.
+pub(crate) const ONLY_GLOBAL: &str = "only the global control plane can ask other zones; use it for the whole answer";
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
@@ -35,7 +37,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .get("/meshes/{mesh}/dataplanes/{name}/_explain/request", request)
         .summary("Explain what happens to a request of a proxy, without sending it")
         .description(NAME)
-        .required_query::<String>("to", TO)
+        .required_query::<String>("to", "A service, named as for `_explain`; `IP:port`; `pod.service:port`; or `https://`, `http://` or `tcp://` with a host.")
         .query::<String>("method", "The HTTP method. Default: `GET`.")
         .query::<String>("path", "The path, with its query. Default: `/`.")
         .query::<Vec<String>>("header", "A header, as `name: value`. Repeat it for further headers.")
@@ -72,10 +74,7 @@ async fn ask_zone_of_proxy<T: DeserializeOwned>(
     call.may(Action::ViewConfigDump)?;
     call.may_access(DATAPLANE)?;
     let (state, mesh) = (call.state().await?, call.param("mesh"));
-    if call.mesh(&state).is_err() {
-        let nearest = hint(mesh, None, state.of_kind(MESH).map(|it| &*it.key.name));
-        return Err(Problem::not_found_because(TITLE, format!("there is no mesh {mesh:?}{nearest}")));
-    }
+    call.mesh_or_hint(&state, TITLE)?;
     let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
     let found = find_dataplane(&all, call.param("name"), |it| is_online(&state, &it.key)).map_err(problem)?;
     if call.settings().zone().is_some() {
@@ -96,7 +95,7 @@ async fn ask<T: DeserializeOwned>(
     question: ExplainQuestion,
 ) -> Result<Result<T, ExplainError>, String> {
     if call.settings().zone().is_some() {
-        return Err("only the global control plane can ask other zones; use it for the whole answer".to_owned());
+        return Err(ONLY_GLOBAL.to_owned());
     }
     let query = ZoneQuery::Explain { mesh: call.param("mesh").to_owned(), question };
     zone_query::ask(&call.api, zone, &query)
@@ -105,8 +104,12 @@ async fn ask<T: DeserializeOwned>(
 }
 
 fn problem(error: ExplainError) -> Problem {
+    problem_titled(TITLE, error)
+}
+
+pub(crate) fn problem_titled(title: &str, error: ExplainError) -> Problem {
     match error {
-        ExplainError::NotFound(why) => Problem::not_found_because(TITLE, why),
-        ExplainError::Invalid(why) => Problem::invalid_because(TITLE, why),
+        ExplainError::NotFound(why) => Problem::not_found_because(title, why),
+        ExplainError::Invalid(why) => Problem::invalid_because(title, why),
     }
 }

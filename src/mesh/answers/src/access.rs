@@ -99,6 +99,8 @@ pub struct InboundAccess {
     has_identity: bool,
     tls: Option<Arc<InboundRules>>,
     permissions: Option<Arc<InboundRules>>,
+    /// Whether permissions with a `sectionName` are left out.
+    skips_sections: bool,
 }
 
 /// The rule that decides, and the position of the match in its list.
@@ -120,9 +122,15 @@ impl InboundAccess {
             has_identity,
             tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
             permissions: permissions.get(key).cloned(),
+            skips_sections: false,
         };
         let keys = entry.subject.inbounds().map(|(key, _)| key).filter(|key| !is(ListenerType::ZoneIngress, key));
         keys.map(|key| (key.clone(), access(key))).collect()
+    }
+
+    /// Who may call the ports of the same Pod that have no inbound, with mTLS.
+    pub(crate) fn of_other_ports(self) -> Self {
+        Self { skips_sections: true, ..self }
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
@@ -165,7 +173,9 @@ impl InboundAccess {
             list.iter().flatten().position(|wanted| caller.matches(wanted).unwrap_or(if_unknown))
         };
         let mut allowed = None;
-        for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules) {
+        let applies =
+            |rule: &&InboundRule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none();
+        for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules).filter(applies) {
             let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
                 return (AccessReason::InvalidPermission, Some((rule, 0)));
             };

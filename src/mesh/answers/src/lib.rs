@@ -4,8 +4,13 @@
 //! This crate is pure: no I/O, no clock, no randomness.
 
 pub mod access;
+mod callers;
 pub mod explain;
+mod json;
+pub mod neighbors;
 mod policy_field;
 pub mod preview;
+pub mod search;
+pub mod traffic;
 
-pub use policy_field::PolicyField;
+pub use policy_field::{PolicyField, namespaced_name};

@@ -34,6 +34,6 @@ impl fmt::Display for PolicyField {
 }
 
 /// `name.namespace`, or only the name outside Kubernetes.
-pub(crate) fn namespaced_name(kri: &Kri) -> String {
+pub fn namespaced_name(kri: &Kri) -> String {
     if kri.namespace.is_empty() { kri.name.to_string() } else { format!("{}.{}", kri.name, kri.namespace) }
 }

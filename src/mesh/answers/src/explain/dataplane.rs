@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use xds::view::{Destination, Port};
 use xds::{Protocol, ResourceType};
 
-use super::generated::{Configured, MeshFacts, host_port, is_http, list, routes};
+use super::generated::{Configured, MeshFacts, host_port, is_http, routes};
 use super::names::{ExplainError, find_service, service_name};
 use super::outbound::Outbound;
 use super::report::{DataplaneExplanation, EffectiveValue, ExplainedService, IgnoredPolicy, ValueSection};
@@ -22,6 +22,7 @@ use super::request::is_of_route;
 use super::verdict::{is_partial, shortened};
 use super::{probes, values};
 use crate::PolicyField;
+use crate::json::list;
 use crate::policy_field::namespaced_name;
 
 /// The kinds that can refer to a MeshHTTPRoute.

@@ -9,12 +9,13 @@ use xds::ResourceType;
 use xds::generators::outbound::PLAINTEXT_TAG;
 use xds::view::{Destination, Details, Port};
 
-use super::generated::{Configured, address_of, list, text};
+use super::generated::{Configured, address_of};
 use super::names::ExplainError;
 use super::report::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
 use super::server::{ArrivingCall, ClientTls, ServerSide, instances, trusted_domains};
 use super::{probes, values};
 use crate::access::identity_of;
+use crate::json::{list, text};
 
 /// Explains backends, and collects what concerns the whole answer.
 pub(super) struct Backends<'a> {
@@ -54,7 +55,8 @@ impl<'a> Backends<'a> {
         let mut values: Vec<_> = rules.flat_map(|rule| values::of_destination(rule)).collect();
         probes::cluster(&mut values, &cluster);
         values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind == MESH_LOAD_BALANCING_STRATEGY.name);
-        let call = ArrivingCall { port: service.port_kri(port).to_string(), tls: self.client_tls(&cluster.json) };
+        let call =
+            ArrivingCall { port: service.port_kri(port).to_string(), tls: client_tls(self.proxy, &cluster.json) };
         let assignment = self.proxy.resource(ResourceType::Endpoint, name)?.json;
         let mut endpoints = self.endpoints(service, port, &call, list(&assignment["endpoints"]));
         if endpoints.is_empty() {
@@ -62,18 +64,6 @@ impl<'a> Backends<'a> {
             endpoints.push(EndpointGroup::new(view, RequestVerdict::Failed, message));
         }
         Ok(ExplainedBackend { service: ExplainedService::of(service, port), percent, values, endpoints })
-    }
-
-    fn client_tls(&self, cluster: &Value) -> Option<ClientTls> {
-        let (view, context) = (self.proxy.facts.view, cluster["transportSocket"].get("typedConfig")?);
-        let validation = &context["commonTlsContext"]["combinedValidationContext"]["defaultValidationContext"];
-        let accepted = list(&validation["matchTypedSubjectAltNames"]).iter();
-        Some(ClientTls {
-            spiffe_id: identity_of(view, self.proxy.entry)?,
-            server_name: text(&context["sni"]).to_owned(),
-            accepted_ids: accepted.map(|name| text(&name["matcher"]["exact"]).to_owned()).collect(),
-            trusted_domains: trusted_domains(view, self.proxy.entry),
-        })
     }
 
     fn endpoints(
@@ -135,4 +125,17 @@ impl<'a> Backends<'a> {
             Details::MultiZone(_) => "no reachable MeshService that it selects has an instance on this port",
         }
     }
+}
+
+/// `None` if the cluster uses plaintext.
+pub(super) fn client_tls(proxy: &Configured<'_>, cluster: &Value) -> Option<ClientTls> {
+    let (view, context) = (proxy.facts.view, cluster["transportSocket"].get("typedConfig")?);
+    let validation = &context["commonTlsContext"]["combinedValidationContext"]["defaultValidationContext"];
+    let accepted = list(&validation["matchTypedSubjectAltNames"]).iter();
+    Some(ClientTls {
+        spiffe_id: identity_of(view, proxy.entry)?,
+        server_name: text(&context["sni"]).to_owned(),
+        accepted_ids: accepted.map(|name| text(&name["matcher"]["exact"]).to_owned()).collect(),
+        trusted_domains: trusted_domains(view, proxy.entry),
+    })
 }

@@ -14,6 +14,7 @@ use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Workload
 use super::names::ExplainError;
 use super::report::{Caveat, CaveatReason, ExplainedProxy};
 use crate::access::identity_of;
+use crate::json::{list, text};
 use crate::policy_field::namespaced_name;
 
 /// What a zone knows about a mesh and its running proxies.
@@ -93,6 +94,15 @@ impl<'a> Configured<'a> {
         self.config.get(ResourceType::Listener, name).is_some()
     }
 
+    /// The name of the listener with one of these addresses, unless it is an outbound.
+    pub(super) fn listener_at(&self, addresses: &[&str]) -> Option<&str> {
+        let mut all =
+            self.config.of(ResourceType::Listener).iter().filter(|it| Kri::parse(&it.resource.name).is_none());
+        let found =
+            all.find(|it| inspect::resource_json(*it).is_some_and(|json| addresses.contains(&&*address_of(&json))));
+        found.map(|it| &*it.resource.name)
+    }
+
     pub(super) fn is_transparent(&self) -> bool {
         self.has_listener(&xds::names::passthrough_outbound(4))
     }
@@ -129,7 +139,7 @@ impl Fragment {
 
     /// The HTTP connection manager or TCP proxy of a listener. The last chain of an inbound is that for sidecars.
     pub(super) fn terminal_filter(&self) -> Self {
-        self.part(|listener| list(&list(&listener["filterChains"]).last()?["filters"]).last()?.get("typedConfig"))
+        self.part(|listener| terminal_filter(list(&listener["filterChains"]).last()?))
     }
 
     /// One of the [`routes`] of a connection manager.
@@ -140,14 +150,9 @@ impl Fragment {
     }
 }
 
-/// The items of an array; none for other values.
-pub(super) fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-/// The text of a string; empty for other values.
-pub(super) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+/// The last filter of a chain.
+pub(super) fn terminal_filter(chain: &Value) -> Option<&Value> {
+    list(&chain["filters"]).last()?.get("typedConfig")
 }
 
 /// The routes of a connection manager.

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::generated::{list, routes, text};
+use super::generated::routes;
 use super::names::ExplainError;
+use crate::json::{list, text};
 
 /// The request to explain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +53,10 @@ impl SampleRequest {
         // Envoy adds it before it chooses the route.
         by_name.entry("x-forwarded-proto".to_owned()).or_insert_with(|| "http".to_owned());
         Ok(Self { path: path.to_owned(), query: query.to_owned(), headers: by_name })
+    }
+
+    pub(super) fn host(&self) -> Option<&str> {
+        self.headers.get("host").map(String::as_str)
     }
 
     /// The routes of a connection manager that take the request, each with its share in percent.
@@ -108,7 +113,7 @@ fn is_normalized(path: &str) -> bool {
 }
 
 /// One condition that fails decides, also if others are unknown.
-fn all(conditions: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+pub(super) fn all(conditions: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let mut result = Some(true);
     for holds in conditions {
         if holds == Some(false) {
@@ -119,11 +124,13 @@ fn all(conditions: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     result
 }
 
-fn matches_text(pattern: &Value, value: &str) -> Option<bool> {
+pub(super) fn matches_text(pattern: &Value, value: &str) -> Option<bool> {
     let (field, wanted) = pattern.as_object().filter(|fields| fields.len() == 1)?.iter().next()?;
     match field.as_str() {
         "exact" => Some(value == text(wanted)),
         "prefix" => Some(value.starts_with(text(wanted))),
+        "suffix" => Some(value.ends_with(text(wanted))),
+        "contains" => Some(value.contains(text(wanted))),
         "safeRegex" => is_full_match(wanted, value),
         _ => None,
     }

@@ -3,6 +3,7 @@
 //! Routes, weights, endpoints, timeouts and retries are read from the Envoy configuration that is generated for the proxy. The
 //! merged rules that it is generated from say which policy set a value.
 
+mod address;
 mod dataplane;
 mod endpoints;
 mod generated;
@@ -12,16 +13,17 @@ mod outbound;
 mod probes;
 mod report;
 mod request;
-mod server;
+pub(crate) mod server;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod values;
 mod verdict;
 
 pub use dataplane::dataplane;
 pub use generated::MeshFacts;
 pub use matching::SampleRequest;
-pub use names::{ExplainError, find_dataplane};
+pub use names::{ExplainError, find_dataplane, find_stored_service};
+pub(crate) use names::{full_name, not_found, service_name, service_names, spellings};
 pub use report::{Caveat, CaveatReason, DataplaneExplanation, RequestExplanation};
 pub use request::request;
 pub use server::{ArrivingCall, ServerSide, arrival};

@@ -29,7 +29,7 @@ pub enum ExplainError {
 }
 
 /// `name` and `name.namespace`, each also with `@location`.
-fn spellings(kri: &Kri) -> [String; 4] {
+pub(crate) fn spellings(kri: &Kri) -> [String; 4] {
     [kri.name.to_string(), namespaced_name(kri), format!("{}@{}", kri.name, location(kri)), full_name(kri)]
 }
 
@@ -38,13 +38,18 @@ fn location(kri: &Kri) -> &str {
     of_kind.into_iter().find(|(kind, _)| *kind == kri.kind).map_or(&kri.zone, |(_, location)| location)
 }
 
-fn full_name(kri: &Kri) -> String {
+pub(crate) fn full_name(kri: &Kri) -> String {
     format!("{}@{}", namespaced_name(kri), location(kri)).trim_end_matches('@').to_owned()
 }
 
 /// The name of a destination for proxies of this zone.
-pub(super) fn service_name(service: &Destination) -> String {
+pub(crate) fn service_name(service: &Destination) -> String {
     if is_local_service(service) { namespaced_name(&service.kri) } else { full_name(&service.kri) }
+}
+
+/// The names that the DNS of Kubernetes resolves in all namespaces.
+pub(super) fn cluster_names(name: &str, namespace: &str) -> [String; 3] {
+    ["", ".svc", ".svc.cluster.local"].map(|suffix| format!("{name}.{namespace}{suffix}"))
 }
 
 fn is_local_service(service: &Destination) -> bool {
@@ -57,12 +62,15 @@ impl ExplainedService {
     }
 }
 
-pub(super) fn ambiguous(name: &str, alternatives: impl Iterator<Item = String>) -> ExplainError {
-    let alternatives: Vec<_> = alternatives.take(ALTERNATIVES_MAX).collect();
-    ExplainError::Invalid(format!("{name:?} is ambiguous: use one of {}", alternatives.join(", ")))
+pub(super) fn ambiguous(name: &str, mut alternatives: impl Iterator<Item = String>) -> ExplainError {
+    let mut listed: Vec<_> = alternatives.by_ref().take(ALTERNATIVES_MAX).collect();
+    if let more @ 1.. = alternatives.count() {
+        listed.push(format!("or {more} more"));
+    }
+    ExplainError::Invalid(format!("{name:?} is ambiguous: use one of {}", listed.join(", ")))
 }
 
-fn not_found(what: &str, name: &str, known: impl Iterator<Item = String>) -> ExplainError {
+pub(crate) fn not_found(what: &str, name: &str, known: impl Iterator<Item = String>) -> ExplainError {
     let known: Vec<_> = known.collect();
     ExplainError::NotFound(format!("there is no {what} {name:?}{}", hint(name, None, known.iter().map(String::as_str))))
 }
@@ -98,6 +106,24 @@ pub fn find_dataplane<'a>(
     Err(not_found("Dataplane or workload", name, known.iter().flat_map(spellings)))
 }
 
+/// The service with this identifier or stored name, or else with `name[.namespace][@zone|@any|@external]`.
+///
+/// # Errors
+/// If there is none, or several have the name.
+pub fn find_stored_service<'a>(all: &[&'a Arc<Resource>], name: &str) -> Result<&'a Arc<Resource>, ExplainError> {
+    let wanted = Kri::parse(name).map(|kri| kri.with_section(""));
+    let is_exact = |it: &Resource| *it.key.name == *name || wanted.as_ref().is_some_and(|kri| *kri == Kri::of(it));
+    let mut found: Vec<_> = all.iter().copied().filter(|it| is_exact(it)).collect();
+    if found.is_empty() {
+        found.extend(all.iter().copied().filter(|it| spellings(&Kri::of(it)).iter().any(|own| own == name)));
+    }
+    match found[..] {
+        [] => Err(not_found("service", name, all.iter().flat_map(|it| spellings(&Kri::of(it))))),
+        [only] => Ok(only),
+        _ => Err(ambiguous(name, found.iter().map(|it| full_name(&Kri::of(it))))),
+    }
+}
+
 /// The ports that `name[:port]` means to a caller. Of several services it prefers that of its namespace, then one in its scope,
 /// then the MeshService of its zone.
 pub(super) fn find_service<'a>(
@@ -105,8 +131,9 @@ pub(super) fn find_service<'a>(
     caller: &DataplaneEntry,
     text: &str,
 ) -> Result<(&'a Destination, &'a [Port]), ExplainError> {
-    let kri = Kri::parse(text);
-    let (name, section) = text.rsplit_once(':').unwrap_or((text, kri.as_ref().map_or("", |kri| &kri.section)));
+    let (name, section) = text.rsplit_once(':').unwrap_or((text, ""));
+    let kri = Kri::parse(name);
+    let section = kri.as_ref().filter(|_| section.is_empty()).map_or(section, |kri| &kri.section);
     let service = match kri.as_ref().and_then(|kri| view.destination(kri)) {
         Some(service) => service,
         None => named_service(view, caller, name)?,
@@ -117,9 +144,20 @@ pub(super) fn find_service<'a>(
         None if section.is_empty() && !service.ports.is_empty() => Ok((service, &service.ports)),
         None => {
             let ports: Vec<_> = service.ports.iter().map(|port| port.number).collect();
-            Err(ExplainError::NotFound(format!("{name} has no port {section:?}: its ports are {ports:?}")))
+            Err(ExplainError::NotFound(format!(
+                "{} has no port {section:?}: its ports are {ports:?}",
+                service_name(service)
+            )))
         }
     }
+}
+
+/// All names and addresses of a service.
+pub(crate) fn service_names(it: &Arc<Destination>) -> Vec<String> {
+    let in_cluster = is_local_service(it) && !it.kri.namespace.is_empty();
+    let in_cluster = in_cluster.then(|| cluster_names(&it.kri.name, &it.kri.namespace));
+    [&spellings(&it.kri)[..], &[it.key.name.to_string()], &it.hostnames, &it.vips, in_cluster.as_slice().as_flattened()]
+        .concat()
 }
 
 fn named_service<'a>(
@@ -127,21 +165,16 @@ fn named_service<'a>(
     caller: &DataplaneEntry,
     name: &str,
 ) -> Result<&'a Arc<Destination>, ExplainError> {
-    let names = |it: &Arc<Destination>| {
-        let in_cluster = is_local_service(it) && !it.kri.namespace.is_empty();
-        let in_cluster = in_cluster.then(|| format!("{}.svc.cluster.local", namespaced_name(&it.kri)));
-        [&spellings(&it.kri)[..], &[it.key.name.to_string()], &it.hostnames, &it.vips, in_cluster.as_slice()].concat()
-    };
     let namespace = Kri::of(&caller.resource).namespace;
     let reachable: BTreeSet<_> = view.reachable_ports(caller).into_iter().map(|(service, _)| &service.key).collect();
     let rank = |it: &Destination| {
         (!namespace.is_empty() && it.kri.namespace == namespace, reachable.contains(&it.key), is_local_service(it))
     };
-    let mut found: Vec<_> = view.destinations().filter(|it| names(it).iter().any(|own| own == name)).collect();
+    let mut found: Vec<_> = view.destinations().filter(|it| service_names(it).iter().any(|own| own == name)).collect();
     let best = found.iter().map(|it| rank(it)).max();
     found.retain(|it| Some(rank(it)) == best);
     match found[..] {
-        [] => Err(not_found("service", name, view.destinations().flat_map(names))),
+        [] => Err(not_found("service", name, view.destinations().flat_map(service_names))),
         [only] => Ok(only),
         _ => Err(ambiguous(name, found.iter().map(|it| full_name(&it.kri)))),
     }

@@ -10,11 +10,12 @@ use xds::ResourceType;
 use xds::policies::mesh_http_route::HttpRules;
 use xds::view::{Destination, Port};
 
-use super::generated::{Configured, Fragment, address_of, clusters, text};
+use super::generated::{Configured, Fragment, address_of, clusters};
 use super::names::ExplainError;
 use super::report::{EffectiveValue, ScopeDecision};
 use super::{probes, values};
 use crate::PolicyField;
+use crate::json::text;
 
 pub(super) struct Outbound<'a> {
     pub(super) proxy: &'a Configured<'a>,

@@ -6,9 +6,10 @@ use model::registry::{MESH_CIRCUIT_BREAKER, MESH_LOAD_BALANCING_STRATEGY, MESH_R
 use serde_json::{Value, json};
 use xds::Protocol;
 
-use super::generated::{Fragment, is_http, text};
+use super::generated::{Fragment, is_http};
 use super::report::{EffectiveValue, OverriddenValue, ValueSource};
 use crate::PolicyField;
+use crate::json::text;
 
 const HTTP_OPTIONS: &str =
     "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions/commonHttpProtocolOptions";

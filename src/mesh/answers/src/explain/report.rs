@@ -41,9 +41,9 @@ pub struct ExplainedProxy {
 /// A port of a service.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ExplainedService {
-    /// `name[.namespace][@zone|@any|@external]:port`, as the parameter `to` takes it.
+    /// `name[.namespace][@zone|@any|@external]:port` or `scheme://host:port`, as the parameter `to` takes it.
     pub name: String,
-    /// The identifier of the port. For a cluster from a MeshProxyPatch, its name.
+    /// The identifier of the port. For a cluster from a MeshProxyPatch, its name. Empty for an address that is no service.
     pub kri: String,
 }
 
@@ -152,7 +152,7 @@ pub enum CaveatReason {
 pub enum RequestVerdict {
     /// It is forwarded to a workload.
     Allowed,
-    /// The server refuses the caller.
+    /// The server refuses the caller, or the passthrough of the caller refuses the destination.
     Denied,
     /// The caller has no listener for the service.
     OutOfScope,

@@ -3,24 +3,32 @@
 use model::registry::{MESH_RETRY, MESH_TCP_ROUTE, MESH_TIMEOUT};
 use serde_json::Value;
 
+use super::address::passthrough;
+use super::address::target::Target;
 use super::endpoints::Backends;
-use super::generated::{Configured, MeshFacts, clusters, is_http, text};
+use super::generated::{Configured, MeshFacts, clusters, is_http};
 use super::matching::SampleRequest;
-use super::names::{ExplainError, ambiguous, find_service};
+use super::names::ExplainError;
 use super::outbound::Outbound;
 use super::report::{EffectiveValue, ExplainedRoute, ExplainedService, RequestExplanation, RequestVerdict};
 use super::values;
 use super::verdict::CallerSide;
+use crate::json::text;
 
-/// What the zone of the Dataplane `from` knows about its request to the service `to`.
+/// What the zone of the Dataplane `from` knows about its request to the service or address `to`.
 ///
 /// # Errors
 /// If `to` is not exactly one port, or the configuration of the caller cannot be read.
 pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleRequest) -> Result<CallerSide, ExplainError> {
     let proxy = Configured::new(facts, from)?;
-    let (service, ports) = find_service(facts.view, proxy.entry, to)?;
-    let [port] = ports else {
-        return Err(ambiguous(to, ports.iter().map(|port| ExplainedService::of(service, port).name)));
+    let (service, port) = match Target::find(&proxy, to)? {
+        Target::Service(service, port) => (service, port),
+        Target::Address(address) => {
+            return Ok(CallerSide {
+                explanation: passthrough::explain(&proxy, &address, sample)?,
+                questions: [].into(),
+            });
+        }
     };
     let outbound = Outbound::new(&proxy, service, port)?;
     let mut backends = Backends::new(&proxy);

@@ -45,10 +45,11 @@ pub struct ServerSide {
 }
 
 /// An inbound, or the listener of a zone egress.
-pub(super) struct Instance<'a> {
-    pub(super) entry: &'a DataplaneEntry,
-    inbound: InboundKey,
-    service: &'a Destination,
+pub(crate) struct Instance<'a> {
+    pub(crate) entry: &'a DataplaneEntry,
+    pub(crate) inbound: InboundKey,
+    /// `None` for a call to the address of the proxy, which can also be for a port without an inbound.
+    pub(crate) service: Option<&'a Details>,
 }
 
 /// What happens to a call from another zone.
@@ -74,14 +75,14 @@ pub fn arrival(facts: MeshFacts<'_>, call: &ArrivingCall) -> ServerSide {
 }
 
 /// The proxies of this zone that take the calls to a port, by their addresses.
-pub(super) fn instances<'a>(
+pub(crate) fn instances<'a>(
     view: &'a MeshView,
     service: &'a Destination,
     port: &Port,
 ) -> BTreeMap<String, Instance<'a>> {
     let instance = |entry: &'a DataplaneEntry, address: &str, port: u16| {
         let inbound = InboundKey { address: address.into(), port: port.into() };
-        (host_port(address, port), Instance { entry, inbound, service })
+        (host_port(address, port), Instance { entry, inbound, service: Some(&service.details) })
     };
     match &service.details {
         Details::Service { .. } => view
@@ -148,7 +149,11 @@ impl ServerSide {
     }
 }
 
-impl Instance<'_> {
+impl<'a> Instance<'a> {
+    pub(super) fn at(entry: &'a DataplaneEntry, port: u16) -> Self {
+        Self { entry, inbound: InboundKey { address: entry.spec.address().into(), port: port.into() }, service: None }
+    }
+
     fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
         let (view, tls) = (facts.view, call.tls.as_ref());
         if let Some(why) = self.handshake_failure(view, tls) {
@@ -156,13 +161,17 @@ impl Instance<'_> {
         }
         let caller =
             CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
-        let Some(access) = InboundAccess::all(view, self.entry).get(&self.inbound).map(|it| it.decide(caller)) else {
+        let mut all = InboundAccess::all(view, self.entry);
+        let own = all.remove(&self.inbound);
+        let of_other_ports =
+            all.into_values().next().filter(|_| self.service.is_none()).map(InboundAccess::of_other_ports);
+        let Some(access) = own.or(of_other_ports).map(|it| it.decide(caller)) else {
             return EndpointGroup::new(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
         };
         let mut group = EndpointGroup::new(view, RequestVerdict::Denied, access.to_string());
         if access.allowed {
             (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
-            if let Details::External(spec) = &self.service.details {
+            if let Some(Details::External(spec)) = self.service {
                 let targets: Vec<_> = spec.endpoints().iter().map(|it| host_port(&it.address, it.port)).collect();
                 group.message += &format!("; the zone egress connects to {}", targets.join(", "));
             }
@@ -172,7 +181,7 @@ impl Instance<'_> {
 
     fn handshake_failure(&self, view: &MeshView, client: Option<&ClientTls>) -> Option<String> {
         let Some(id) = identity_of(view, self.entry) else {
-            let needs_one = client.is_some() || matches!(self.service.details, Details::External(_));
+            let needs_one = client.is_some() || matches!(self.service, Some(Details::External(_)));
             return needs_one.then(|| "no MeshIdentity gives this proxy a certificate".to_owned());
         };
         let client = client?;

@@ -1,17 +1,19 @@
 //! Tables of small meshes and their explanations.
 
+mod addresses;
+
 use std::sync::Arc;
 
 use model::{Key, Meta, Resource, Scope, Timestamp, registry};
 use serde_json::{Value, json};
 use xds::{MeshView, ViewSettings};
 
-use super::generated::{list, text};
 use super::{ExplainError, MeshFacts, SampleRequest, arrival, dataplane, find_dataplane, request};
+use crate::json::{list, text};
 
-const DOMAIN: &str = "spiffe://m.east.mesh.local";
+pub(crate) const DOMAIN: &str = "spiffe://m.east.mesh.local";
 
-fn resource(document: &Value) -> Arc<Resource> {
+pub(crate) fn resource(document: &Value) -> Arc<Resource> {
     let kind = registry::by_name(text(&document["type"])).unwrap();
     let labels = serde_json::from_value(document["labels"].clone()).unwrap_or_default();
     Arc::new(Resource {
@@ -22,29 +24,29 @@ fn resource(document: &Value) -> Arc<Resource> {
     })
 }
 
-fn named(kind: &str, name: &str, spec: Value) -> Value {
+pub(crate) fn named(kind: &str, name: &str, spec: Value) -> Value {
     json!({"type": kind, "name": name, "spec": spec})
 }
 
 /// The document with the field at this dotted path.
-fn with(mut document: Value, path: &str, value: Value) -> Value {
+pub(crate) fn with(mut document: Value, path: &str, value: Value) -> Value {
     *path.split('.').fold(&mut document, |parent, field| &mut parent[field]) = value;
     document
 }
 
-fn proxy(workload: &str, number: u8) -> Value {
+pub(crate) fn proxy(workload: &str, number: u8) -> Value {
     let networking = json!({"address": format!("10.0.0.{number}"), "inbound": [{"port": 8080, "protocol": "http"}],
         "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001}});
     let document = named("Dataplane", &format!("{workload}-{number}"), json!({"networking": networking}));
     with(document, "labels", json!({"kuma.io/workload": workload, "kuma.io/zone": "east"}))
 }
 
-fn zone_proxy(kind: &str) -> Value {
+pub(crate) fn zone_proxy(kind: &str) -> Value {
     let listener = json!({"type": kind, "address": "10.0.0.9", "port": 10001, "state": "Ready"});
     with(proxy("edge", 9), "spec.networking", json!({"address": "10.0.0.9", "listeners": [listener]}))
 }
 
-fn service(name: &str, number: u8, protocol: &str) -> Value {
+pub(crate) fn service(name: &str, number: u8, protocol: &str) -> Value {
     json!({"type": "MeshService", "name": name, "labels": {"kuma.io/zone": "east"},
         "spec": {"selector": {"dataplaneLabels": {"matchLabels": {"kuma.io/workload": name}}},
             "ports": [{"port": 80, "targetPort": 8080, "appProtocol": protocol}],
@@ -68,7 +70,7 @@ fn inbound(kind: &str, name: &str, conf: Value) -> Value {
     named(kind, name, json!({"rules": [{"default": conf}]}))
 }
 
-fn permission(name: &str, list: &str, path: &str) -> Value {
+pub(crate) fn permission(name: &str, list: &str, path: &str) -> Value {
     inbound(
         "MeshTrafficPermission",
         name,
@@ -97,7 +99,7 @@ fn split(weights: &[(&str, u32)]) -> Value {
 }
 
 /// Asks about a mesh with default policies in which `web-1` may call `api`. The documents add and replace resources.
-fn ask<T>(documents: &[Value], question: impl FnOnce(MeshFacts<'_>) -> T) -> T {
+pub(crate) fn ask<T>(documents: &[Value], question: impl FnOnce(MeshFacts<'_>) -> T) -> T {
     let defaults = model::defaults::mesh_policies("m", &[]).into_iter();
     let defaults =
         defaults.map(|(kind, name, spec)| named(kind.name, &name, serde_json::from_str(spec.json()).unwrap()));
@@ -105,8 +107,12 @@ fn ask<T>(documents: &[Value], question: impl FnOnce(MeshFacts<'_>) -> T) -> T {
     let base = [named("Mesh", "m", json!({})), proxy("web", 1), proxy("api", 2), service("api", 2, "http")];
     let all = defaults.chain(security).chain(base).chain(documents.to_vec()).map(|it| resource(&it));
     let all: std::collections::BTreeMap<_, _> = all.map(|it| (it.key.clone(), it)).collect();
-    let view =
-        MeshView::build("m", all.values(), &Arc::new(ViewSettings { zone: "east".into(), ..Default::default() }));
+    let kubernetes = all.values().any(|it| it.label(model::labels::SERVICE_ACCOUNT).is_some());
+    let view = MeshView::build(
+        "m",
+        all.values(),
+        &Arc::new(ViewSettings { zone: "east".into(), kubernetes, ..Default::default() }),
+    );
     question(MeshFacts { view: &view, metadata: &|_| Default::default(), caveats: &|_| Vec::new() })
 }
 

@@ -8,9 +8,9 @@ use policy::merge::{Strategy, merge, strategy};
 use policy::{InboundRule, Policy, ProxyConf, ResourceRule};
 use serde_json::{Value, json};
 
-use super::generated::list;
 use super::report::{EffectiveValue, OverriddenValue, ValueSource};
 use crate::PolicyField;
+use crate::json::list;
 
 /// One of the confs that were merged.
 struct Item<'a> {

@@ -5,17 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::kinds::dataplane::ListenerType;
-use model::kinds::matches::{Match, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
-use model::labels::{NAMESPACE, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
-use xds::view::{DataplaneEntry, Details};
+use xds::view::Details;
 use xds::{MeshView, Touched};
 
 use super::{CallChange, Excerpt, wording};
 use crate::access::{AccessDecision, CallerIdentity, InboundAccess, identity_of};
+use crate::callers::{WITHOUT_PROXY, is_zone_proxy, matches, named_ids, workload};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Caller {
@@ -34,15 +32,9 @@ struct Servers {
 
 /// The calls that become denied, and those that become allowed.
 pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> [Excerpt<CallChange>; 2] {
-    let has = |kinds: [model::Kind; 2]| changes.iter().any(|change| kinds.contains(&change.key.kind));
-    let may_change_ids = has([MESH_IDENTITY, DATAPLANE]);
-    if !may_change_ids && !has([MESH_TLS, MESH_TRAFFIC_PERMISSION]) {
-        return [Excerpt::of([]), Excerpt::of([])];
-    }
-    let callers = callers(views, may_change_ids);
-    let has_new_id = callers.iter().any(|caller| caller.ids[0] != caller.ids[1]);
+    let (callers, servers) = candidates(views, changes, touched);
     let mut found = BTreeMap::<_, BTreeSet<String>>::new();
-    for servers in servers(views, if has_new_id { &Touched::All } else { touched }) {
+    for servers in servers {
         for (decision, callers) in servers.new_decisions(&callers) {
             found.entry((callers, decision)).or_default().extend(servers.names.iter().cloned());
         }
@@ -56,6 +48,32 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
             decision,
         }))
     })
+}
+
+/// Whether a call is allowed in the first view and denied in the second. They differ by `changes`, which affect `touched`.
+pub fn denies_calls(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> bool {
+    let (callers, servers) = candidates(views, changes, touched);
+    servers.iter().any(|servers| servers.new_decisions(&callers).keys().any(|decision| !decision.allowed))
+}
+
+/// The callers and servers between which a decision can change.
+fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (BTreeSet<Caller>, Vec<Servers>) {
+    let has = |kind: model::Kind| changes.iter().any(|change| change.key.kind == kind);
+    // Identities and policies select a Dataplane by its labels, and by its inbounds and listeners.
+    let is_selected_alike = |name: &str| {
+        let [Some(old), Some(new)] = views.map(|view| view.dataplane(name)) else { return true };
+        old.labels == new.labels
+            && old.spec.inbounds() == new.spec.inbounds()
+            && !new.spec.has_listener(ListenerType::ZoneEgress)
+    };
+    let may_change_ids =
+        has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !is_selected_alike(&it.key.name));
+    if !may_change_ids && !has(MESH_TLS) && !has(MESH_TRAFFIC_PERMISSION) {
+        return Default::default();
+    }
+    let callers = callers(views, may_change_ids);
+    let has_new_id = callers.iter().any(|caller| caller.ids[0] != caller.ids[1]);
+    (callers, servers(views, if has_new_id { &Touched::All } else { touched }))
 }
 
 impl Servers {
@@ -89,9 +107,7 @@ fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Ca
             others.extend(spiffe_ids.iter().cloned());
         }
     }
-    for id in matches([before, after]).flat_map(|wanted| &wanted.spiffe_id) {
-        others.insert(if id.kind == SpiffeMatchType::Prefix { format!("{}*", id.value) } else { id.value.clone() });
-    }
+    others.extend(named_ids([before, after]));
     for id in callers.iter().flat_map(|caller| &caller.ids).flatten() {
         others.remove(id);
     }
@@ -100,19 +116,8 @@ fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Ca
         ids: [Some(id.clone()), Some(id.clone())],
         name: id,
     }));
-    callers.insert(Caller { is_foreign: true, name: "clients without a proxy".to_owned(), ids: [None, None] });
+    callers.insert(Caller { is_foreign: true, name: WITHOUT_PROXY.to_owned(), ids: [None, None] });
     callers
-}
-
-fn is_zone_proxy(entry: &DataplaneEntry) -> bool {
-    let types = [ListenerType::ZoneIngress, ListenerType::ZoneEgress];
-    entry.spec.inbounds().is_empty() && types.into_iter().any(|ty| entry.spec.has_listener(ty))
-}
-
-fn matches(views: [&MeshView; 2]) -> impl Iterator<Item = &Match> {
-    let permissions = views.into_iter().flat_map(|view| view.of_kind(MESH_TRAFFIC_PERMISSION));
-    let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
-    rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
 }
 
 /// The inbounds and egress listeners that these proxies have in both views.
@@ -156,12 +161,4 @@ fn services_by_inbound(views @ [_, view]: [&MeshView; 2]) -> BTreeMap<(&str, u32
         }
     }
     found
-}
-
-fn workload(entry: &DataplaneEntry) -> String {
-    match (entry.labels.get(WORKLOAD), entry.labels.get(NAMESPACE)) {
-        (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
-        (Some(workload), None) => workload.clone(),
-        (None, _) => entry.name().to_string(),
-    }
 }

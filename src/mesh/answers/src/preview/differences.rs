@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use model::Kri;
 use serde_json::{Map, Value, json};
 use xds::json::JsonError;
 use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
 
 use super::{ConfigDifference, Excerpt, FieldChange, ProxyGroup, field_changes, routes, wording};
+use crate::json::list;
 
 /// Where one difference occurs.
 #[derive(Default)]
@@ -80,6 +82,10 @@ impl<'a> Differences<'a> {
         let whole = |suffix: &str| Ok(vec![(format!("{}{suffix}", wording::noun(ty)), FieldChange::default())]);
         let (before, after) = match pair {
             _ if matches!(ty, ResourceType::Secret | ResourceType::ExtensionConfig) => return whole(" changed"),
+            // A proxy can have thousands of outbounds, whose access logs and headers name it.
+            [Some(old), Some(new)] if old.resource == new.resource && Kri::parse(&new.resource.name).is_some() => {
+                return whole(" has the new address or labels of the proxy");
+            }
             [Some(before), Some(after)] => (before, after),
             [None, _] => return whole(" added"),
             [_, None] => return whole(" removed"),
@@ -132,8 +138,8 @@ impl<'a> Differences<'a> {
 /// The priority and weights of each endpoint, by its address and port.
 fn by_address(assignment: &Value) -> Value {
     let mut all = Map::new();
-    for group in assignment["endpoints"].as_array().into_iter().flatten() {
-        for endpoint in group["lbEndpoints"].as_array().into_iter().flatten() {
+    for group in list(&assignment["endpoints"]) {
+        for endpoint in list(&group["lbEndpoints"]) {
             let socket = &endpoint["endpoint"]["address"]["socketAddress"];
             let [weight, of_group] = [endpoint, group].map(|it| it["loadBalancingWeight"].as_u64().unwrap_or(1));
             let mut text =

@@ -11,6 +11,7 @@ mod proxies;
 mod routes;
 mod wording;
 
+pub use calls::denies_calls;
 pub use effect::{CallChange, ConfigDifference, Excerpt, MeshEffect, ProxyGroup};
 pub use fields::{FieldChange, field_changes};
 pub use proxies::{MeshComparison, compare};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
-use model::registry::MESH_EXTERNAL_SERVICE;
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
 use model::{Change, Unapplied};
 use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
@@ -36,7 +36,7 @@ struct ComparedProxy {
 }
 
 impl ComparedProxy {
-    fn generate(&mut self, side: usize, view: &MeshView) {
+    fn identify(&mut self, view: &MeshView) {
         let entry = view.dataplane(&self.inputs.dataplane).filter(|entry| view.gets_certificate(entry));
         match entry.map(|entry| WorkloadIdentity::named(view, entry)) {
             None => self.inputs.identity = None,
@@ -46,6 +46,9 @@ impl ComparedProxy {
             // A proxy also keeps its certificate while its MeshIdentity is not ready.
             Some(_) => {}
         }
+    }
+
+    fn generate(&mut self, side: usize, view: &MeshView) {
         self.identities[side].clone_from(&self.inputs.identity);
         self.configs[side] = generate(view, &self.inputs, &mut self.cache);
     }
@@ -85,16 +88,26 @@ pub fn compare(
     let views = [before, &after];
     let all: BTreeSet<&str> = views.into_iter().flat_map(MeshView::dataplanes).map(|entry| &**entry.name()).collect();
     let names: Vec<_> = all.iter().copied().filter(|name| touched.contains(name)).collect();
+    let held = || changes.iter().map(|change| &change.key).filter(|key| MeshView::holds(before.mesh(), key));
+    let is_of_services = held().all(|key| key.kind == DATAPLANE || key.kind.is_destination);
+    let written: BTreeSet<_> = held().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
+    let is_only_caller = |name: &str| is_of_services && !written.contains(name);
     let proxy = |name: &&str| ComparedProxy {
         inputs: ProxyInputs::new(name, metadata(name)),
-        cache: ProxyCache::default(),
+        cache: if is_only_caller(name) { ProxyCache::without_own_parts() } else { ProxyCache::default() },
         identities: [None, None],
         configs: [None, None],
     };
     let mut proxies: Vec<_> = names.iter().map(proxy).collect();
+    let changes_identities = held().any(|key| key.kind == MESH_IDENTITY);
     // One view after the other: a shared part is dropped with its last user.
     for (side, view) in views.into_iter().enumerate() {
-        proxies.iter_mut().for_each(|proxy| proxy.generate(side, view));
+        for proxy in &mut proxies {
+            if side == 0 || changes_identities || written.contains(&*proxy.inputs.dataplane) {
+                proxy.identify(view);
+            }
+            proxy.generate(side, view);
+        }
     }
     let secrets = views.map(secrets_of);
     let mut differences = Differences::new(&secrets);

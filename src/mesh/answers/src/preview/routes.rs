@@ -8,6 +8,7 @@ use xds::Redactor;
 
 use super::fields::{redacted, shortened_value};
 use super::{FieldChange, wording};
+use crate::json::list;
 
 /// Moves those that only one of two listeners has into `found`, each with the name of its setting.
 pub(super) fn take_unpaired(pair: [&mut Value; 2], secrets: &[Redactor], found: &mut Vec<(String, FieldChange)>) {
@@ -64,7 +65,8 @@ fn route(route: &Value) -> String {
     let mut text = path.map_or_else(|| format!("{}*", wanted["prefix"].as_str().unwrap_or_default()), str::to_owned);
     // Routes have a copy without retries for the other methods.
     let is_for_retries = |it: &Value| it["name"] == ":method" && it["invertMatch"] == true;
-    for condition in items(&wanted["headers"]).chain(items(&wanted["queryParameters"])).filter(|it| !is_for_retries(it))
+    for condition in
+        list(&wanted["headers"]).iter().chain(list(&wanted["queryParameters"])).filter(|it| !is_for_retries(it))
     {
         text += &format!(" if {}", condition["name"].as_str().unwrap_or_default());
         text +=
@@ -74,7 +76,8 @@ fn route(route: &Value) -> String {
         let name = name.as_str().unwrap_or_default();
         Kri::parse(name).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))
     };
-    let weighted = items(&action["weightedClusters"]["clusters"])
+    let weighted = list(&action["weightedClusters"]["clusters"])
+        .iter()
         .map(|it| format!("{} (weight {})", backend(&it["name"]), it["weight"]));
     let backends: Vec<_> = weighted.chain(action.get("cluster").map(backend)).collect();
     match route["directResponse"].get("status") {
@@ -94,15 +97,14 @@ fn filter_chain(chain: &Value) -> String {
         None => "all protocols",
     };
     // A list of several addresses is compared item by item.
-    let hosts = items(&wanted["serverNames"]).chain(
-        items(&wanted["prefixRanges"]).map(|it| &it["addressPrefix"]).filter(|_| wanted["prefixRanges"][1].is_null()),
+    let hosts = list(&wanted["serverNames"]).iter().chain(
+        list(&wanted["prefixRanges"])
+            .iter()
+            .map(|it| &it["addressPrefix"])
+            .filter(|_| wanted["prefixRanges"][1].is_null()),
     );
     let mut text = format!("for {protocol}");
     text.extend(hosts.filter_map(Value::as_str).map(|host| format!(" to {host}")));
     text.extend(wanted.get("destinationPort").map(|port| format!(" on port {port}")));
     text
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }

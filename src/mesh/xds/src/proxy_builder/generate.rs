@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::assemble::{Keyed, ProxyParts};
+use super::assemble::{EncodedPart, Keyed, ProxyParts};
 use super::base_resources::pod_table;
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
@@ -19,7 +19,8 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     }
     let mut last = cache.last.as_mut().filter(|last| last.is_of(view, inputs, entry));
     let proxy = ProxyContext::derive(view, inputs, entry, last.as_deref_mut());
-    let parts = proxy.parts(last.as_deref());
+    let omits_own = cache.omits_own_parts && !proxy.depends_on_others() && proxy.patches.is_none();
+    let parts = proxy.parts(last.as_deref(), omits_own);
     let config = parts.assemble(&proxy, cache.last.as_ref().map(|last| &last.config));
     cache.last = Some(Last::new(proxy, parts, Arc::clone(&config)));
     Some(config)
@@ -27,7 +28,8 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 
 impl ProxyContext<'_> {
     /// `last` is for the same Dataplane and metadata.
-    fn parts(&self, last: Option<&Last>) -> ProxyParts {
+    fn parts(&self, last: Option<&Last>, omits_own: bool) -> ProxyParts {
+        let own = |part: fn(&Self) -> EncodedPart| if omits_own { Arc::default() } else { Arc::new(part(self)) };
         let (former, shared) = (last.map(|last| &last.parts), self.shared());
         let with_same_admin = last.filter(|last| is_same(last.inputs.admin.as_ref(), self.inputs.admin.as_ref()));
         let with_same_secrets = with_same_admin.filter(|last| {
@@ -35,7 +37,7 @@ impl ProxyContext<'_> {
                 && Arc::ptr_eq(&last.trusted_cas, self.view.trusted_cas())
         });
         let base =
-            Keyed::renew(with_same_admin.map(|last| &last.parts.base), self.base_key(), |_| Arc::new(self.base_part()));
+            Keyed::renew(with_same_admin.map(|last| &last.parts.base), self.base_key(), |_| own(Self::base_part));
         let outbounds =
             Keyed::renew(former.map(|it| &it.outbounds), self.outbounds_key(), |key| self.outbound_part(key));
         ProxyParts {
@@ -50,8 +52,7 @@ impl ProxyContext<'_> {
             documents: Keyed::renew(former.map(|it| &it.documents), self.documents_key(), |key| {
                 shared.documents.get_or_make(key, || self.documents_part())
             }),
-            secrets: with_same_secrets
-                .map_or_else(|| Arc::new(self.secret_part()), |last| Arc::clone(&last.parts.secrets)),
+            secrets: with_same_secrets.map_or_else(|| own(Self::secret_part), |last| Arc::clone(&last.parts.secrets)),
             // Listeners that patches add to the base part can use the clusters of outbounds.
             endpoints: self.outbound_endpoints(
                 &outbounds.part.shared.all.eds,

@@ -21,6 +21,15 @@ use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 #[derive(Debug, Default)]
 pub struct ProxyCache {
     pub(super) last: Option<Last>,
+    pub(super) omits_own_parts: bool,
+}
+
+impl ProxyCache {
+    /// For comparing two views that differ only in services and in other Dataplanes. Its configurations lack the parts that are
+    /// neither shared nor depend on those, so they must not be served.
+    pub fn without_own_parts() -> Self {
+        Self { last: None, omits_own_parts: true }
+    }
 }
 
 /// A proxy may see no change for hours, so it has only weak references to what is as large as the mesh.

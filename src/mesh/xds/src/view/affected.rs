@@ -49,6 +49,15 @@ struct Search<'a> {
     searches: usize,
 }
 
+impl MeshView {
+    /// The proxies that can have a cluster for one of these destinations.
+    pub fn users_of(&self, destinations: &BTreeSet<Kri>) -> Touched {
+        let mut users = Touched::default();
+        Search { view: self, searches: 0 }.touch_users(destinations, &mut users);
+        users
+    }
+}
+
 impl Search<'_> {
     /// Marks the proxies that have a cluster for one of these destinations, also as the backend of a route.
     fn touch_users(&mut self, destinations: &BTreeSet<Kri>, touched: &mut Touched) {

@@ -71,7 +71,7 @@ impl Destination {
     ///
     /// # Errors
     /// When its spec has the wrong type.
-    pub(super) fn read(resource: &Arc<Resource>) -> Result<Self, String> {
+    pub fn read(resource: &Arc<Resource>) -> Result<Self, String> {
         let kind = resource.key.kind;
         let read = if kind == registry::MESH_SERVICE {
             service(resource)

@@ -95,7 +95,6 @@ pub struct PortEndpoints {
     pub endpoints: Arc<EndpointSet>,
     /// Endpoints in this zone that have a sidecar. A zone ingress forwards mTLS to them.
     pub local: Arc<EndpointSet>,
-    number: u16,
 }
 
 /// The endpoints of a destination, by port.
@@ -109,11 +108,6 @@ impl DestinationEndpoints {
     pub fn port(&self, section: &str) -> Option<&Arc<PortEndpoints>> {
         self.ports.iter().find(|resolved| *resolved.port.kri.section == *section)
     }
-
-    /// What a port of a MeshMultiZoneService leads to in this member. One without a name selects by its number.
-    fn member_port(&self, section: &str) -> Option<&Arc<PortEndpoints>> {
-        self.port(section).or_else(|| self.ports.iter().find(|resolved| section.parse() == Ok(resolved.number)))
-    }
 }
 
 impl MeshView {
@@ -124,7 +118,7 @@ impl MeshView {
         let remote = LazyCell::new(|| EndpointSet::new(self.remote_endpoints(destination), &self.settings));
         let (members, member_ids) = self.members(destination);
         let ports = destination.ports.iter().map(|port| {
-            let (kri, number) = (destination.port_kri(port), port.number);
+            let kri = destination.port_kri(port);
             let (spiffe_ids, endpoints, local) = match &destination.details {
                 Details::Service { tls_ready, spiffe_ids, .. } if destination.is_local => {
                     let ids = tls_ready.then(|| Arc::clone(spiffe_ids));
@@ -143,7 +137,7 @@ impl MeshView {
                 Details::MultiZone(_) => {
                     let (mut endpoints, mut local) = (Vec::new(), Vec::new());
                     for (member, is_available) in &members {
-                        let Some(port) = member.member_port(&port.section) else { continue };
+                        let Some(port) = self.port_of(member, &port.section) else { continue };
                         let ranked = |it: &Endpoint| Endpoint {
                             is_last_resort: it.is_last_resort || !is_available,
                             ..it.clone()
@@ -158,7 +152,7 @@ impl MeshView {
                     )
                 }
             };
-            let mut of_members = members.iter().filter_map(|(member, _)| member.member_port(&port.section));
+            let mut of_members = members.iter().filter_map(|(member, _)| self.port_of(member, &port.section));
             let has_plaintext =
                 of_members.any(|it| it.port.has_plaintext) || !self.plaintext_pods(destination, port).is_empty();
             let proxies_serve_http = !has_plaintext && self.proxies_serve_http(destination, port);
@@ -167,7 +161,7 @@ impl MeshView {
             let port = DestinationPort { kri, protocol: port.protocol, has_plaintext, spiffe_ids };
             let client_hash =
                 digest((&port.kri, port.protocol, &port.spiffe_ids, has_plaintext, proxies_serve_http, balancing));
-            Arc::new(PortEndpoints { port, proxies_serve_http, routing, client_hash, endpoints, local, number })
+            Arc::new(PortEndpoints { port, proxies_serve_http, routing, client_hash, endpoints, local })
         });
         DestinationEndpoints { ports: ports.collect() }
     }
@@ -183,7 +177,7 @@ impl MeshView {
             Details::External(_) => true,
             Details::MultiZone(members) => members
                 .iter()
-                .filter_map(|kri| self.endpoints_of(&self.destinations.by_kri(kri)?.key)?.member_port(&port.section))
+                .filter_map(|kri| self.port_of(self.destination(kri)?, &port.section))
                 .all(|port| port.proxies_serve_http),
         }
     }
@@ -249,7 +243,7 @@ impl MeshView {
     }
 
     /// For a MeshMultiZoneService: the members that may answer, whether each is available, and the SPIFFE IDs of all members.
-    fn members(&self, destination: &Destination) -> (Vec<(&DestinationEndpoints, bool)>, Arc<BTreeSet<String>>) {
+    fn members(&self, destination: &Destination) -> (Vec<(&Destination, bool)>, Arc<BTreeSet<String>>) {
         let Details::MultiZone(selected) = &destination.details else { return Default::default() };
         let (mut called, mut ids) = (Vec::new(), BTreeSet::new());
         for member in selected.iter().filter_map(|kri| self.destinations.by_kri(kri)) {
@@ -261,7 +255,7 @@ impl MeshView {
             let has_plaintext = endpoints.is_some_and(|it| it.ports.iter().any(|it| it.port.has_plaintext));
             let lacks_identity =
                 member.is_local && !has_plaintext && spiffe_ids.is_empty() && !self.identities.is_empty();
-            called.extend(endpoints.map(|endpoints| (endpoints, *available && !lacks_identity)));
+            called.extend(endpoints.map(|_| (&**member, *available && !lacks_identity)));
         }
         (called, Arc::new(ids))
     }

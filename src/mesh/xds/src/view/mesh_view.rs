@@ -181,9 +181,11 @@ impl MeshView {
     /// A port with its endpoints. The section may be the name or number of the port, or empty if there is
     /// only one.
     pub fn port(&self, kri: &Kri) -> Option<&Arc<PortEndpoints>> {
-        let destination = self.destination(kri)?;
-        let port = destination.port(&kri.section)?;
-        self.destination_endpoints.get(&destination.key)?.port(&port.section)
+        self.port_of(self.destination(kri)?, &kri.section)
+    }
+
+    pub(super) fn port_of(&self, destination: &Destination, section: &str) -> Option<&Arc<PortEndpoints>> {
+        self.endpoints_of(&destination.key)?.port(&destination.port(section)?.section)
     }
 
     /// The MeshIdentity that applies to a dataplane, ready or not.

@@ -3,6 +3,7 @@
 
 mod cost;
 mod listed;
+mod reasons;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

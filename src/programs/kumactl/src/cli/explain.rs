@@ -22,7 +22,7 @@ pub(crate) enum ExplainCommand {
         /// the caller, a Dataplane or a workload: `name[.namespace][@zone]`
         #[arg(long, value_name = "CALLER")]
         from: String,
-        /// the service: `name[.namespace][@zone|@any|@external][:port]`, or a hostname
+        /// a service (`name[.namespace][@zone|@any|@external][:port]`, or its hostname), `IP:port`, or `https://host`
         #[arg(long, value_name = "SERVICE")]
         to: String,
         /// the HTTP method

@@ -71,7 +71,8 @@ impl MeshView {
         select_endpoints(found.collect(), |(entry, _)| entry.presence())
     }
 
-    pub(in crate::view) fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
+    /// The dataplanes that a selector matches, ready or not.
+    pub fn selected_dataplanes(&self, selector: &MeshServiceSelector) -> Vec<&Arc<DataplaneEntry>> {
         if let Some(reference) = selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
             return self.dataplanes.get(&reference.name).into_iter().collect();
         }

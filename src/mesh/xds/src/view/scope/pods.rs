@@ -57,6 +57,13 @@ impl PodTable {
 }
 
 impl MeshView {
+    /// The SPIFFE IDs that the table of a caller has for an address; `None` if it lacks the Pod, or the port bypasses its sidecar.
+    pub fn ids_of_pod(&self, caller: &DataplaneEntry, address: IpAddr, port: u16) -> Option<BTreeSet<String>> {
+        let table = self.reachable_pods(caller, policy::Shadow::Excluded);
+        let pod = table.shards[shard_of(address)].0.iter().find(|pod| pod.address == address)?;
+        (!pod.excluded_ports.contains(&port)).then(|| pod.spiffe_ids.clone())
+    }
+
     pub(super) fn table_of_all_pods(&self) -> Arc<PodTable> {
         Arc::clone(self.pods.table.get_or_init(|| PodTable::of(self.pods.by_dataplane.values())))
     }

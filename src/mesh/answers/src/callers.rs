@@ -1,0 +1,36 @@
+//! The possible callers in a mesh, and their names.
+
+use model::kinds::dataplane::ListenerType;
+use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
+use model::labels::{NAMESPACE, WORKLOAD};
+use model::registry::MESH_TRAFFIC_PERMISSION;
+use xds::MeshView;
+use xds::view::DataplaneEntry;
+
+pub(crate) const WITHOUT_PROXY: &str = "clients without a proxy";
+
+/// The identities in permissions. A prefix ends in `*`.
+pub(crate) fn named_ids<const N: usize>(views: [&MeshView; N]) -> impl Iterator<Item = String> {
+    let ids = matches(views).flat_map(|wanted| &wanted.spiffe_id);
+    ids.map(|id| if id.kind == SpiffeMatchType::Prefix { format!("{}*", id.value) } else { id.value.clone() })
+}
+
+pub(crate) fn is_zone_proxy(entry: &DataplaneEntry) -> bool {
+    let types = [ListenerType::ZoneIngress, ListenerType::ZoneEgress];
+    entry.spec.inbounds().is_empty() && types.into_iter().any(|ty| entry.spec.has_listener(ty))
+}
+
+pub(crate) fn matches<const N: usize>(views: [&MeshView; N]) -> impl Iterator<Item = &Match> {
+    let permissions = views.into_iter().flat_map(|view| view.of_kind(MESH_TRAFFIC_PERMISSION));
+    let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
+    rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
+}
+
+pub(crate) fn workload(entry: &DataplaneEntry) -> String {
+    match (entry.labels.get(WORKLOAD), entry.labels.get(NAMESPACE)) {
+        (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
+        (Some(workload), None) => workload.clone(),
+        (None, _) => entry.name().to_string(),
+    }
+}

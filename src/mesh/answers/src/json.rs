@@ -1,0 +1,13 @@
+//! Reads the JSON of Envoy resources, which leaves out empty fields.
+
+use serde_json::Value;
+
+/// The items of an array; none for other values.
+pub(crate) fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The text of a string; empty for other values.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
