@@ -1,6 +1,6 @@
 //! The impact of a write beyond acknowledgements: affected proxies that are offline, and what it leaves unapplied.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::{Change, Key, UnappliedReason, registry};
@@ -31,6 +31,10 @@ pub(crate) struct Impact {
     pub(crate) unapplied: BTreeSet<UnappliedStatus>,
     /// The same for warnings.
     pub(crate) warnings: BTreeSet<UnappliedStatus>,
+    /// Whether calls that were allowed before the write are now denied. Connections that are open keep the old permissions until
+    /// their server has drained them.
+    #[serde(rename = "deniesCalls", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) denies_calls: bool,
     /// Whether it covers all resources, because those of the write are unknown or too many.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unfiltered: bool,
@@ -65,11 +69,13 @@ impl Impact {
         let changes = keys.iter().filter_map(|key| written::last_change(&state, key, state.revision()));
         let undo: Vec<_> = changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect();
         let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
+        let mut denies_calls = false;
         for (view, _) in state.of_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
             let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
             if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
                 let before;
                 (before, touched) = view.fold(&undo);
+                denies_calls = denies_calls || has_denied_calls(&state, &view, &undo);
                 if !list.items.is_empty() {
                     caused.extend(new_errors(&before, &view));
                 }
@@ -86,7 +92,16 @@ impl Impact {
         let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
         let outages = Outages::of(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
         let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
-        Self { online, offline: affected, disconnected_pods, outages, unapplied, warnings, unfiltered: keys.is_empty() }
+        Self {
+            online,
+            offline: affected,
+            disconnected_pods,
+            outages,
+            unapplied,
+            warnings,
+            denies_calls,
+            unfiltered: keys.is_empty(),
+        }
     }
 
     /// Whether the write is in effect, apart from proxies that have not acknowledged it.
@@ -98,6 +113,7 @@ impl Impact {
     /// Adds the report of another replica. A proxy is offline if it is connected to none.
     pub(crate) fn add_replica(&mut self, other: Self) {
         self.online = self.online.saturating_add(other.online);
+        self.denies_calls |= other.denies_calls;
         self.offline.retain(|proxy| other.offline.contains(proxy));
         self.disconnected_pods.retain(|proxy| other.offline.contains(proxy));
         self.outages.add_replica(&other.outages);
@@ -109,6 +125,7 @@ impl Impact {
     pub(crate) fn add_zone(&mut self, zone: &str, other: Self) {
         let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
         self.online = self.online.saturating_add(other.online);
+        self.denies_calls |= other.denies_calls;
         let of_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
         self.offline.extend(other.offline.into_iter().map(of_zone));
         self.disconnected_pods.extend(other.disconnected_pods.into_iter().map(of_zone));
@@ -125,6 +142,27 @@ impl Impact {
             self.warnings.retain(|item| names_any(item, keys));
         }
     }
+}
+
+/// Later permissions are undone too: of two writes that deny the same call, neither makes a difference alone.
+fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> bool {
+    let is_permission = |it: &&Change| [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&it.key.kind);
+    let own = undo.iter().filter(is_permission).filter_map(|it| written::last_change(state, &it.key, state.revision()));
+    let first = own.map(|(revision, _)| revision).min().unwrap_or(state.revision());
+    let later =
+        state.recent_batches().take_while(|batch| batch.revision > first).flat_map(|batch| batch.changes.iter());
+    let mut former = BTreeMap::new();
+    // The newest change comes first, so the oldest version stays.
+    former.extend(later.filter(is_permission).map(|it| (&it.key, &it.before)));
+    former.extend(undo.iter().map(|it| (&it.key, &it.after)));
+    let undo = former.into_iter().map(|(key, it)| Change {
+        key: key.clone(),
+        before: view.resource(key).cloned(),
+        after: it.clone(),
+    });
+    let undo: Vec<_> = undo.collect();
+    let (before, touched) = view.fold(&undo);
+    answers::preview::denies_calls([&before, view], &undo, &touched)
 }
 
 /// The errors of a view whose resource did not have that reason before.

@@ -13,6 +13,7 @@ use crate::world::{SOON, World, allow, allow_all};
 
 const DIFF: &[&str] = &["diff", "-f", "-"];
 const DELETE: &[&str] = &["diff", "--delete", "-"];
+const OPEN: &str = "connections that are already open";
 
 /// Waits until the insights of so many proxies are stored.
 async fn until_online(control_plane: &ControlPlaneProcess, count: u64) -> Result<()> {
@@ -62,6 +63,24 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
     expect(kumactl, &["diff", "-f", dir, "-o", "json"], none, 0, "\"complete\": true").await
 }
 
+#[tokio::test]
+async fn diff_and_wait_name_open_connections_only_if_calls_become_denied() -> Result<()> {
+    let world = World::permitted("24h").await?;
+    let kumactl = &Kumactl::of(&world.sandbox, &world.control_plane).await?;
+    let permission = |list: &str, name: &str| {
+        let id = json!({"spiffeID": {"type": "Exact", "value": "spiffe://default.default.mesh.local/workload/client"}});
+        resource("MeshTrafficPermission", name, json!({"rules": [{"default": {list: [id]}}]})).to_string()
+    };
+    let twice = [permission("deny", "a"), permission("deny", "b")].join("\n---\n");
+    for (input, notes) in [(permission("allow", "a"), 0), (twice, 1), (permission("deny", "c"), 0)] {
+        for command in [DIFF, &["apply", "-f", "-", "--wait"]] {
+            let (_, out, err) = kumactl.run(command, &input).await?;
+            ensure!(err.is_empty() && out.matches(OPEN).count() == notes, "{command:?} {input}: {out}{err}");
+        }
+    }
+    world.client.call_until(SOON, |status, _| status == 403).await.map(drop)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
@@ -75,6 +94,8 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
     expect(kumactl, &["apply", "-f", "-", "--wait"], permission, 0, "has reached all").await?;
     zones.clients[0].call_until(SOON, |status, _| status == 200).await?;
     expect(kumactl, DIFF, permission, 0, "is unchanged").await?;
+    expect(kumactl, &["apply", "-f", "-", "--wait"], &allow("Exact", &format!("{id}-2")), 0, OPEN).await?;
+    expect(kumactl, &["apply", "-f", "-", "--wait"], permission, 0, "has reached").await?;
 
     let pem = rcgen::generate_simple_self_signed(["bank".to_owned()])?.cert.pem();
     let tls = json!({"enabled": true, "verification": {"caCert": {"type": "InsecureInline", "insecureInline": {"value": pem}}}});

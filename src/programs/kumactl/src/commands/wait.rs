@@ -18,6 +18,10 @@ const REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Pause between two requests.
 const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 
+/// What still passes after calls become denied. Envoy keeps the filters of a connection until it has drained it.
+pub(super) const OPEN_CONNECTIONS: &str = "note: connections that are already open can keep their old permissions, for at most the \
+    drain time of their server\n(kuma-dp --drain-time, 30s by default): TCP for all data, HTTP for the requests that start before its next response";
+
 /// Why the wait failed. Scripts distinguish the reasons by the exit code.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotEverywhere {
@@ -59,15 +63,19 @@ pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Clie
 
 async fn for_all(queries: Vec<String>, flags: &WaitFlags, client: &Client) -> Result<()> {
     let deadline = Instant::now() + flags.timeout;
+    let mut denies_calls = false;
     for query in queries {
-        println!("{}", until_everywhere(&query, deadline, flags, client).await?);
+        denies_calls |= until_everywhere(&query, deadline, flags, client).await?;
+    }
+    if denies_calls {
+        println!("{OPEN_CONNECTIONS}");
     }
     Ok(())
 }
 
-/// Waits until the write in `query` is in effect, and says so.
-async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, client: &Client) -> Result<String> {
-    let (started, mut unapplied_since) = (Instant::now(), None);
+/// Waits until the write in `query` is in effect, and says so. Returns whether it denies calls.
+async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, client: &Client) -> Result<bool> {
+    let (started, mut unapplied_since, mut denies_calls) = (Instant::now(), None, false);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
         // The first requests are short: an error can be the reason why proxies do not answer.
@@ -81,10 +89,14 @@ async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, cli
             Verdict::NotYet(format!("{:#}", answer.error()))
         } else {
             let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
+            denies_calls = report["deniesCalls"] == true;
             verdict(report["revision"].as_u64().context("the response has no revision")?, &report)
         };
         match verdict {
-            Verdict::Everywhere(text) => return Ok(text),
+            Verdict::Everywhere(text) => {
+                println!("{text}");
+                return Ok(denies_calls);
+            }
             Verdict::Refused(text) => return Err(NotEverywhere::Refused(text).into()),
             Verdict::Unapplied(text) => {
                 if left.is_zero() || unapplied_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
@@ -134,7 +146,7 @@ fn verdict(revision: u64, report: &Value) -> Verdict {
             if !offline.is_empty() {
                 text = format!(
                     "revision {revision} has reached the connected proxies that it affects ({}); these are offline:\n{}",
-                    report["online"],
+                    report["concerned"],
                     lines(offline)
                 );
             }

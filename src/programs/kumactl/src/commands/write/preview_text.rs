@@ -17,6 +17,9 @@ pub(super) fn describe(report: &Value) -> String {
     lines.extend(each(&report["derived"], |it| write(it, " by the control plane")));
     let mut paragraphs = vec![lines.join("\n")];
     paragraphs.extend(list(report, "meshes").iter().map(mesh));
+    if list(report, "meshes").iter().any(|mesh| !list(&mesh["deniedCalls"], "items").is_empty()) {
+        paragraphs.push(crate::commands::wait::OPEN_CONNECTIONS.to_owned());
+    }
     for (field, title) in [("unapplied", "Would not be in effect"), ("warnings", "Warnings")] {
         let is_shown =
             |item: &&Value| list(report, "resources").iter().any(|it| list(it, "warnings").contains(&item["message"]));
@@ -35,11 +38,16 @@ pub(super) fn describe(report: &Value) -> String {
 fn write(outcome: &Value, by: &str) -> Vec<String> {
     let action = text(outcome, "action");
     let verb = if ["unchanged", "skipped"].contains(&&*action) { "is" } else { "would be" };
-    let mut details = each(&outcome["fields"], |change| vec![format!("{}{}", text(change, "field"), values(change))]);
+    let mut details = fields(&outcome["fields"]);
     let error = |it| format!("{}: {}", text(it, "field"), text(it, "message")).trim_start_matches(": ").to_owned();
     details.extend(list(outcome, "errors").iter().map(error));
     details.extend(strings(outcome, "warnings").map(|warning| format!("warning: {warning}")));
     titled(format!("{} {} {verb} {action}{by}", text(outcome, "type"), qualified(outcome, "name")), details)
+}
+
+/// A line for each changed field of an excerpt.
+pub(super) fn fields(excerpt: &Value) -> Vec<String> {
+    each(excerpt, |change| vec![format!("{}{}", text(change, "field"), values(change))])
 }
 
 fn mesh(mesh: &Value) -> String {
@@ -93,11 +101,11 @@ fn rest(excerpt: &Value, shown: usize) -> Option<String> {
     excerpt["total"].as_u64()?.checked_sub(shown as u64).filter(|rest| *rest > 0).map(|rest| format!("and {rest} more"))
 }
 
-fn strings<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = String> + use<'a> {
-    list(value, field).iter().filter_map(Value::as_str).map(|text| text.replace(char::is_control, " "))
+pub(super) fn strings<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = String> + use<'a> {
+    list(value, field).iter().filter_map(Value::as_str).map(model::printable)
 }
 
-fn titled(title: String, lines: Vec<String>) -> Vec<String> {
+pub(super) fn titled(title: String, lines: Vec<String>) -> Vec<String> {
     std::iter::once(title).chain(indented(lines)).collect()
 }
 
