@@ -276,8 +276,8 @@ pub trait EnvoyAdmin: Send + Sync + 'static {
     /// Sends a request to the proxy of a dataplane.
     fn ask(&self, dataplane: &Arc<model::Resource>, request: AdminRequest) -> AdminAnswer;
 
-    /// The same for a path with its query. A response of more than `mib_max` MiB is an error.
-    fn get(&self, dataplane: &Arc<model::Resource>, path: String, mib_max: usize) -> AdminAnswer;
+    /// The same for a path with a small response, for which many proxies are asked at once.
+    fn sample(&self, dataplane: &Arc<model::Resource>, path: String) -> AdminAnswer;
 }
 
 impl fmt::Debug for dyn RunningControlPlane {

@@ -46,7 +46,9 @@ pub(super) async fn reply(
     let found = async {
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| "the zone has too many open questions");
         let (key, turn) = match &question {
-            Some(Question::Admin(_) | Question::Config(_) | Question::Query(_)) => ("pages", turn_for_page().await?),
+            Some(Question::Admin(_) | Question::Config(_)) => ("pages", turn_for_page().await?),
+            // A query for traffic is idle for seconds, and must not keep pages waiting.
+            Some(Question::Query(_)) => ("pages", place(&OPEN_LISTS)?),
             Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };

@@ -40,6 +40,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a response. A proxy with ten thousand clusters has about 20 MiB of configuration.
 const RESPONSE_MIB_MAX: usize = 32;
+/// Enough for the traffic statistics of a gateway that calls a thousand services. A larger response is an error.
+const SAMPLE_MIB_MAX: usize = 8;
 /// The host name in requests over a Unix socket.
 const LOCALHOST: &str = "http://localhost";
 /// File name of the admin socket in every bootstrap. Other paths are refused: the path comes from the proxy and
@@ -58,6 +60,8 @@ pub struct DirectAdmin {
     /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
     /// time.
     queue: RequestQueue,
+    /// The same for samples. It is wider, so that some unreachable machines do not keep the others waiting.
+    samples: RequestQueue,
     /// Whether a proxy can have this address; tests allow loopback.
     is_remote: fn(IpAddr) -> bool,
 }
@@ -65,7 +69,14 @@ pub struct DirectAdmin {
 impl DirectAdmin {
     /// Connects to proxies of dataplanes in `store`. `default_port` is for those that do not set one.
     pub fn new(store: Arc<dyn Store>, default_port: u16) -> Self {
-        Self { store, default_port, tls: Arc::default(), queue: RequestQueue::new("envoy_admin", 32, 1), is_remote }
+        Self {
+            store,
+            default_port,
+            tls: Arc::default(),
+            queue: RequestQueue::new("envoy_admin", 32, 1),
+            samples: RequestQueue::new("envoy_samples", 256, 1),
+            is_remote,
+        }
     }
 
     /// Ends the Envoy of a proxy. `kuma-dp` ends with it.
@@ -154,8 +165,18 @@ fn is_loopback(address: &str) -> bool {
 
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
+        self.get_queued(&self.queue, dataplane, request.path(), RESPONSE_MIB_MAX)
+    }
+
+    fn sample(&self, dataplane: &Arc<Resource>, path: String) -> AdminAnswer {
+        self.get_queued(&self.samples, dataplane, path, SAMPLE_MIB_MAX)
+    }
+}
+
+impl DirectAdmin {
+    fn get_queued(&self, queue: &RequestQueue, dataplane: &Resource, path: String, mib_max: usize) -> AdminAnswer {
         let client = self.client(dataplane);
-        let (queue, key) = (self.queue.clone(), dataplane.key.to_string());
+        let (queue, key) = (queue.clone(), dataplane.key.to_string());
         Box::pin(async move {
             let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
             let permit =
@@ -164,7 +185,7 @@ impl EnvoyAdmin for DirectAdmin {
             run_detached(async move {
                 let _permit = permit;
                 let (client, url) = client.await?;
-                get(&client, &format!("{url}{}", request.path())).await
+                get(&client, &format!("{url}{path}"), mib_max).await
             })
             .await
         })
@@ -181,11 +202,12 @@ async fn run_detached<T: Send + 'static>(
 }
 
 /// The body of a successful response.
-async fn get(client: &Client, url: &str) -> Result<Vec<u8>, String> {
-    let (mut response, mut body) = (client.get(url).send().await.map_err(|e| e.to_string())?, Vec::new());
-    while let Some(chunk) = response.chunk().await.map_err(|e| e.to_string())? {
-        if body.len() + chunk.len() > RESPONSE_MIB_MAX << 20 {
-            return Err(format!("the response is larger than {RESPONSE_MIB_MAX} MiB"));
+async fn get(client: &Client, url: &str, mib_max: usize) -> Result<Vec<u8>, String> {
+    let cause = |error: reqwest::Error| failover::ConnectFailure::of(&error).to_string();
+    let (mut response, mut body) = (client.get(url).send().await.map_err(cause)?, Vec::new());
+    while let Some(chunk) = response.chunk().await.map_err(cause)? {
+        if body.len() + chunk.len() > mib_max << 20 {
+            return Err(format!("the response is larger than {mib_max} MiB"));
         }
         body.extend_from_slice(&chunk);
     }
@@ -209,7 +231,7 @@ struct Node {
 /// Checks that the Envoy behind a socket is the requested proxy. The path of the socket comes from the proxy,
 /// which could name the socket of another one.
 async fn check_node(client: &Client, node: &str) -> Result<(), String> {
-    let info = get(client, &format!("{LOCALHOST}/server_info")).await?;
+    let info = get(client, &format!("{LOCALHOST}/server_info"), RESPONSE_MIB_MAX).await?;
     let info: ServerInfo = serde_json::from_slice(&info).map_err(|e| format!("/server_info: {e}"))?;
     if info.node.id == node { Ok(()) } else { Err("the admin socket belongs to another proxy".to_owned()) }
 }

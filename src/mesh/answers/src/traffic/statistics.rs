@@ -21,7 +21,6 @@ const BUCKETS_MAX: usize = 720;
 enum Stat {
     Requests,
     Responses,
-    /// The only gauge.
     Active,
     Resets,
     Status4xx,
@@ -32,6 +31,9 @@ enum Stat {
     Connections,
     FailedConnections,
     FailedHandshakes,
+    ClusterAttempts,
+    ClusterActive,
+    ClusterResets,
     /// Statuses of a cluster are those of the last attempt.
     ClusterResponses,
     Cluster403,
@@ -43,7 +45,7 @@ enum Stat {
 }
 
 /// The text before the scope, the texts after it, and what their sum means.
-const COUNTERS: [(&str, &[&str], Stat); 22] = [
+const COUNTERS: [(&str, &[&str], Stat); 25] = [
     ("http.", &["downstream_rq_total"], Stat::Requests),
     ("http.", &["downstream_rq_completed"], Stat::Responses),
     ("http.", &["downstream_rq_active"], Stat::Active),
@@ -69,6 +71,9 @@ const COUNTERS: [(&str, &[&str], Stat); 22] = [
     ("cluster.", &["grpc.2", "grpc.4", "grpc.12", "grpc.13", "grpc.14", "grpc.15"], Stat::GrpcErrors),
     ("cluster.", &["grpc.7"], Stat::GrpcDenied),
     ("cluster.", &["upstream_rq_completed"], Stat::ClusterResponses),
+    ("cluster.", &["upstream_rq_total"], Stat::ClusterAttempts),
+    ("cluster.", &["upstream_rq_active"], Stat::ClusterActive),
+    ("cluster.", &["upstream_rq_tx_reset"], Stat::ClusterResets),
     ("cluster.", &["upstream_rq_403"], Stat::Cluster403),
     ("cluster.", &["upstream_rq_4xx"], Stat::Cluster4xx),
     ("cluster.", &["upstream_rq_5xx"], Stat::Cluster5xx),
@@ -166,8 +171,8 @@ impl StatsReading {
         self.scopes.retain(|name, scope| {
             for (stat, value) in &mut scope.values {
                 let before = earlier.scopes.get(name).map_or(0.0, |it| it.get(*stat));
-                // A listener or cluster that was removed and added again counts from 0.
-                let was_reset = *value < before && *stat != Stat::Active;
+                // A listener or cluster that was removed and added again counts from 0. Gauges can fall at any time.
+                let was_reset = *value < before && !matches!(stat, Stat::Active | Stat::ClusterActive);
                 *value = (*value - if was_reset { 0.0 } else { before }) / elapsed.as_secs_f64();
             }
             scope.values.values().any(|rate| *rate > 0.0)
@@ -264,8 +269,11 @@ impl Scope {
         if !is_http {
             return self.tcp(self.get(Stat::ClusterConnections).max(self.get(Stat::FailedConnections)));
         }
+        let (begun, responses) =
+            (self.get(Stat::ClusterAttempts) - self.get(Stat::Retries), self.get(Stat::ClusterResponses));
+        let unanswered = (begun - responses - self.get(Stat::ClusterActive)).clamp(0.0, self.get(Stat::ClusterResets));
         let errors = self.get(Stat::Cluster5xx).max(self.get(Stat::GrpcErrors));
-        self.http(self.get(Stat::ClusterResponses), errors, Stat::Cluster4xx, &self.latency[1])
+        self.http(begun.max(responses), errors + unanswered, Stat::Cluster4xx, &self.latency[1])
     }
 
     fn http(&self, requests: f64, errors: f64, status_4xx: Stat, latency: &BTreeMap<u32, f64>) -> CallTally {
