@@ -18,12 +18,12 @@ const READ_LINE: &str = "head -n1 >&3";
 const WEBSOCKET: &str = r#"printf "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
 while read -r line && [ ${#line} -gt 1 ]; do :; done; echo frame; head -n1 >&3"#;
 
-fn server(name: &str, script: &str) -> Value {
+pub(super) fn server(name: &str, script: &str) -> Value {
     let container = with(container(), json!({"command": ["sh", "-c", script], "args": null}));
     with(pod(name), json!({"spec": {"containers": [container]}}))
 }
 
-fn without_sidecar(pod: Value) -> Value {
+pub(super) fn without_sidecar(pod: Value) -> Value {
     with(pod, json!({"metadata": {"labels": {"kuma.io/sidecar-injection": "disabled"}}}))
 }
 
@@ -35,11 +35,11 @@ fn web_service() -> Value {
     with(service("web"), json!({"spec": {"ports": ports}}))
 }
 
-fn policy(kind: &str, spec: &Value) -> Value {
+pub(super) fn policy(kind: &str, spec: &Value) -> Value {
     json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind, "metadata": {"name": "test"}, "spec": spec})
 }
 
-fn deny_all() -> Value {
+pub(super) fn deny_all() -> Value {
     let everyone = json!({"spiffeID": {"type": "Prefix", "value": "spiffe://default.default.mesh.local"}});
     policy("MeshTrafficPermission", &json!({"rules": [{"default": {"deny": [everyone]}}]}))
 }

@@ -47,11 +47,15 @@ impl ClusterUser {
         Ok(Self(home))
     }
 
-    pub(super) async fn kumactl(&self, arguments: &str) -> Result<String> {
+    /// The arguments of `env` that run `kumactl` as this user.
+    pub(super) fn command_line(&self, arguments: &str) -> Result<Vec<String>> {
         let (home, kumactl) = (self.0.path().display(), program("kumactl")?);
         let start = [format!("HOME={home}"), format!("KUBECONFIG={home}/kubeconfig"), kumactl.display().to_string()];
-        let words: Vec<_> = start.iter().map(String::as_str).chain(arguments.split(' ')).collect();
-        run_with(Path::new("env"), &words, "").await
+        Ok(start.into_iter().chain(arguments.split(' ').map(str::to_owned)).collect())
+    }
+
+    pub(super) async fn kumactl(&self, arguments: &str) -> Result<String> {
+        run_with(Path::new("env"), &self.command_line(arguments)?, "").await
     }
 
     pub(super) async fn gets(&self, arguments: &str, text: &str) -> Result<()> {

@@ -1,5 +1,6 @@
 //! The cases, one file for each topic.
 
+mod answers;
 mod cni;
 mod endpoints;
 pub(crate) mod gateway_api;
