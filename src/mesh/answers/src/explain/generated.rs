@@ -164,7 +164,8 @@ pub(super) fn is_http(filter: &Value) -> bool {
     text(&filter["@type"]).ends_with(".HttpConnectionManager")
 }
 
-pub(super) fn host_port(host: &str, port: impl std::fmt::Display) -> String {
+/// `host:port`, with brackets around an IPv6 address.
+pub fn host_port(host: &str, port: impl std::fmt::Display) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 

@@ -20,7 +20,7 @@ mod values;
 mod verdict;
 
 pub use dataplane::dataplane;
-pub use generated::MeshFacts;
+pub use generated::{MeshFacts, host_port};
 pub use matching::SampleRequest;
 pub use names::{ExplainError, find_dataplane, find_stored_service};
 pub(crate) use names::{full_name, not_found, service_name, service_names, spellings};

@@ -115,7 +115,8 @@ impl Call<'_> {
             .values
             .iter()
             .flat_map(|it| it.value.as_array().map_or(std::slice::from_ref(&it.value), Vec::as_slice));
-        let has_ranges = items.any(|it| it["type"] == "IP" || it["type"] == "CIDR");
+        let has_port = |it: &Value| it.get("port").is_none_or(|port| *port == self.connection.port);
+        let has_ranges = items.any(|it| (it["type"] == "IP" || it["type"] == "CIDR") && has_port(it));
         let is_closed = route.values.iter().any(|it| it.value == "None");
         if self.connection.ip.is_none() && has_ranges && !is_closed {
             let message =

@@ -50,6 +50,11 @@ impl<'a> Target<'a> {
         let ip = match (host.parse().ok(), find_service(proxy.facts.view, proxy.entry, host)) {
             (Some(ip), _) => Some(ip),
             (None, Err(ExplainError::NotFound(why))) => match pod_address(proxy, host)? {
+                None if host.trim_end_matches(".cluster.local").ends_with(".svc") => {
+                    return Err(ExplainError::NotFound(format!(
+                        "{why}; for a Service outside the mesh, give its IP address"
+                    )));
+                }
                 None if !may_be_outside(host) => return Err(ExplainError::NotFound(why)),
                 None if scheme.is_empty() => {
                     let remedy = "for a host outside the mesh, begin with https://, http:// or tcp://";
@@ -84,7 +89,7 @@ impl<'a> Target<'a> {
 fn may_be_outside(host: &str) -> bool {
     host.contains('.')
         && !host.contains('@')
-        && ![".svc", ".cluster.local", ".mesh.local"].iter().any(|end| host.ends_with(end))
+        && ![".cluster.local", ".mesh.local"].iter().any(|end| host.ends_with(end))
 }
 
 fn is_headless(service: &Destination) -> bool {
