@@ -6,7 +6,7 @@ mod hostnames;
 pub(crate) mod insights;
 mod layout;
 mod policies;
-mod proxies;
+pub(crate) mod proxies;
 mod rules;
 mod summary;
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::kinds::mesh_service::{MeshService, ServiceEndpoints};
 use model::{Key, Kind, Kri, Labels, Resource, registry};
 use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
@@ -13,6 +12,7 @@ use store::{Query, State};
 
 use super::dataplane_view::DataplaneView;
 use super::{policy_kinds, summary};
+use crate::inventory::selection::selector_of;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::routes::Answer;
@@ -73,17 +73,7 @@ pub(crate) async fn of_service(call: Call) -> Answer {
     paging::size(&call, TITLE)?;
     let state = call.state().await?;
     let service = find(&call, &state, registry::MESH_SERVICE)?;
-    let listed = ServiceEndpoints::dataplanes_of(&service);
-    let service = service.spec::<MeshService>().cloned().unwrap_or_default();
-    page(&call, &state, |dataplane| {
-        let selector = &service.selector;
-        match (&selector.dataplane_ref, &selector.dataplane_labels) {
-            _ if listed.contains(&*dataplane.key.name) => true,
-            (Some(named), _) => *dataplane.key.name == *named.name,
-            (None, Some(labels)) => labels.matches(&dataplane.meta.labels),
-            (None, None) => false,
-        }
-    })
+    page(&call, &state, selector_of(&service))
 }
 
 fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem> {
@@ -91,7 +81,8 @@ fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem
     state.get(&key).cloned().ok_or_else(|| Problem::not_found(TITLE))
 }
 
-fn selects(policy: &Policy, dataplane: &Resource, trusts_producers: bool) -> bool {
+/// Whether a policy applies to a proxy, or to one of its inbounds.
+pub(crate) fn selects(policy: &Policy, dataplane: &Resource, trusts_producers: bool) -> bool {
     ProxySubject::read(dataplane)
         .is_ok_and(|subject| select(policy, &subject.trusting_producers(trusts_producers)) != Selection::None)
 }

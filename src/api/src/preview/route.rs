@@ -35,6 +35,7 @@ pub(crate) fn add(routes: &mut Routes) {
             "Writes nothing. Shows which writes would be refused, which proxies would change, and which calls would become \
              allowed or denied. It needs the permission to write the resources. The status is 200 even if a write would be refused.",
         )
+        .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
         .body::<PreviewRequest>()
         .returns::<PreviewReport>();
 }
@@ -50,7 +51,9 @@ async fn preview(call: Call) -> Answer {
         ));
     }
     // A replica that is cut off must not report that nothing would change.
-    let (mut writes, mut resources) = (DraftWrites::new(&call, call.acknowledged_state().await?), Vec::new());
+    let has_effects = call.query.get("effects") != Some("false");
+    let base = if has_effects { call.acknowledged_state().await? } else { call.api.store.snapshot() };
+    let (mut writes, mut resources) = (DraftWrites::new(&call, base), Vec::new());
     for (verb, documents) in [(Verb::Apply, apply), (Verb::Delete, delete)] {
         for document in documents {
             resources.push(writes.write(verb, document).await);
@@ -59,6 +62,19 @@ async fn preview(call: Call) -> Answer {
         }
     }
     let (api, draft) = (Arc::clone(&call.api), writes.draft);
+    if !has_effects {
+        let effects =
+            ZoneEffects { not_covered: vec!["all effects: effects=false".to_owned()], ..ZoneEffects::default() };
+        let (revision, derived, unknown) = (draft.base().revision().0, Excerpt::of([]), Vec::new());
+        return json::bounded_response(&PreviewReport {
+            revision,
+            complete: false,
+            resources,
+            derived,
+            effects,
+            unknown,
+        });
+    }
     let computed = call.compute(move || report(&api, draft, resources)).await?;
     let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
     let answers = join_all(queries.iter().map(|(zone, query)| zone_query::ask(&call.api, zone, query))).await;

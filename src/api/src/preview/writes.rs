@@ -69,10 +69,7 @@ impl<'a> DraftWrites<'a> {
         if let Some(objects) = self.call.api.preview.objects.as_ref().filter(|_| is_object(document)) {
             return objects.key(document).map_err(|why| refused(&why));
         }
-        let kind = crate::meta::served().find(|kind| kind.name == named.kind).ok_or_else(|| {
-            let reason = format!("unknown type {:?}{}", named.kind, model::input::kind_hint(&named.kind));
-            Problem::invalid_field(admission::TITLE, "type", reason)
-        })?;
+        let kind = crate::meta::served_kind(admission::TITLE, &named.kind)?;
         Ok(Some(Key::new(kind, if kind.scope == Scope::Mesh { &named.mesh } else { "" }, &named.name)))
     }
 

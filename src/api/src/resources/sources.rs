@@ -24,6 +24,14 @@ const USE_STORED_AUTHORITY: Action<'static> = Action::ReferenceSecret("spec.prov
 /// Refuses a spec with sources that its author may not use. Whether they exist does not matter.
 pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state: &State) -> Result<(), Problem> {
     for field in source_fields(spec) {
+        if field.source.insecure_inline.as_ref().is_some_and(|inline| inline.value == REDACTED) {
+            let remedy = "is the placeholder of a hidden key: set the real value";
+            return Err(Problem::invalid_field(
+                super::admission::TITLE,
+                format!("{}.insecureInline.value", field.path),
+                remedy,
+            ));
+        }
         match field.source.kind {
             DataSourceType::Secret => call.may(Action::ReferenceSecret(field.path))?,
             DataSourceType::File | DataSourceType::EnvVar => call.may(Action::ReferenceLocal(field.path))?,
@@ -81,6 +89,16 @@ fn may_see_keys(call: &Call, resource: &Resource) -> bool {
 
 /// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`].
 pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
+    let Some(spec) = without_keys(resource).filter(|_| !may_see_keys(call, resource)) else {
+        return Ok(Cow::Borrowed(resource));
+    };
+    let spec = (resource.key.kind.codec.decode)(spec);
+    let spec = spec.map_err(|error| Problem::internal("Could not hide the keys of a resource", error))?;
+    Ok(Cow::Owned(Resource { spec, ..resource.clone() }))
+}
+
+/// The spec of a resource with its inline private keys redacted; `None` if it has none.
+pub(crate) fn without_keys(resource: &Resource) -> Option<Value> {
     let mut keys = source_fields(&resource.spec);
     keys.retain(|field| {
         let inline = field.source.insecure_inline.as_ref();
@@ -88,11 +106,10 @@ pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, R
     });
     // A MeshTrust that Kuma wrote may have a key after its certificate.
     let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
-    if keys.is_empty() && !is_trust_with_key || may_see_keys(call, resource) {
-        return Ok(Cow::Borrowed(resource));
+    if keys.is_empty() && !is_trust_with_key {
+        return None;
     }
-    const TITLE: &str = "Could not hide the keys of a resource";
-    let mut spec: Value = serde_json::from_str(resource.spec.json()).map_err(|e| Problem::internal(TITLE, e))?;
+    let mut spec: Value = serde_json::from_str(resource.spec.json()).unwrap_or_default();
     for field in keys {
         let source = field.path.split('.').skip(1).fold(&mut spec, |parent, name| &mut parent[name]);
         source["insecureInline"]["value"] = REDACTED.into();
@@ -103,6 +120,5 @@ pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, R
             *pem = REDACTED.into();
         }
     }
-    let spec = (resource.key.kind.codec.decode)(spec).map_err(|e| Problem::internal(TITLE, e))?;
-    Ok(Cow::Owned(Resource { spec, ..resource.clone() }))
+    Some(spec)
 }

@@ -11,12 +11,16 @@ const ON_KUBERNETES: &str = "On Kubernetes, modify resources with 'kubectl'. Res
 
 /// Whether the kind is read-only here.
 pub(crate) fn is_read_only(kind: Kind, settings: &Settings) -> bool {
-    let elsewhere = match settings.site {
+    kind.read_only || settings.read_only || is_provided_elsewhere(kind, &settings.site)
+}
+
+/// Whether only another control plane writes this kind.
+pub(crate) fn is_provided_elsewhere(kind: Kind, site: &Site) -> bool {
+    match site {
         Site::Global => !kind.kds.has(KdsFlags::PROVIDED_BY_GLOBAL),
         Site::Zone { federated: true, .. } => !kind.kds.has(KdsFlags::PROVIDED_BY_ZONE),
         Site::Zone { federated: false, .. } => false,
-    };
-    kind.read_only || settings.read_only || elsewhere
+    }
 }
 
 /// Where it can be written instead.

@@ -39,12 +39,14 @@ where
         let mut checked = check(state.clone()).await?;
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
-        if let Some(revision) = expected {
-            txn = txn.require_version(key.clone(), revision);
+        match expected {
+            Some(0) => txn = txn.require_absent(key.clone()),
+            Some(revision) => txn = txn.require_version(key.clone(), revision),
+            None => {}
         }
         txn.guards.append(&mut checked.txn.guards);
         txn.ops.append(&mut checked.txn.ops);
-        match call.api.store.commit(call.authorize(txn)?).await {
+        match call.commit(txn).await? {
             Ok(committed) => return Ok((checked, committed.revision)),
             Err(CommitError::Guard(failure))
                 if (is_authorization_conflict(&failure, key) || expected.is_none() && is_outdated(&failure, key))

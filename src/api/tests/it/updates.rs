@@ -22,6 +22,36 @@ async fn the_spiffe_id_of_an_identity_is_immutable() {
 }
 
 #[tokio::test]
+async fn revision_zero_only_creates() {
+    let server = Server::new();
+    for status in [201, 412] {
+        let mesh = json!({"type": "Mesh", "name": "m"});
+        let answer = server.send([127, 0, 0, 1], "PUT /meshes/m", Some(mesh), &[("if-match", "\"0\"")]).await;
+        assert_eq!(answer.status, status, "{}", answer.text);
+    }
+}
+
+#[tokio::test]
+async fn the_placeholder_of_a_hidden_key_is_not_written_back() {
+    const PUT: &str = "PUT /meshes/default/meshexternalservices/bank";
+    let server = Server::new();
+    server.mesh("default").await;
+    let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
+    let service = json!({"type": "MeshExternalService", "mesh": "default", "name": "bank", "spec": {
+        "match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"},
+        "endpoints": [{"address": "bank.example", "port": 443}],
+        "tls": {"enabled": true, "verification": {"clientCert": inline("public"), "clientKey": inline("hidden")}},
+    }});
+    assert_eq!(server.local(PUT, Some(service)).await.status, 201);
+    let read = server.remote("GET /_manifest?type=MeshExternalService&mesh=default&name=bank", None, &[]).await;
+    assert!(!read.text.contains("hidden") && read.json()["readOnly"].is_string(), "{}", read.text);
+    let manifest = serde_json::from_str(read.json()["stored"]["manifest"].as_str().unwrap()).unwrap();
+    let refused = server.local(PUT, Some(manifest)).await;
+    assert_eq!(refused.violations()[0].0, "spec.tls.verification.clientKey.insecureInline.value");
+    assert_eq!(server.local("GET /_manifest?type=GlobalSecret&name=a", None).await.status, 400);
+}
+
+#[tokio::test]
 async fn a_mesh_keeps_the_exclusive_mode_and_refuses_others() {
     let server = Server::new();
     for (mode, status, text) in [("Exclusive", 201, "deprecated"), ("Everywhere", 400, "must be Exclusive")] {

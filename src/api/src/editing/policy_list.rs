@@ -1,0 +1,154 @@
+//! `GET /policies/_states`: one list of the policies of all kinds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use answers::preview::Excerpt;
+use model::kinds::target_ref::{RefKind, TargetRef};
+use model::labels::{DISPLAY_NAME, WORKLOAD};
+use model::{Key, Kind, Resource};
+use policy::Policy;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::manifest::readable_kind;
+use super::policy_state::{PolicyState, SelectionCheck};
+use crate::control_plane::{NamedResource, UnappliedStatus};
+use crate::request::call::Call;
+use crate::request::routes::Answer;
+use crate::response::errors::Problem;
+use crate::response::silent::Silent;
+use crate::response::{json, paging};
+
+const TITLE: &str = "Could not list policies";
+
+/// A page of policies.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct PolicyStateList {
+    /// The number of items on all pages.
+    total: usize,
+    items: Vec<PolicyStateItem>,
+    /// The URL of the next page.
+    next: Option<String>,
+    /// The number of policies in each state, without the filter `state`.
+    #[schemars(with = "BTreeMap<String, usize>")]
+    counts: BTreeMap<PolicyState, usize>,
+    /// The replicas and zones that did not answer. Their faults are missing.
+    unknown: Vec<Silent>,
+}
+
+/// A policy and its state.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PolicyStateItem {
+    #[serde(flatten)]
+    resource: NamedResource,
+    state: PolicyState,
+    /// The proxies that it selects, in words; empty if it is not a valid policy.
+    target: String,
+    /// The targets of `spec.to`, in words.
+    to: Excerpt<String>,
+    modification_time: String,
+    /// Its faults, errors first.
+    faults: Excerpt<PolicyFaultGroup>,
+}
+
+/// A fault. Of those that proxies of one zone have for the same reason, only the first is shown.
+#[derive(Serialize, JsonSchema)]
+struct PolicyFaultGroup {
+    first: UnappliedStatus,
+    /// The number of such faults.
+    count: usize,
+    /// Whether it may be intended.
+    warning: bool,
+}
+
+pub(super) async fn list(call: Call) -> Answer {
+    let param = |name| call.query.get(name).filter(|value| !value.is_empty());
+    let (offset, size) = (paging::offset(&call, TITLE)?, paging::size(&call, TITLE)?);
+    let wanted = param("state").map(|name| serde_json::from_value::<PolicyState>(name.into())).transpose();
+    let wanted = wanted.map_err(|error| Problem::invalid_field(TITLE, "state", error.to_string()))?;
+    let kinds: Vec<Kind> = match param("type") {
+        Some(name) => vec![readable_kind(&call, name)?],
+        None => crate::meta::served().filter(|kind| kind.is_policy).collect(),
+    };
+    kinds.iter().try_for_each(|kind| call.may_access(*kind))?;
+    let state = call.state().await?;
+    if let Some(mesh) = param("mesh").filter(|mesh| state.get(&Key::global(model::registry::MESH, mesh)).is_none())
+        && param("exact").is_none()
+    {
+        return Err(Problem::mesh_missing(TITLE, mesh));
+    }
+    let unapplied = crate::status::routes::collect(&call, None).await?;
+    let mut faults = BTreeMap::<Key, Vec<&UnappliedStatus>>::new();
+    for fault in unapplied.items.iter().chain(&unapplied.warnings) {
+        fault.origins.iter().filter_map(NamedResource::key).for_each(|key| faults.entry(key).or_default().push(fault));
+    }
+    let faults_of = |key: &Key| faults.get(key).map(Vec::as_slice).unwrap_or_default();
+    let (name, is_exact) = (param("name").unwrap_or_default(), param("exact") == Some("true"));
+    let matches = |key: &Key| {
+        let has_name = if is_exact { *key.name == *name } else { key.name.contains(name) };
+        has_name && param("mesh").is_none_or(|mesh| key.mesh.is_empty() || *key.mesh == *mesh)
+    };
+    let best = if unapplied.is_complete() { PolicyState::InEffect } else { PolicyState::Unknown };
+    let mut selection = SelectionCheck::new(&state, call.api.view_settings.trusts_producers);
+    let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
+    for resource in kinds.iter().flat_map(|kind| state.of_kind(*kind)).filter(|resource| matches(&resource.key)) {
+        let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
+        let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::of_fault(fault.reason));
+        let worst = of_faults.chain(own).fold(best, Ord::min);
+        *counts.entry(worst).or_default() += 1;
+        if wanted.is_none_or(|wanted| wanted == worst) {
+            rows.push((worst, resource));
+        }
+    }
+    rows.sort_by_key(|(state, _)| *state);
+    let page = rows.iter().skip(offset).take(size);
+    let items = page.map(|(state, resource)| item(resource, *state, faults_of(&resource.key))).collect();
+    let next =
+        Some(offset.saturating_add(size)).filter(|end| *end < rows.len()).map(|end| paging::next_url(&call, end));
+    json::bounded_response(&PolicyStateList {
+        total: rows.len(),
+        items,
+        next,
+        counts,
+        unknown: unapplied.unknown.clone(),
+    })
+}
+
+fn policy_of(resource: &Arc<Resource>) -> Option<Policy> {
+    resource.key.kind.is_policy.then(|| Policy::read(resource).ok()).flatten()
+}
+
+fn item(resource: &Arc<Resource>, state: PolicyState, faults: &[&UnappliedStatus]) -> PolicyStateItem {
+    let mut groups = BTreeMap::new();
+    for &fault in faults {
+        let (warning, message) = (fault.reason.is_warning(), fault.dataplane.is_empty().then_some(&fault.message));
+        let group = groups.entry((warning, fault.reason, &fault.zone, message));
+        group.or_insert_with(|| PolicyFaultGroup { first: fault.clone(), count: 0, warning }).count += 1;
+    }
+    let policy = policy_of(resource);
+    let to = policy.as_ref().map(|policy| policy.spec.to.as_slice()).unwrap_or_default();
+    PolicyStateItem {
+        resource: (&resource.key).into(),
+        state,
+        target: policy.as_ref().map(|policy| in_words(&policy.spec.target_ref, "all proxies")).unwrap_or_default(),
+        to: Excerpt::of(to.iter().map(|item| in_words(&item.target_ref, "all services"))),
+        modification_time: resource.meta.modification_time.to_string(),
+        faults: Excerpt::of(groups.into_values()),
+    }
+}
+
+/// A target such as `backend, version=2, port http`.
+fn in_words(target: &TargetRef, all: &str) -> String {
+    let label = |(key, value): (&String, &String)| {
+        if [DISPLAY_NAME, WORKLOAD].contains(&key.as_str()) { value.clone() } else { format!("{key}={value}") }
+    };
+    let mut parts: Vec<_> = target.labels.iter().flatten().map(label).collect();
+    if parts.is_empty() {
+        let is_all = [RefKind::Mesh, RefKind::Dataplane].contains(&target.kind);
+        parts.push(if is_all { all.to_owned() } else { format!("every {}", target.kind) });
+    }
+    parts.extend(target.section().map(|section| format!("port {section}")));
+    parts.join(", ")
+}

@@ -1,0 +1,137 @@
+<!-- @component Previews a write, and then saves it or, on Kubernetes, shows how. It previews again when `write` changes. -->
+<script lang="ts">
+  import { untrack } from "svelte";
+  import Failure from "../components/Failure.svelte";
+  import Notice from "../components/Notice.svelte";
+  import { yamlForPlatform } from "../manifest/forms";
+  import { toJson } from "../manifest/yaml-text";
+  import { links } from "../routing/links";
+  import { navigate } from "../routing/route.svelte";
+  import Diff from "../text/Diff.svelte";
+  import KubectlSteps from "./KubectlSteps.svelte";
+  import PreviewReport from "./PreviewReport.svelte";
+  import { sameConsequences } from "./summary";
+  import { previewWrite, requestPreview, saveWrite, WriteConflict, type PreviewedWrite, type Write } from "./write";
+
+  interface Props {
+    write: Write;
+    saveLabel?: string;
+    /** By default, it goes to the rollout of the change. */
+    onsaved?: (revision: number) => void;
+    oncancel?: () => void;
+    onconflict?: () => void;
+  }
+  let {
+    write,
+    saveLabel,
+    onsaved = (revision) => navigate(links.change(revision)),
+    oncancel,
+    onconflict,
+  }: Props = $props();
+
+  const content = $derived(toJson(write));
+  let previewed = $state.raw<PreviewedWrite>();
+  let error = $state.raw<unknown>();
+  let saving = $state(false);
+  let revised = $state(false);
+  /** Counts previews, so that the answer to an earlier one is ignored. */
+  let round = 0;
+  const writes = $derived(
+    previewed?.report?.resources.every(({ action }) => ["created", "updated", "deleted"].includes(action)),
+  );
+
+  $effect(() => {
+    void content;
+    // A save can itself change `write`.
+    untrack(() => saving || preview());
+  });
+  $effect(() => () => round++);
+
+  async function preview() {
+    const own = ++round;
+    [previewed, error, revised] = [undefined, undefined, false];
+    try {
+      const answer = await previewWrite(write);
+      if (own === round) previewed = answer;
+    } catch (thrown) {
+      if (own === round) fail(thrown);
+    }
+  }
+
+  async function save() {
+    const [shown, own, done] = [previewed, round, onsaved];
+    if (!shown?.report) return;
+    [saving, error] = [true, undefined];
+    try {
+      // Other policies may have changed while the user read the preview.
+      const report = await requestPreview(shown.verb, shown.body);
+      if (own !== round) return;
+      revised = !sameConsequences(shown.report, report);
+      if (revised) previewed = { ...shown, report };
+      else done(await saveWrite(shown));
+    } catch (thrown) {
+      fail(thrown);
+    } finally {
+      saving = false;
+    }
+  }
+
+  function fail(thrown: unknown) {
+    error = thrown;
+    if (!(thrown instanceof WriteConflict)) return;
+    previewed = undefined;
+    onconflict?.();
+  }
+</script>
+
+<div class="stack">
+  {#if previewed?.report}
+    {const { verb, body, current } = $derived(previewed)}
+    <PreviewReport report={previewed.report} />
+    {#if writes}
+      <details>
+        <summary>Changes to the resource</summary>
+        <Diff
+          before={yamlForPlatform(current.stored?.manifest ?? "", current)}
+          after={verb === "apply" ? yamlForPlatform(body, current) : ""}
+        />
+      </details>
+      {#if current.kubernetes}<KubectlSteps {previewed} onarrived={onsaved} retry={preview} />{/if}
+    {/if}
+  {:else if previewed}
+    <Notice tone="info" title="This cannot be changed here">{previewed.current.readOnly}</Notice>
+  {:else if !error}
+    <p class="muted" aria-busy="true">Computing what would change…</p>
+  {/if}
+
+  {#if error instanceof WriteConflict}
+    <Notice title="Nothing was saved">
+      {error.message} <a href={links.resource(write)}>See the stored version</a>.
+    </Notice>
+  {:else if error}
+    <Failure {error} />
+  {:else if revised}
+    <Notice title="Nothing was saved, because the mesh has changed">
+      The write now has other effects. Read the new preview above.
+    </Notice>
+  {/if}
+
+  <div class="row">
+    {#if writes && !previewed?.current.kubernetes}
+      <button class={write.verb === "delete" ? "danger" : "primary"} disabled={saving} onclick={save}>
+        {saveLabel ?? (write.verb === "delete" ? "Delete" : "Save")}
+      </button>
+    {:else if error}
+      <button onclick={preview}>Preview again</button>
+    {/if}
+    {#if saving}<span class="muted" role="status">Saving…</span>{:else if oncancel}<button onclick={oncancel}>
+        Cancel
+      </button>{/if}
+  </div>
+</div>
+
+<style>
+  details[open] summary {
+    margin-bottom: 8px;
+  }
+</style>

@@ -1,0 +1,55 @@
+// A preview in one sentence.
+
+import type { Schema } from "../api/client";
+import type { Tone } from "../design/tone";
+import { count } from "../text/format";
+
+type Report = Schema<"PreviewReport">;
+
+/** "a", "a and b", or "a, b and 7 more". */
+export function someOf({ items, total }: { items: string[]; total: number }, limit: number): string {
+  const shown = items.slice(0, limit);
+  return new Intl.ListFormat("en-GB").format(
+    total > shown.length ? [...shown, `${count(total - shown.length)} more`] : shown,
+  );
+}
+
+export function callSentence({ callers, servers, decision }: Schema<"CallChange">, limit: number): string {
+  return `${someOf(callers, limit)} may ${decision.allowed ? "now" : "no longer"} call ${someOf(servers, limit)}`;
+}
+
+/** Denied calls come first. */
+export function changedCalls({ meshes }: Report) {
+  return (["deniedCalls", "allowedCalls"] as const).flatMap((list) =>
+    meshes.flatMap((mesh) => mesh[list].items.map((call) => ({ ...call, zone: mesh.zone }))),
+  );
+}
+
+export function summarize(report: Report): { tone: Tone; title: string } {
+  const { resources, meshes, complete, unapplied } = report;
+  if (resources.some(({ action }) => action === "refused" || action === "skipped"))
+    return { tone: "bad", title: "The control plane would refuse this change" };
+  if (resources.every(({ action }) => action === "unchanged"))
+    return { tone: "neutral", title: "The stored resource is already like this" };
+  const changed = meshes.reduce((sum, mesh) => sum + mesh.changedProxies.length, 0);
+  const total = meshes.reduce((sum, mesh) => sum + mesh.totalProxies, 0);
+  const some = `${complete ? "" : "At least "}${count(changed)} of ${count(total, "proxy")} ${changed === 1 ? "changes" : "change"}`;
+  const proxies = changed ? some : complete ? "No proxy changes" : "It is not known whether proxies change";
+  const calls = changedCalls(report);
+  const [first, second] = new Set(calls.map((call) => callSentence(call, 2)));
+  const parts = [
+    proxies,
+    first,
+    second && "and more calls are affected",
+    unapplied.length && "but not everything would be in effect",
+  ];
+  const risky = !complete || calls.some((call) => !call.decision.allowed);
+  return { tone: unapplied.length ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
+}
+
+/** Whether a user who accepted one report would accept the other. Proxies come and go, so they are not compared. */
+export function sameConsequences(a: Report, b: Report): boolean {
+  const essence = (report: Report) =>
+    JSON.stringify([report.complete, changedCalls(report), [...new Set(report.unapplied.map(({ reason }) => reason))]]);
+  return essence(a) === essence(b);
+}
