@@ -9,7 +9,7 @@ use http::StatusCode;
 use identity::Action;
 use identity::token::{
     Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKey, SigningKeyError, TokenError, UserClaims,
-    Validator, ZoneClaims, issue, latest_signing_key, secret_data,
+    Validator, ZoneClaims, expiry, issue, latest_signing_key, secret_data, token_id,
 };
 use jiff::SignedDuration;
 use model::input::{Successors, unknown_keys};
@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use store::{CommitError, KindFilter, Snapshot, State, Txn};
 use tokio::time::Instant;
 
+use crate::history::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::mesh_defaults;
@@ -236,6 +237,7 @@ pub(crate) async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapsh
 async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C, valid_for: SignedDuration) -> Answer {
     let state = state_with_key(&call, &ring).await?;
     call.check_token(&state)?;
+    let grants = serde_json::json!(claims);
     let sign = move || {
         let key = signing_key(&state, &ring).map_err(|e| match e {
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
@@ -244,7 +246,8 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
         issue(&claims, valid_for, &key, Timestamp::now()).map_err(|e| Problem::internal(TITLE, e))
     };
     let token = tokio::task::spawn_blocking(sign).await.map_err(|e| Problem::internal(TITLE, e))??;
-    Ok(text::response(token))
+    let issued = format!("token {} expires {:.0}: {grants}", token_id(&token), expiry(&token).unwrap_or_default());
+    Ok(with_detail(text::response(token), issued))
 }
 
 /// The stored key that signs new tokens.

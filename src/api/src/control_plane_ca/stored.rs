@@ -124,7 +124,7 @@ pub(super) async fn change(
         }
         call.may(Action::ManageReplicas)?;
         let txn = write(&state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
-        match call.api.store.commit(call.authorize(txn)?).await {
+        match call.commit(txn).await? {
             Ok(_) => return Ok(ca),
             Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
             Err(error) => return Err(Problem::from_commit(TITLE, &secret_key(), &error)),

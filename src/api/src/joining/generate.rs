@@ -12,6 +12,7 @@ use store::{State, Txn};
 use super::addresses;
 use super::members::{issuer_key, ring};
 use super::records::{self, JoinTokenRecord};
+use crate::history::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
@@ -56,10 +57,10 @@ pub(crate) async fn generate(call: Call) -> Answer {
         follows_replicas: request.addresses.is_empty(),
     };
     let key = JoinTokenRecord::key(&token.id());
-    let txn = call.authorize(records::put(Txn::new(), &state, key.clone(), &record).map_err(refused)?)?;
-    call.api.store.commit(txn).await.map_err(|error| Problem::from_commit(TITLE, &key, &error))?;
-    tracing::info!(id = token.id(), %grant, uses = record.uses, user = call.user.name, "issued a join token");
-    Ok(json::response(&JoinTokenResponse { token: token.to_string(), warnings }))
+    let txn = records::put(Txn::new(), &state, key.clone(), &record).map_err(refused)?;
+    call.commit(txn).await?.map_err(|error| Problem::from_commit(TITLE, &key, &error))?;
+    let issued = format!("join token {} for {grant}, uses: {}, expires {expires:.0}", token.id(), record.uses);
+    Ok(with_detail(json::response(&JoinTokenResponse { token: token.to_string(), warnings }), issued))
 }
 
 fn check(request: &JoinTokenRequest, own_zone: Option<&str>, state: &State) -> Violations {

@@ -26,6 +26,7 @@ use store::{CommitError, State, Txn};
 use super::addresses;
 use super::records::{self, unavailable};
 use super::redeem::redeem;
+use crate::history::audit::AUDIT_LOG;
 use crate::response::json;
 use crate::settings::ApiState;
 use crate::tokens::{signing_key, validate_with_secrets};
@@ -91,7 +92,7 @@ async fn admit(api: Arc<ApiState>, request: RedeemRequest) -> Result<MemberCrede
     })
     .await?;
     drop(turn);
-    tracing::info!(name = member.name, grant = %member.grant, join_token = member.join_token_id, "joined");
+    tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, join_token = member.join_token_id, "joined");
     credential(&api, &member, sign(&member, &key)?, CONFIRM_AFTER_S)
 }
 
@@ -115,6 +116,7 @@ async fn renew(api: Arc<ApiState>, proof: MemberProof) -> Result<MemberCredentia
     .await?;
     let age_s = i64::from(member.lifetime_s) - expires.duration_since(Timestamp::now()).as_secs();
     if age_s > i64::from(member.lifetime_s / RENEWALS_PER_LIFETIME) || key_id(&proof.token) != key.id {
+        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "renewed");
         return credential(&api, &member, sign(&member, &key)?, CONFIRM_AFTER_S);
     }
     let polls = member.follows_replicas && member.grant.zone().is_some();
@@ -133,7 +135,7 @@ async fn leave(api: Arc<ApiState>, proof: MemberProof) -> Result<(), JoinRefusal
         Err(other) => Err(other),
     });
     if let Some(member) = left.await? {
-        tracing::info!(name = member.name, grant = %member.grant, "left");
+        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "left");
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use model::{Key, Labels, Spec, Timestamp};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
 use super::records::{self, JoinTokenRecord};
+use crate::history::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::rules::foreign_stored;
@@ -43,11 +44,8 @@ pub(crate) async fn revoke(call: Call) -> Answer {
             RevokeRequest::Token(text) => token(call.settings(), &state, text.trim()),
         }?;
         let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(json::response(&response)) };
-        match call.api.store.commit(call.authorize(txn)?).await {
-            Ok(_) => {
-                tracing::info!(user = call.user.name, "revoked {}", response.revoked);
-                return Ok(json::response(&response));
-            }
+        match call.commit(txn).await? {
+            Ok(_) => return Ok(with_detail(json::response(&response), response.revoked)),
             Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
             Err(error) => return Err(Problem::from_commit(TITLE, &key, &error)),
         }

@@ -114,7 +114,7 @@ async fn request(call: Call) -> Answer {
     labels.extend(is_set("skipUnreachable").then(|| (SKIP_UNTIL.to_owned(), (now + SKIP_DURATION_S).to_string())));
     if labels != mesh.meta.labels {
         let txn = Txn::new().require_as_in(&state, mesh.key.clone()).put(mesh.key.clone(), labels, mesh.spec.clone());
-        let committed = call.api.store.commit(call.authorize(txn)?).await;
+        let committed = call.commit(txn).await?;
         committed.map_err(|error| Problem::from_commit(TITLE, &mesh.key, &error))?;
     }
     Ok(json::response(&MeshRotationStart { rotation, started }))

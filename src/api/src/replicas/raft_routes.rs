@@ -16,6 +16,7 @@ use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
 use super::ingress_replicas::{self, IngressReplicaStatus};
+use crate::history::audit::with_detail;
 use crate::openapi::operation::Payload;
 use crate::replicas::replica_admin::{Group, GroupChange, GroupError, GroupStatus, ReplicaVitals, RestoreSummary};
 use crate::request::body::Takes;
@@ -141,7 +142,7 @@ async fn change_one(call: Call, change: fn(u64) -> GroupChange) -> Answer {
     let group = group(&call)?;
     let named: ReplicaChoice =
         serde_json::from_slice(&call.body).map_err(|e| Problem::bad_request(format_args!("id of a replica: {e}")))?;
-    make(&*group, change(named.id)).await
+    Ok(with_detail(make(&*group, change(named.id)).await?, format!("replica {}", named.id)))
 }
 
 async fn change(call: Call, change: GroupChange) -> Answer {
@@ -151,11 +152,12 @@ async fn change(call: Call, change: GroupChange) -> Answer {
 /// `POST /raft/settings`: the body has the settings to change, as `{"multizone.zone.name": "east"}`.
 async fn set(call: Call) -> Answer {
     let group = group(&call)?;
-    let changes =
+    let changes: BTreeMap<String, String> =
         serde_json::from_slice(&call.body).map_err(|e| Problem::bad_request(format_args!("settings: {e}")))?;
+    let names = Vec::from_iter(changes.keys().cloned()).join(", ");
     let changed = group.set(changes, call.user.name.clone()).await;
     changed.map_err(|error| explain("Could not change the settings", error))?;
-    Ok(json::response(&group.status()))
+    Ok(with_detail(json::response(&group.status()), names))
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -173,6 +175,9 @@ async fn restore(call: Call) -> Answer {
     let with_secrets = call.query.get("secrets") == Some("true");
     let restored = group(&call)?.restore(call.body.clone(), with_secrets, call.user.name.clone()).await;
     let restored = restored.map_err(|error| explain("Could not restore the backup", error))?;
+    if restored.created + restored.updated + restored.deleted > 0 {
+        call.record_revision(store::Revision(restored.revision)).await;
+    }
     if !call.settings().is_federated_zone() {
         let meshes: Vec<_> =
             call.acknowledged_state().await?.of_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)).collect();

@@ -8,10 +8,12 @@ use store::{Revision, State};
 
 /// The resources that a revision wrote. Of an old revision, only those that were not written again are known.
 pub(crate) fn keys(state: &State, revision: Revision) -> Vec<Key> {
-    match state.recent_batches().find(|batch| batch.revision == revision) {
+    let mut keys: Vec<_> = match state.recent_batches().find(|batch| batch.revision == revision) {
         Some(batch) => batch.changes.iter().map(|change| change.key.clone()).collect(),
         None => state.iter().filter(|it| it.meta.version == revision.0).map(|it| it.key.clone()).collect(),
-    }
+    };
+    keys.retain(|key| !model::kinds::config::is_history(key));
+    keys
 }
 
 /// The last change of a resource, up to a revision, that can affect proxies. A repeated write or a new condition affects none,

@@ -1,5 +1,6 @@
 //! Questions that a zone answers from its resources. They travel as JSON, so a new one needs no change of the protocol.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +11,17 @@ use super::ask_zone::{self, NoAnswer};
 use super::zone_answers::NameAtGlobal;
 use super::zone_question::ZoneQuestion;
 use crate::explain::in_zone::{self, ExplainQuestion};
+use crate::history::change::HistoryChange;
+use crate::history::list::{HistoryFilter, own_page};
+use crate::inventory::in_zone::{NeighborQuestion, search};
 use crate::preview::effects;
+use crate::request::patience::with_timeout;
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
+use crate::traffic::in_zone::{self as traffic, TrafficQuestion};
 
 /// A zone may have to generate the configuration of all its proxies. After this time it counts as silent.
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A query is one message, and one that is too long would close the connection of the zone. A longer query is not sent.
 const QUERY_BYTES_MAX: usize = 8 << 20;
@@ -26,6 +32,18 @@ const QUERY_BYTES_MAX: usize = 8 << 20;
 pub(crate) enum ZoneQuery {
     /// Its part of an explanation.
     Explain { mesh: String, question: ExplainQuestion },
+    /// Its part of the neighbors of a service.
+    Neighbors(NeighborQuestion),
+    /// What this text refers to among its resources.
+    Search(String),
+    /// The live traffic of its proxies.
+    Traffic(TrafficQuestion),
+    /// Whether its permissions allow these calls.
+    RefusedCalls { mesh: String, calls: Vec<answers::traffic::RefusedCall> },
+    /// The writes that users made there.
+    History(HistoryFilter),
+    /// One of these writes.
+    Change { revision: u64 },
     /// What these changes would do to its proxies.
     Preview(zones::link::ProposedCopies),
 }
@@ -45,6 +63,20 @@ pub(crate) async fn ask<T: DeserializeOwned>(api: &ApiState, zone: &str, query: 
     answer.await.map_err(|why| why.of_zone(zone))
 }
 
+/// Asks zones at the same time. Returns the answers by zone, and who gave none within `timeout`.
+pub(crate) async fn ask_each<T: DeserializeOwned>(
+    api: &ApiState,
+    zones: Vec<String>,
+    query: &ZoneQuery,
+    timeout: Duration,
+) -> (BTreeMap<String, T>, Vec<Silent>) {
+    let asked = futures::future::join_all(zones.iter().map(|zone| ask::<T>(api, zone, query)));
+    let (results, mut silent) = (with_timeout(Some(timeout), asked).await, Vec::new());
+    let answers = zones.into_iter().zip(results);
+    let answers = answers.filter_map(|(zone, it)| Some((zone, it.map_err(|why| silent.push(why)).ok()?))).collect();
+    (answers, silent)
+}
+
 /// Answers a query of the global control plane, as JSON. Poll it on a blocking thread.
 ///
 /// # Errors
@@ -53,6 +85,14 @@ pub async fn answer(api: &Arc<ApiState>, query: &str, name_at_global: &NameAtGlo
     let query = serde_json::from_str(query).map_err(|_| "this zone does not know the question: upgrade it")?;
     let answer = match query {
         ZoneQuery::Explain { mesh, question } => serde_json::to_vec(&in_zone::answer(api, &mesh, &question).await),
+        ZoneQuery::Neighbors(question) => question.answer(api),
+        ZoneQuery::Search(text) => serde_json::to_vec(&search(api, &text, name_at_global)),
+        ZoneQuery::Traffic(question) => serde_json::to_vec(&traffic::for_global(api, &question, name_at_global).await),
+        ZoneQuery::RefusedCalls { mesh, calls } => serde_json::to_vec(&traffic::are_allowed(api, &mesh, &calls)),
+        ZoneQuery::History(filter) => serde_json::to_vec(&own_page(api, &api.store.snapshot(), &filter)),
+        ZoneQuery::Change { revision } => {
+            serde_json::to_vec(&HistoryChange::find(api, &api.store.snapshot(), revision))
+        }
         ZoneQuery::Preview(copies) => {
             serde_json::to_vec(&effects::of_copies(api, copies, name_at_global).map_err(|error| error.to_string())?)
         }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::certificate::{CertificateKeeper, CertificateSettings, KeeperError};
 use crate::endpoints::router;
 use crate::server::{BindError, WebhookServer};
-use crate::webhook::{Webhook, WebhookSettings, Webhooks};
+use crate::webhook::{ReviewObserver, Webhook, WebhookSettings, Webhooks};
 
 /// Why a control plane cannot serve webhooks.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +55,7 @@ impl ControlPlaneWebhooks {
         rules_of_envoy: fn(&Spec) -> Violations,
         work_dir: &Path,
         quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
+        observer: Option<Arc<dyn ReviewObserver>>,
     ) -> Result<Self, WebhookStartError> {
         let mut settings = WebhookSettings::read(tree, site, rules_of_envoy)?;
         let address = server_address(tree)?;
@@ -68,7 +69,9 @@ impl ControlPlaneWebhooks {
             }
             dir => (TlsFiles::in_dir(Path::new(dir)), None),
         };
-        let webhooks = Arc::new(Webhooks::new(settings, Arc::new(api.clone())).with_store(quotas));
+        let mut webhooks = Webhooks::new(settings, Arc::new(api.clone())).with_store(quotas);
+        webhooks.observer = observer;
+        let webhooks = Arc::new(webhooks);
         let server = WebhookServer::bind(address, certificate.clone(), router(&webhooks, &Webhook::ALL)).await?;
         Ok(Self { server, certificate, keeper })
     }

@@ -1,5 +1,6 @@
 //! Reviews of the API server over HTTP.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -60,10 +61,11 @@ async fn receive(webhooks: Arc<Webhooks>, queues: Queues, webhook: Webhook, requ
         Ok(permit) => permit,
         Err(full) => return pool_error_response(&full.into()),
     };
+    let sender = client.address();
     let review = async move {
         let _permit = permit;
         match parse(&body) {
-            Ok(request) => answer(&webhooks, webhook, &request).await,
+            Ok(request) => answer(&webhooks, webhook, sender, &request).await,
             Err(reason) => refuse(webhook, StatusCode::BAD_REQUEST, reason),
         }
     };
@@ -83,12 +85,15 @@ fn refuse(webhook: Webhook, status: StatusCode, reason: String) -> Response {
     (status, reason).into_response()
 }
 
-async fn answer(webhooks: &Webhooks, webhook: Webhook, request: &AdmissionRequest) -> Response {
+async fn answer(webhooks: &Webhooks, webhook: Webhook, sender: IpAddr, request: &AdmissionRequest) -> Response {
     let started = Instant::now();
     let outcome = tokio::time::timeout(TIMEOUT, webhooks.review(webhook, request)).await.unwrap_or_else(|_| {
         let message = format!("the API server did not answer the control plane within {TIMEOUT:?}");
         Err(Refusal::Failed { code: 504, message })
     });
+    if let Some(observer) = &webhooks.observer {
+        observer.reviewed(webhook, sender, request, outcome.as_ref().err());
+    }
     let result = match &outcome {
         Ok(_) => "allowed",
         Err(refusal) => {

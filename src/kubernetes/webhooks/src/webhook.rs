@@ -1,5 +1,6 @@
 //! The webhooks, and what each of them does with a request.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -67,10 +68,17 @@ pub struct WebhookSettings {
     pub transparent_proxy_config_map: String,
 }
 
+/// Learns the result of each review, before the API server does.
+pub trait ReviewObserver: Send + Sync {
+    /// `sender` is the client that sent the review. It is not authenticated.
+    fn reviewed(&self, webhook: Webhook, sender: IpAddr, request: &AdmissionRequest, refusal: Option<&Refusal>);
+}
+
 /// Answers the requests of all webhooks.
 pub struct Webhooks {
     pub(crate) settings: WebhookSettings,
     pub(crate) cluster: Arc<dyn ClusterReader>,
+    pub(crate) observer: Option<Arc<dyn ReviewObserver>>,
     lists: SharedLists,
     quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
 }
@@ -84,7 +92,7 @@ impl std::fmt::Debug for Webhooks {
 impl Webhooks {
     /// Webhooks of a cluster.
     pub fn new(settings: WebhookSettings, cluster: Arc<dyn ClusterReader>) -> Self {
-        Self { settings, cluster, lists: SharedLists::new(), quotas: None }
+        Self { settings, cluster, observer: None, lists: SharedLists::new(), quotas: None }
     }
 
     /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.

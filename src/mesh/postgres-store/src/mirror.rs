@@ -80,7 +80,9 @@ impl Mirror {
                 continue;
             };
             let mut resource = faults.note(decoded)?;
-            resource.meta.version = resource.meta.version.max(head.adopted);
+            if !model::kinds::config::is_history(&resource.key) {
+                resource.meta.version = resource.meta.version.max(head.adopted);
+            }
             resources.push(resource);
         }
         if !unknown.is_empty() {

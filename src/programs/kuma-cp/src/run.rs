@@ -58,7 +58,8 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
     if let Some(cluster) = &open.cluster {
-        context.serve_webhooks(signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?, &settings)?;
+        let webhooks = signals.interrupt(Box::pin(cluster.webhooks(&settings, &context))).await?;
+        context.serve_webhooks(webhooks, &settings)?;
     }
     let default_resources = context.readiness.register("default resources");
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
@@ -239,6 +240,10 @@ fn start_controllers(
             .spawn(stop.clone().run_until_cancelled_owned(context.quorum.clone().run(Arc::clone(store), servers)));
     }
     context.tasks.spawn(stop.clone().run_until_cancelled_owned(api::joining::collect_expired(Arc::clone(store))));
+    let pruned = Arc::clone(store);
+    context.tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
+        kubernetes_store::while_leading(pruned.leadership(), |_| api::prune_history(&*pruned)).await;
+    }));
     context.tasks.spawn(controllers::run(Arc::clone(store), settings.controllers()?, stop));
     Ok(())
 }

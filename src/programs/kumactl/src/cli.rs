@@ -4,10 +4,12 @@ mod config;
 mod convert;
 mod explain;
 mod generate;
+mod history;
 mod joining;
 mod raft;
 mod resources;
 mod rotate;
+mod top;
 mod values;
 
 use std::time::Duration;
@@ -20,12 +22,14 @@ pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
 pub(crate) use convert::ConvertFlags;
 pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags};
+pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, GetFlags, InspectFlags, WaitFlags,
 };
 pub(crate) use rotate::{RotateCommand, RotateFlags};
+pub(crate) use top::TopCommand;
 pub(crate) use values::Format;
 
 use crate::install::{InstallCommand, UninstallCommand};
@@ -112,6 +116,10 @@ pub(crate) enum Command {
     /// Show Kuma resources
     #[command(arg_required_else_help = true, after_help = types())]
     Get(GetFlags),
+    /// Show who changed which resources, and how
+    History(HistoryFlags),
+    /// Bring a former version of a resource back, by default that before its last change
+    Rollback(RollbackFlags),
     /// Show the state of proxies, zones and meshes, and where policies apply
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),
@@ -138,6 +146,15 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: RotateCommand,
     },
+    /// Find out what a name, address, SPIFFE ID, identifier or line of Envoy's log refers to
+    Search {
+        /// the text
+        #[arg(required = true)]
+        text: Vec<String>,
+        /// output format
+        #[arg(short = 'o', long, value_enum, default_value = "table")]
+        output: Format,
+    },
     /// Revoke a zone, a machine or a token
     Revoke {
         #[command(subcommand)]
@@ -150,6 +167,11 @@ pub(crate) enum Command {
     },
     /// Show the state of the control plane
     Status,
+    /// Show the live requests, errors, denials and latency of services
+    Top {
+        #[command(subcommand)]
+        command: TopCommand,
+    },
     /// Print version
     Version {
         /// Print detailed version

@@ -101,6 +101,8 @@ async fn execute(cli: Cli) -> Result<()> {
         }
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
+        Command::History(flags) => commands::write::history::run(&flags, &client()?, now).await,
+        Command::Rollback(flags) => commands::write::rollback::run(&flags, &client()?).await,
         Command::Wait(flags) => commands::wait::run(&flags, &client()?).await,
         Command::Rotate { command } => {
             let server = &file.config.active(&global.context)?.coordinates.api_server;
@@ -123,6 +125,8 @@ async fn execute(cli: Cli) -> Result<()> {
         }
         Command::Revoke { command } => commands::joining::revoke(command, &client()?).await,
         Command::Explain { command } => commands::explain::run(&command, &client()?).await,
+        Command::Search { text, output } => commands::inspect::inventory::search(&text, output, &client()?).await,
+        Command::Top { command } => commands::top::run(&command, &client()?).await,
         Command::Export(flags) => commands::export::run(&flags, &client()?).await,
         Command::Delete(flags) => commands::write::delete::run(&flags, &checked(client()?).await).await,
         Command::Get(flags) => commands::get::run(&flags, &checked(client()?).await, now).await,

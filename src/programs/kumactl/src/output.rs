@@ -5,6 +5,8 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
+use crate::cli::Format;
+
 /// Columns for people, in Kuma's format, which scripts parse: each cell is padded to the widest one in its
 /// column plus three spaces, except in the last column.
 pub(crate) fn table(headers: &[&str], rows: &[Vec<String>]) -> String {
@@ -131,6 +133,15 @@ pub(crate) fn resource_yaml(document: &Value, is_proto: bool) -> String {
         out.push_str(&model::yaml::to_string(&Value::Object(spec)));
     }
     out
+}
+
+/// Prints an answer of the control plane in a format.
+pub(crate) fn show(answer: &Value, format: Format, as_text: impl FnOnce(&Value) -> String) {
+    match format {
+        Format::Table => println!("{}", as_text(answer)),
+        Format::Json => println!("{}", indent(&answer.to_string())),
+        Format::Yaml => print!("{}", model::yaml::to_string(answer)),
+    }
 }
 
 #[cfg(test)]

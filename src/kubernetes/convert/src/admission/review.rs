@@ -28,6 +28,8 @@ pub struct AdmissionRequest {
     pub object: Value,
     /// The object as it is; `null` when it is created.
     pub old_object: Value,
+    /// Whether the API server will store nothing.
+    pub dry_run: bool,
 }
 
 impl AdmissionRequest {

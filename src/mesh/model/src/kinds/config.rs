@@ -18,6 +18,14 @@ pub const CA_VERSION_FOR_PROXIES: &str = "control-plane-ca-version";
 /// Name of the Config in which a global control plane sends the update of its CA to its zones.
 pub const CA_UPDATE_FOR_ZONES: &str = "global-control-plane-ca";
 
+/// How the names of the Configs begin that each record one write of a user.
+pub const HISTORY_PREFIX: &str = "kuma-history-";
+
+/// Whether this is such a record. It is never rewritten, because its version is the revision of the write.
+pub fn is_history(key: &crate::Key) -> bool {
+    key.kind == crate::registry::CONFIG && key.name.starts_with(HISTORY_PREFIX)
+}
+
 /// Spec of a Config.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]

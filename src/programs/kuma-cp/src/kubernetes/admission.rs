@@ -7,7 +7,7 @@ use kubernetes_client::KubernetesApi;
 use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{Spec, Violations};
 use store::Store;
-use webhooks::ControlPlaneWebhooks;
+use webhooks::{ControlPlaneWebhooks, ReviewObserver};
 use xds::policies::mesh_proxy_patch;
 
 use crate::settings::Settings;
@@ -20,11 +20,19 @@ pub(super) async fn bind(
     api: &KubernetesApi,
     store: Arc<dyn Store>,
     settings: &Settings,
+    observer: Arc<dyn ReviewObserver>,
 ) -> Result<ControlPlaneWebhooks> {
     let quotas = Some((settings.quotas(), store));
-    let bound =
-        ControlPlaneWebhooks::bind(api, &settings.tree, settings.site(), rules_of_envoy, &settings.work_dir, quotas)
-            .await;
+    let bound = ControlPlaneWebhooks::bind(
+        api,
+        &settings.tree,
+        settings.site(),
+        rules_of_envoy,
+        &settings.work_dir,
+        quotas,
+        Some(observer),
+    )
+    .await;
     bound.context("could not start the admission webhooks (runtime.kubernetes.admissionServer)")
 }
 

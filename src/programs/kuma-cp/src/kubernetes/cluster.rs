@@ -14,10 +14,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use webhooks::ControlPlaneWebhooks;
 
+use super::admitted_writes::AdmittedWrites;
 use super::sidecars::SidecarAdmin;
 use super::token_review::ClusterReviewer;
 use super::{admission, mesh_defaults};
 use crate::server::certificates::hostname;
+use crate::server::context::ServerContext;
 use crate::settings::Settings;
 
 /// The cluster that the control plane runs in.
@@ -49,12 +51,18 @@ impl Cluster {
         opening.await.context("could not open the store in Kubernetes (store.type)")
     }
 
-    /// Binds the port at which the API server asks whether objects may be written, and gets sidecars for Pods.
+    /// Binds the port at which the API server asks whether objects may be written, and gets sidecars for Pods. The writes
+    /// that are allowed there go into the history.
     ///
     /// # Errors
     /// If the port is taken, or there is no certificate.
-    pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<ControlPlaneWebhooks> {
-        admission::bind(&self.api, Arc::new(self.store.clone()), settings).await
+    pub(crate) async fn webhooks(&self, settings: &Settings, context: &ServerContext) -> Result<ControlPlaneWebhooks> {
+        let (store, tree) = (Arc::new(self.store.clone()), &settings.tree);
+        let (namespace, allowed_users) =
+            (tree.text("store.kubernetes.systemNamespace"), tree.list("runtime.kubernetes.allowedUsers"));
+        let writes = Arc::new(AdmittedWrites::new(store.clone(), namespace, allowed_users));
+        context.tasks.spawn(Arc::clone(&writes).record(context.drain.clone()));
+        admission::bind(&self.api, store, settings, writes).await
     }
 
     /// Makes the API report what the controllers cannot generate, and that this replica gets no changes.

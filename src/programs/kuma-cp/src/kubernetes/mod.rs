@@ -1,6 +1,7 @@
 //! The cluster that the control plane runs in, when it keeps the resources.
 
 mod admission;
+mod admitted_writes;
 mod cluster;
 mod draft_admission;
 pub(crate) mod events;

@@ -182,6 +182,10 @@ fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     if api::control_plane_ca::is_key(&resource.key) {
         return true;
     }
+    // A restore must not hide what was done since the backup.
+    if model::kinds::config::is_history(&resource.key) {
+        return true;
+    }
     // Old records would make used join tokens and revoked members valid again.
     if api::joining::is_of_joining(resource) || model::kinds::secret::is_internal(&resource.key) {
         return true;

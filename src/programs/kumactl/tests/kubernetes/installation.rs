@@ -103,6 +103,6 @@ async fn serve_webhooks(api: &KubernetesApi, dir: &std::path::Path, stop: &Cance
     };
     let (tree, _) = settings::load(None, &variable, Ok).unwrap();
     let site = Site::Zone { name: "default".to_owned(), federated: false, kubernetes: true };
-    let webhooks = ControlPlaneWebhooks::bind(api, &tree, site, |_| Violations::new(), dir, None).await.unwrap();
+    let webhooks = ControlPlaneWebhooks::bind(api, &tree, site, |_| Violations::new(), dir, None, None).await.unwrap();
     (webhooks.address().unwrap().port(), tokio::spawn(webhooks.run(stop.clone())))
 }

@@ -121,6 +121,7 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     let inbound = kri("dataplanes/backend-1/_layout", "/inbounds/0/kri").await?;
     let outbound = kri("dataplanes/client-1/_layout", "/outbounds/0/kri").await?;
     let route = kri("meshhttproutes", "/items/0/kri").await?;
+    let revision = zone.get("/history").await?["items"][0]["revision"].to_string();
     let values = [
         ("{mesh}", "default"),
         ("{service_kind}", "meshservices"),
@@ -129,7 +130,13 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
         ("{outbound}", &outbound),
         ("{route}", &route),
         ("{kri}", &route),
+        ("{revision}", &revision),
+        ("/_manifest", "/_manifest?type=Mesh&name=default"),
+        ("/_schema", "/_schema?type=MeshTimeout"),
         ("/_explain/request", "/_explain/request?to=backend"),
+        ("/_search", "/_search?q=backend+UH"),
+        ("/_traffic", "/_traffic?window=1"),
+        ("?window=1/{service}", "/backend?window=1"),
         ("/_config", "/_config?include=diff"),
     ];
     let bodies = model::yaml::read(BODIES)?;

@@ -81,7 +81,7 @@ fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Optio
     Ok(objects.into())
 }
 
-async fn send(request: &Value, client: &Client) -> Result<Answer> {
+pub(super) async fn send(request: &Value, client: &Client) -> Result<Answer> {
     client.send(Method::POST, "/preview", Some(request.to_string())).await
 }
 
@@ -91,11 +91,7 @@ fn show(answer: Answer, format: Format) -> Result<Value> {
         bail!("this control plane has no previews: it runs Kuma, or an older release");
     }
     let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
-    match format {
-        Format::Table => println!("{}", preview_text::describe(&report)),
-        Format::Json => println!("{}", output::indent(&report.to_string())),
-        Format::Yaml => print!("{}", model::yaml::to_string(&report)),
-    }
+    output::show(&report, format, preview_text::describe);
     let (resources, silent) = (list(&report, "resources"), list(&report, "unknown"));
     let refused = resources.iter().filter(|it| it["action"] == "refused").count();
     let refused = (refused > 0).then(|| format!("{refused} of {} writes would be refused", resources.len()));

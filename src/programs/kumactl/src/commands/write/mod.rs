@@ -1,6 +1,8 @@
-//! The commands that write resources, and the preview of their writes.
+//! The commands that write resources, and the preview and history of their writes.
 
 pub(crate) mod apply;
 pub(crate) mod delete;
 pub(crate) mod diff;
+pub(crate) mod history;
 mod preview_text;
+pub(crate) mod rollback;

@@ -1,0 +1,174 @@
+//! `GET /history` and `GET /history/{revision}`: who may see what, and the writes that were made in zones.
+
+use std::time::Duration;
+
+use identity::Action;
+use model::registry::{self, SECRET};
+use store::{Snapshot, State};
+
+use super::change::HistoryChange;
+use super::list::{HistoryFilter, HistoryPage, IN_ZONE, own_page};
+use super::record::HistoryEntry;
+use super::retention::{AGE_MAX_DAYS, PER_RESOURCE_MAX};
+use crate::request::call::Call;
+use crate::request::patience::with_timeout;
+use crate::request::routes::{Answer, Routes};
+use crate::response::errors::Problem;
+use crate::response::silent::Silent;
+use crate::response::{json, paging};
+use crate::zones::zone_query::{self, ZoneQuery};
+
+const TITLE: &str = "Could not retrieve the history";
+const ANONYMOUS: &str = "Authors and their addresses are shown only to users who have signed in.";
+const STALE: &str = "This replica cannot confirm that it has the newest writes: see `kumactl check`.";
+
+/// The history is needed during outages too. After this time a replica answers from what it has.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A zone only reads its memory. After this time it counts as silent, so that the other writes are shown soon.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Adds the routes.
+pub(crate) fn add(routes: &mut Routes) {
+    routes.section = "History";
+    routes
+        .get("/history", list)
+        .summary("List the writes of users, newest first")
+        .description("A global control plane includes the writes that were made in its zones.")
+        .query::<String>("mesh", "Only this mesh and its resources.")
+        .query::<String>("type", "Only resources of this kind, such as `MeshTimeout`.")
+        .query::<String>("name", "Only resources with this name; on Kubernetes `name` or `name.namespace`.")
+        .query::<String>("author", "Only writes of this user.")
+        .query::<String>("until", "Only writes up to this time, in RFC 3339.")
+        .query::<String>("zone", "Only writes that were made in this zone.")
+        .query::<bool>("local", "Only writes that were made at this control plane.")
+        .query::<String>("timeout", "Waits less than usual for each zone, such as `500ms`.")
+        .query::<usize>("size", "The number of entries on a page; 100 by default, at most 1000.")
+        .query::<usize>("offset", "The number of entries to skip.")
+        .returns::<HistoryPage>();
+    routes
+        .get("/history/{revision}", change)
+        .summary("Get a write with both versions, and the writes that bring them back")
+        .query::<String>("zone", "The zone in which the write was made.")
+        .returns::<HistoryChange>();
+}
+
+fn param(call: &Call, name: &str) -> Option<String> {
+    call.query.get(name).filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
+fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
+    let [mesh, kind, name, author, until] = ["mesh", "type", "name", "author", "until"].map(|name| param(call, name));
+    if let Some(name) = &kind {
+        call.may_access(crate::meta::served_kind(TITLE, name)?)?;
+    }
+    if author.is_some() && call.user.is_anonymous() {
+        return Err(Problem::access_denied(ANONYMOUS));
+    }
+    let until = until.map(|time| time.parse()).transpose();
+    let until =
+        until.map_err(|_| Problem::invalid_field(TITLE, "until", "expected a time such as 2026-01-31T12:00:00Z"))?;
+    Ok(HistoryFilter { mesh, kind, name, author, until, with_secrets: call.may_access(SECRET).is_ok(), count })
+}
+
+/// A state with the writes that other replicas have acknowledged, or else the newest one here and a note.
+async fn newest_state(call: &Call) -> (Snapshot, Option<String>) {
+    match tokio::time::timeout(CATCH_UP_TIMEOUT, call.api.store.caught_up()).await {
+        Ok(Ok(state)) => (state, None),
+        Ok(Err(_)) | Err(_) => (call.api.store.snapshot(), Some(STALE.to_owned())),
+    }
+}
+
+/// The zones that this control plane can ask.
+fn zones(call: &Call, state: &State) -> Vec<String> {
+    call.api.zones.as_ref().map(|_| crate::zones::propagation::zones(state)).unwrap_or_default()
+}
+
+/// The parameter `zone`, unless it names this control plane.
+fn other_zone(call: &Call, state: &State) -> Result<Option<String>, Problem> {
+    match param(call, "zone").filter(|zone| call.settings().zone() != Some(zone)) {
+        Some(zone) if !zones(call, state).contains(&zone) => {
+            Err(Problem::not_found_because(TITLE, format!("zone: this control plane has no zone {zone:?}")))
+        }
+        zone => Ok(zone),
+    }
+}
+
+async fn list(call: Call) -> Answer {
+    let offset = paging::offset(&call, TITLE)?;
+    let end = offset.saturating_add(paging::size(&call, TITLE)?);
+    let mut filter = filter(&call, end)?;
+    let (state, stale) = newest_state(&call).await;
+    let mut only_zone = other_zone(&call, &state)?;
+    if let Some((zone, name)) = filter.original(&state).filter(|_| call.api.zones.is_some()) {
+        (only_zone, filter.name) = (Some(zone), Some(name));
+    }
+    let (mut page, mut zones) = match only_zone {
+        Some(zone) => (HistoryPage::default(), vec![zone]),
+        None => (own_page(&call.api, &state, &filter), zones(&call, &state)),
+    };
+    if call.query.get("local") == Some("true") {
+        zones.clear();
+    }
+    let timeout = call.query.duration("timeout")?.unwrap_or(ZONE_TIMEOUT).min(ZONE_TIMEOUT);
+    let (answers, silent) = zone_query::ask_each(&call.api, zones, &ZoneQuery::History(filter), timeout).await;
+    answers.into_iter().for_each(|(zone, of_zone)| page.add_zone(&zone, of_zone));
+    page.unknown = silent;
+    page.items = page.items.into_iter().take(end).skip(offset).collect();
+    page.items.iter_mut().for_each(|entry| restrict(&call, entry));
+    page.next = (end < page.total).then(|| paging::next_url(&call, end));
+    page.notes.extend(stale);
+    page.notes.extend(call.settings().is_federated_zone().then(|| IN_ZONE.to_owned()));
+    page.notes.extend(call.user.is_anonymous().then(|| ANONYMOUS.to_owned()));
+    json::bounded_response(&page)
+}
+
+async fn change(call: Call) -> Answer {
+    let revision = call.param("revision").parse().map_err(|_| Problem::bad_request("revision: expected a number"))?;
+    let (state, stale) = newest_state(&call).await;
+    let zone = other_zone(&call, &state)?;
+    let query = ZoneQuery::Change { revision };
+    let found = match &zone {
+        None => HistoryChange::find(&call.api, &state, revision),
+        Some(zone) => {
+            with_timeout(Some(ZONE_TIMEOUT), zone_query::ask(&call.api, zone, &query)).await.map_err(|silent| {
+                let (Silent::Zone { why, .. } | Silent::Replica { why, .. }) = silent;
+                Problem::unavailable(format!("zone {zone} does not answer: {why}"))
+            })?
+        }
+    };
+    if let Some(stale) = stale.filter(|_| found.is_none()) {
+        return Err(Problem::unavailable(stale));
+    }
+    let gone = || {
+        let detail = format!(
+            "revision {revision} is not in the history: no user changed a resource in it, or it is no longer kept (at most \
+             {AGE_MAX_DAYS} days, and {PER_RESOURCE_MAX} changes of one resource)"
+        );
+        Problem::not_found_because(TITLE, detail)
+    };
+    let mut change = found.ok_or_else(gone)?;
+    let kind = change.entry.resource.key().ok_or_else(gone)?.kind;
+    call.may_access(kind)?;
+    restrict(&call, &mut change.entry);
+    if let Some(zone) = zone {
+        change.entry.set_zone(&zone);
+        change
+            .refuse_rollback(&format!("it was written in zone {zone}: roll it back on the control plane of that zone"));
+    } else if let Err(denied) = call.may(Action::Write(kind)) {
+        change.refuse_rollback(&denied.detail);
+    }
+    // A former version can have what its author has removed because everybody could read it.
+    if call.user.is_anonymous() && call.may(Action::Write(kind)).is_err() {
+        change.withhold("former versions are shown only to users who have signed in");
+    }
+    json::bounded_response(&change)
+}
+
+/// Removes what the user may not know.
+fn restrict(call: &Call, entry: &mut HistoryEntry) {
+    entry.also.retain(|others| registry::by_name(&others.kind).is_some_and(|kind| call.may_access(kind).is_ok()));
+    if call.user.is_anonymous() {
+        (entry.author, entry.address) = (None, None);
+    }
+}

@@ -1,0 +1,58 @@
+//! The bounds of the history, and what its records keep.
+
+use std::sync::Arc;
+
+use jiff::SignedDuration;
+use model::registry::{DATAPLANE, MESH_PROXY_PATCH, MESH_TIMEOUT, SECRET};
+use model::{Change, Key, Kind, Meta, Resource, Spec, Timestamp};
+use serde_json::json;
+use store::{State, Txn};
+
+use super::record::{HistoryRecord, stored};
+use super::retention::surplus;
+use super::version::{KeptVersion, Omission};
+
+fn resource(kind: Kind, name: &str, text: &str) -> Resource {
+    let spec = Spec::of(json!({"items": [{"value": text}]})).unwrap();
+    Resource { key: Key::new(kind, "m", name), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None }
+}
+
+fn record(state: &mut State, created: Resource) {
+    let change = Change { key: created.key.clone(), before: None, after: Some(Arc::new(created)) };
+    let txn = HistoryRecord::new([&change], "alice", None).unwrap().add_to(Txn::new()).unwrap();
+    state.apply(&txn, Timestamp::now(), 1).unwrap();
+}
+
+#[test]
+fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
+    // Each case follows one write of a policy.
+    for (kind, names, writes, bytes, days, kept, keeps_policy) in [
+        (MESH_TIMEOUT, 1, 1100, 1, 0, 51, true),
+        (DATAPLANE, 1100, 1100, 1, 0, 251, true),
+        (DATAPLANE, 20, 20, 250 << 10, 0, 17, true),
+        (MESH_TIMEOUT, 1100, 1100, 1, 0, 1000, false),
+        (MESH_TIMEOUT, 3, 3, 1, 89, 4, true),
+        (MESH_TIMEOUT, 3, 3, 1, 91, 1, false),
+    ] {
+        let mut state = State::new();
+        record(&mut state, resource(MESH_TIMEOUT, "policy", ""));
+        (0..writes).for_each(|n| record(&mut state, resource(kind, &(n % names).to_string(), &"x".repeat(bytes))));
+        let now = Timestamp::now() + SignedDuration::from_hours(24 * days);
+        state.apply(&surplus(&state, now).into_iter().fold(Txn::new(), Txn::delete), now, 1).unwrap();
+        let left: Vec<_> = stored(&state).iter().map(|record| record.entry.revision).collect();
+        assert_eq!((left.len(), left[0], left.contains(&1)), (kept, writes + 1, keeps_policy), "{kind} {names} {days}");
+    }
+}
+
+#[test]
+fn a_version_has_no_secret_and_a_bounded_size() {
+    for (kind, text, omission) in [
+        (MESH_PROXY_PATCH, "marker".to_owned(), None),
+        (SECRET, "marker".to_owned(), Some(Omission::Secret)),
+        (MESH_PROXY_PATCH, "-----BEGIN PRIVATE KEY----- marker".to_owned(), Some(Omission::PrivateKey)),
+        (MESH_PROXY_PATCH, "marker".repeat(50_000), Some(Omission::TooLarge)),
+    ] {
+        let version = KeptVersion::of(&resource(kind, "one", &text));
+        assert_eq!((version.omission, json!(version).to_string().contains("marker")), (omission, omission.is_none()));
+    }
+}

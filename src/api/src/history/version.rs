@@ -1,0 +1,90 @@
+//! One version of a resource, as the history keeps it: what its author wrote, without secrets.
+
+use model::envoy::quotes::REDACTED;
+use model::kinds::references::has_private_key;
+use model::{Form, Key, Labels, Resource, labels};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::resources::sources::without_keys;
+
+/// Two versions must fit into a ConfigMap. Of a larger spec, only the fact of the change is recorded.
+const SPEC_BYTES_MAX: usize = 256 << 10;
+
+/// The labels and the spec of a resource.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct KeptVersion {
+    /// Without those that the control plane sets.
+    pub(super) labels: Labels,
+    /// `null` if nothing of it is kept.
+    pub(super) spec: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) omission: Option<Omission>,
+}
+
+/// Why a version is incomplete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Omission {
+    #[error("the history never keeps the values of secrets")]
+    Secret,
+    #[error("the history never keeps the private keys in a resource")]
+    PrivateKey,
+    #[error("the history keeps no spec of more than {} KiB", SPEC_BYTES_MAX >> 10)]
+    TooLarge,
+}
+
+impl KeptVersion {
+    pub(super) fn of(resource: &Resource) -> Self {
+        let labels = own_labels(resource).map(|(key, value)| (key.clone(), value.clone())).collect();
+        let (spec, omission) = if resource.key.kind.admin_only {
+            (Value::Null, Some(Omission::Secret))
+        } else if resource.spec.json().len() > SPEC_BYTES_MAX {
+            (Value::Null, Some(Omission::TooLarge))
+        } else {
+            let redacted = without_keys(resource);
+            let has_key = redacted.is_some() || has_private_key(resource.spec.json());
+            let mut spec = redacted.or_else(|| serde_json::from_str(resource.spec.json()).ok()).unwrap_or_default();
+            redact_pem_keys(&mut spec);
+            (spec, has_key.then_some(Omission::PrivateKey))
+        };
+        Self { labels, spec, omission }
+    }
+
+    /// The body for `PUT`.
+    pub(super) fn document(&self, key: &Key) -> Value {
+        let mut document = match key.kind.form {
+            _ if !self.spec.is_object() => json!({}),
+            Form::Proto => self.spec.clone(),
+            Form::Spec => json!({"spec": self.spec}),
+        };
+        (document["type"], document["name"]) = (key.kind.name.into(), (&*key.name).into());
+        if !key.mesh.is_empty() {
+            document["mesh"] = (&*key.mesh).into();
+        }
+        if !self.labels.is_empty() {
+            document["labels"] = json!(self.labels);
+        }
+        document
+    }
+}
+
+/// Whether two versions are equal in all that users write.
+pub(super) fn is_same(a: &Resource, b: &Resource) -> bool {
+    a.spec == b.spec && own_labels(a).eq(own_labels(b))
+}
+
+fn own_labels(resource: &Resource) -> impl Iterator<Item = (&String, &String)> {
+    let is_own = |key: &str| !labels::COMPUTED.contains(&key) && !labels::is_set_by_controller(key);
+    resource.meta.labels.iter().filter(move |(key, _)| is_own(key))
+}
+
+/// A key can also be in a field that is not meant for one, such as a patch for Envoy.
+fn redact_pem_keys(value: &mut Value) {
+    match value {
+        Value::String(text) if has_private_key(text) => *value = REDACTED.into(),
+        Value::Object(fields) => fields.values_mut().for_each(redact_pem_keys),
+        Value::Array(items) => items.iter_mut().for_each(redact_pem_keys),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
