@@ -3,7 +3,7 @@
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
-use model::labels::{NAMESPACE, WORKLOAD};
+use model::labels::{NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use xds::MeshView;
 use xds::view::DataplaneEntry;
@@ -28,9 +28,16 @@ pub(crate) fn matches<const N: usize>(views: [&MeshView; N]) -> impl Iterator<It
 }
 
 pub(crate) fn workload(entry: &DataplaneEntry) -> String {
-    match (entry.labels.get(WORKLOAD), entry.labels.get(NAMESPACE)) {
+    match (application(&entry.labels), entry.labels.get(NAMESPACE)) {
         (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
         (Some(workload), None) => workload.clone(),
         (None, _) => entry.name().to_string(),
     }
+}
+
+/// What people call a workload. By default that of a Pod has the name of its service account, which a whole namespace may share.
+pub(crate) fn application(labels: &model::Labels) -> Option<&String> {
+    let workload = labels.get(WORKLOAD)?;
+    let of_pod = ["app.kubernetes.io/name", "app"].into_iter().find_map(|label| labels.get(label));
+    of_pod.filter(|_| labels.get(SERVICE_ACCOUNT) == Some(workload)).or(Some(workload))
 }

@@ -12,6 +12,7 @@ use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port};
 
 use super::report::ExplainedService;
+use crate::callers::application;
 use crate::policy_field::namespaced_name;
 
 /// An error lists at most this many alternatives, so that it fits on a screen.
@@ -89,8 +90,11 @@ pub fn find_dataplane<'a>(
     if let Some(exact) = all.iter().find(|it| is_exact(it)) {
         return Ok(exact);
     }
-    let identifiers: [fn(&Resource) -> Option<Kri>; 2] =
-        [|it| Some(Kri::of(it)), |it| Some(Kri { name: it.label(WORKLOAD)?.into(), ..Kri::of(it) })];
+    let identifiers: [fn(&Resource) -> Option<Kri>; 3] = [
+        |it| Some(Kri::of(it)),
+        |it| Some(Kri { name: application(&it.meta.labels)?.as_str().into(), ..Kri::of(it) }),
+        |it| Some(Kri { name: it.label(WORKLOAD)?.into(), ..Kri::of(it) }),
+    ];
     let has_name = |kri: &Kri| name.starts_with(&*kri.name) && spellings(kri).iter().any(|it| it == name);
     for identify in identifiers {
         let found: Vec<_> = all.iter().filter_map(|it| Some((identify(it).filter(has_name)?, *it))).collect();

@@ -8,6 +8,7 @@ use model::kinds::dataplane::ListenerType;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
+use xds::generators::transparent_proxy::NO_SERVICE_PORT;
 use xds::view::Details;
 use xds::{MeshView, Touched};
 
@@ -140,7 +141,9 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
                 let class = classes.entry((former.class(), access.class(), server_name.clone()));
                 let first =
                     || Servers { access: [former.clone(), access.clone()], server_name, names: BTreeSet::new() };
-                class.or_insert_with(first).names.insert(format!("{through}{}:{}", workload(new), inbound.port));
+                let port =
+                    if inbound.port == u32::from(NO_SERVICE_PORT) { "*".to_owned() } else { inbound.port.to_string() };
+                class.or_insert_with(first).names.insert(format!("{through}{}:{port}", workload(new)));
             }
         }
     }

@@ -68,6 +68,10 @@ pub(super) fn setting(ty: ResourceType, mut change: FieldChange) -> (String, Fie
     if let Some((_, name)) = WITHOUT_VALUES.iter().find(|(part, _)| path.contains(part)) {
         return (format!("{name} changed"), FieldChange::default());
     }
+    // A TCP inbound repeats its permissions as patterns for the TLS handshake.
+    if ty == ResourceType::Listener && path.contains("matchTypedSubjectAltNames") {
+        return ("accepted identities changed".to_owned(), FieldChange::default());
+    }
     let known = SETTINGS.iter().find_map(|(part, name)| Some((*name, path.split_once(part)?.1)));
     let name = match known.map(|(name, rest)| (name, rest.split_once('.'))) {
         Some((name, Some((_, rest)))) => format!("{name} ({})", rest.replace("typedConfig.", "")),

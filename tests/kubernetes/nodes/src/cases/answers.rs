@@ -62,12 +62,14 @@ impl Operator<'_> {
         for (url, _) in calls {
             self.agree(url, "200", "Allowed").await?;
         }
+        self.user.gets("explain dataplane db", "Dataplane db-0.").await?;
         let _load = self.ns.load("client", "--keep-alive http://web/").await?;
         let has = |report: &Value, rate: &str| report["callers"][0]["traffic"][rate].as_f64() > Some(0.0);
         self.until_json("top service web", |report| has(report, "requests") && !has(report, "denied")).await?;
 
         let file = self.manifest(deny_all())?;
-        for text in ["may no longer call", "3 of 3 proxies would change"] {
+        let servers = format!("may no longer call client.{0}:*, db.{0}:8080, web.{0}:8080", self.ns.name);
+        for text in [servers.as_str(), "3 of 3 proxies would change"] {
             self.user.fails(&format!("diff -f {file}"), text).await?;
         }
         self.ns.kubectl(&["apply", "-f", &file]).await?;
