@@ -225,3 +225,15 @@ async fn a_proxy_is_serving_from_its_first_configuration_and_while_it_is_connect
         until(Presence::Serving).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_with_too_little_memory_is_configured_and_reported() {
+    let world = World::new().await;
+    world.dataplane("web").await;
+    let mut proxy = world.proxy("web").await;
+    proxy.set_memory(1 << 20);
+    proxy.begin().await;
+    proxy.next().await;
+    let is_warning = |item: &model::Unapplied| item.reason == model::UnappliedReason::HighMemoryUse;
+    world.until(|control_plane| control_plane.proxies().iter().any(|it| it.unapplied.iter().any(is_warning))).await;
+}

@@ -227,6 +227,20 @@ impl Proxy {
         Self { node, requests, responses, clusters: BTreeMap::new() }
     }
 
+    /// Adds the memory of the proxy to its node metadata, before its first request.
+    pub(crate) fn set_memory(&mut self, bytes: usize) {
+        let bytes = Value { kind: Some(ValueKind::StringValue(bytes.to_string())) };
+        let kind = Some(ValueKind::StructValue(Struct { fields: [("memoryBytes".to_owned(), bytes)].into() }));
+        self.node
+            .as_mut()
+            .unwrap()
+            .metadata
+            .as_mut()
+            .unwrap()
+            .fields
+            .insert("dynamicMetadata".to_owned(), Value { kind });
+    }
+
     pub(crate) async fn send(&mut self, request: DeltaDiscoveryRequest) {
         // A stream that has ended is seen in its responses.
         drop(self.requests.send(DeltaDiscoveryRequest { node: self.node.take(), ..request }).await);

@@ -70,9 +70,8 @@ fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
     insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
     let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
     let is_unready = |it: &&Inbound| it.state != InboundState::Ignored && !it.is_ready();
-    let port = dataplane.spec::<Dataplane>()?.inbounds().iter().find(is_unready)?.port;
-    let workload = dataplane.label(model::labels::WORKLOAD).unwrap_or(&dataplane.key.name);
-    let item = CheckItem::new("", format!("this instance of {workload} is not ready on port {port}"));
+    dataplane.spec::<Dataplane>()?.inbounds().iter().find(is_unready)?;
+    let item = CheckItem::new("", "the proxy is online, but its application is not ready");
     Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
 }
 

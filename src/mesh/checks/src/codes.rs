@@ -58,6 +58,9 @@ codes! {
     SERVICE_EMPTY = Warning "ServiceEmpty":
         "the service selects no instance, so requests to it fail",
         "unless it is scaled to zero, check its selector";
+    INSTANCE_NOT_READY = Warning "InstanceNotReady":
+        "the proxy is online, but its application is not ready, so other instances get its calls",
+        "unless it is starting or stopping, check the application and its probe";
     PROXY_OFFLINE = Warning "ProxyOffline":
         "the proxy is offline",
         "read the logs of `kuma-dp`, or delete the Dataplane if it is no longer used";

@@ -38,12 +38,15 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     let backend = json!({"type": "Prometheus", "prometheus": {"tls": {"mode": "ProvidedTLS"}}});
     let bank = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"}, "endpoints": [{"address": "192.0.2.1", "port": 80}]});
     let generator = json!({"selector": {"meshService": {"matchLabels": {}}}, "template": "same.example"});
+    let mut dead = dataplane("backend-1", "backend", "127.0.0.1", port);
+    dead["networking"]["inbound"][0]["state"] = "NotReady".into();
     for (fault, codes) in [
         (resource("MeshMetric", "no-key", json!({"default": {"backends": [backend]}})), &["InvalidConfiguration"][..]),
         (resource("MeshExternalService", "bank", bank), &["NoZoneEgress"]),
         (resource("MeshService", "empty", json!({"ports": [{"port": 80}]})), &["ServiceEmpty"]),
         (json!({"type": "HostnameGenerator", "name": "same", "spec": generator}), &["HostnameSkipped"]),
         (dataplane("copy", "a-bbbbbbbbbbbbbbbb", "192.0.2.2", 80), &["NotGenerated", "ProxyOffline"]),
+        (dead, &["InstanceNotReady", "ServiceUnavailable"]),
         (dataplane("backend-1", "backend", "169.254.0.1", port), &["UnusableEndpoint"]),
         (dataplane("backend-1", "backend", "nowhere.invalid", port), &["UnresolvedHostname", "NoDataplane"]),
     ] {
