@@ -1,11 +1,12 @@
 //! Collects what is not in effect from the components of this replica.
 
 use controllers::identities::zone_trust;
-use model::{Key, Scope, Unapplied, UnappliedReason, registry};
+use model::{Expiry, Key, Scope, Unapplied, UnappliedReason, registry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::State;
 
+use super::credentials::CredentialGroup;
 use crate::control_plane::{UnappliedStatus, reports};
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
@@ -45,20 +46,28 @@ pub(crate) struct ReplicaHealth {
     pub(crate) knows_leader: bool,
     /// The voters of its Raft group; 0 with other stores.
     pub(crate) voters: usize,
+    /// Its ID and address, if it is another replica of this control plane.
+    #[serde(skip)]
+    pub(crate) peer: Option<(u64, String)>,
+    /// Release 0.1.0 does not report them.
+    pub(crate) credentials: Option<Vec<CredentialGroup>>,
 }
 
 impl ReplicaHealth {
-    fn of(api: &ApiState) -> Self {
+    fn of(api: &ApiState, expiries: &[Expiry]) -> Self {
+        let now = model::Timestamp::now();
         let group = api.group.as_ref().map(|group| group.status());
         Self {
             zone: String::new(),
             instance: api.settings.instance_id.clone(),
             release: model::version::RELEASE.to_owned(),
-            unix_time: model::Timestamp::now().as_second(),
+            unix_time: now.as_second(),
             knows_leader: group
                 .as_ref()
                 .map_or_else(|| api.store.leadership().borrow().leads, |it| it.leader.is_some()),
             voters: group.map_or(0, |group| group.voters()),
+            peer: None,
+            credentials: Some(CredentialGroup::merge(expiries.iter().map(|expiry| CredentialGroup::of(expiry, now)))),
         }
     }
 }
@@ -70,7 +79,9 @@ impl UnappliedList {
         resources.extend(without_mesh(&api.store.snapshot()));
         resources.extend(api.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(api.running.iter().flat_map(|running| running.unapplied()));
-        resources.extend(expiring(api));
+        let expiries: Vec<_> = api.expiry_sources.iter().flat_map(|source| source()).collect();
+        let health = ReplicaHealth::of(api, &expiries);
+        resources.extend(expiring(expiries));
         if api.store.leadership().borrow().leads {
             resources.extend(api.trust_waits.borrow().iter().cloned());
         }
@@ -82,7 +93,7 @@ impl UnappliedList {
         let of_zones = api.zones.iter().flat_map(|zones| zones.vitals()).flat_map(refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(of_proxies).chain(of_zones);
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
-        Self { total: items.len(), items, warnings, unknown: Vec::new(), replicas: vec![ReplicaHealth::of(api)] }
+        Self { total: items.len(), items, warnings, unknown: Vec::new(), replicas: vec![health] }
     }
 
     /// Whether everybody answered.
@@ -111,11 +122,10 @@ impl UnappliedList {
 }
 
 /// The credentials that have expired or expire soon.
-fn expiring(api: &ApiState) -> Vec<Unapplied> {
+fn expiring(mut all: Vec<Expiry>) -> Vec<Unapplied> {
     /// A whole fleet can share one token. Those that expire first are listed, and the others counted.
     const LISTED_MAX: usize = 100;
     let now = model::Timestamp::now();
-    let mut all: Vec<_> = api.expiry_sources.iter().flat_map(|source| source()).collect();
     all.sort_by_key(|expiry| expiry.expires);
     let mut items = all.iter().filter_map(|expiry| expiry.report(now));
     let mut listed: Vec<_> = items.by_ref().take(LISTED_MAX).collect();

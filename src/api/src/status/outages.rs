@@ -88,7 +88,7 @@ fn had_proxies(service: &Resource) -> bool {
     service.label(MANAGED_BY) == Some(GENERATOR) || has_dataplanes(service)
 }
 
-fn has_instances(service: &Resource) -> bool {
+pub(crate) fn has_instances(service: &Resource) -> bool {
     has_dataplanes(service) || states_without_sidecar(service).next().is_some()
 }
 
@@ -102,7 +102,7 @@ fn has_dataplanes(service: &Resource) -> bool {
     service.status::<MeshServiceStatus>().is_some_and(|status| status.dataplane_proxies.total > 0)
 }
 
-fn is_unavailable(service: &Resource) -> bool {
+pub(crate) fn is_unavailable(service: &Resource) -> bool {
     service.spec::<MeshService>().is_some_and(|spec| spec.state == ServiceState::Unavailable)
         && states_without_sidecar(service).all(|state| state > EndpointState::Joining)
 }

@@ -20,7 +20,10 @@ impl UnappliedList {
         let mut list = Self::of_this_replica(api);
         for ReplicaReply { id, address, answer } in replies {
             match answer {
-                Ok(other) => list.append(other),
+                Ok(mut other) => {
+                    other.replicas.iter_mut().for_each(|replica| replica.peer = Some((id, address.clone())));
+                    list.append(other);
+                }
                 Err(why) => list.unknown.push(Silent::Replica { zone: String::new(), id, address, why }),
             }
         }

@@ -12,6 +12,7 @@ use policy::{Policy, ProxySubject};
 use store::State;
 
 use super::list::UnappliedList;
+use super::{identity_report, redundancy};
 use crate::control_plane::UnappliedStatus;
 use crate::request::call::Call;
 use crate::request::routes::{Answer, Routes};
@@ -30,6 +31,14 @@ pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
         .get("/faults", |call| answer(call, None))
         .summary("List everything that is not in effect, and why")
         .returns::<UnappliedList>();
+    routes
+        .get("/replicas", redundancy::answer)
+        .summary("List the replicas, and say whether the control plane can lose a machine")
+        .returns::<redundancy::RedundancyReport>();
+    routes
+        .get("/meshes/{mesh}/_identity", identity_report::answer)
+        .summary("Get the expiry of certificates and tokens, and the trust domains of a mesh")
+        .returns::<identity_report::IdentityReport<'_>>();
     let others = [DATAPLANE, MESH_IDENTITY, MESH_TRUST];
     for kind in kinds.filter(|kind| kind.is_policy || kind.is_destination || others.contains(kind)) {
         let path = format!("/meshes/{{mesh}}/{}/{{name}}/_faults", kind.path);

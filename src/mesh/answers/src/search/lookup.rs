@@ -58,10 +58,11 @@ enum Quality {
 
 type Found = Option<(Quality, String)>;
 
-/// The term that matches a resource best. `identity` gives the SPIFFE ID of a Dataplane.
+/// The term that matches a resource best. Its virtual addresses are those of `zone`. `identity` gives the SPIFFE ID of a Dataplane.
 pub fn look_up(
     terms: &SearchTerms,
     resource: &Arc<Resource>,
+    zone: &str,
     identity: impl Fn() -> Option<String>,
 ) -> Option<SearchHit> {
     let kind = resource.key.kind;
@@ -69,7 +70,7 @@ pub fn look_up(
     let (service, id) = (service.as_ref(), std::cell::LazyCell::new(identity));
     let hit = |(text, term): &(String, Term)| {
         let (quality, meaning) = match term {
-            Term::Address(ip, port) => by_address(resource, service, *ip, *port),
+            Term::Address(ip, port) => by_address(resource, service, zone, *ip, *port),
             Term::SpiffeId if kind == DATAPLANE => {
                 (*id).as_ref().filter(|id| *id == text).and_then(|_| exact("Its identity"))
             }
@@ -99,11 +100,11 @@ fn exact(meaning: impl Into<String>) -> Found {
     Some((Quality::Exact, meaning.into()))
 }
 
-fn by_address(resource: &Resource, service: Option<&Destination>, ip: IpAddr, port: Option<u16>) -> Found {
+fn by_address(resource: &Resource, service: Option<&Destination>, zone: &str, ip: IpAddr, port: Option<u16>) -> Found {
     let is_ip = |address: &str| address.parse() == Ok(ip);
     if let Some(service) = service {
         if service.vips.iter().any(|vip| is_ip(vip)) {
-            return exact("Its virtual address");
+            return exact(format!("Its virtual address in zone {zone}"));
         }
         if matches!(&service.details, Details::External(spec) if spec.endpoints().iter().any(|it| is_ip(&it.address))) {
             return exact("One of its endpoints");

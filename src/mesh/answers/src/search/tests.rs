@@ -32,7 +32,7 @@ fn terms_are_found_in_names_statistics_and_log_lines() {
     ] {
         let terms = SearchTerms::parse(text);
         let hits = all.iter().filter_map(|it| {
-            look_up(&terms, it, || Some(format!("{DOMAIN}/workload/{}", it.label("kuma.io/workload")?)))
+            look_up(&terms, it, "east", || Some(format!("{DOMAIN}/workload/{}", it.label("kuma.io/workload")?)))
         });
         let hits = terms.explained.iter().cloned().chain(hits);
         let names: Vec<_> = hits.map(|hit| hit.resource.map_or(hit.term, |it| it.name)).collect();
@@ -44,5 +44,5 @@ fn terms_are_found_in_names_statistics_and_log_lines() {
 fn a_long_text_keeps_its_addresses() {
     let words: Vec<_> = (0..TERMS_MAX).map(|number| format!("word{number}")).collect();
     let terms = SearchTerms::parse(&(words.join(" ") + " 10.0.0.1"));
-    assert!(terms.is_shortened && look_up(&terms, &resource(&proxy("web", 1)), || None).is_some());
+    assert!(terms.is_shortened && look_up(&terms, &resource(&proxy("web", 1)), "east", || None).is_some());
 }

@@ -1,0 +1,171 @@
+//! Services of all kinds, with their health.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus};
+use model::labels::ZONE;
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
+use model::{Key, Kri, Resource, UnappliedReason};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use store::State;
+use xds::view::Destination;
+
+use super::page::{StatusPage, filter};
+use super::selection;
+use crate::control_plane::UnappliedStatus;
+use crate::request::call::Call;
+use crate::request::routes::Answer;
+use crate::response::json;
+use crate::response::silent::Silent;
+use crate::status::list::UnappliedList;
+use crate::status::outages::{has_instances, is_unavailable};
+use crate::status::routes::collect;
+
+/// The health of a service, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+enum ServiceHealth {
+    /// None of its instances is ready.
+    Unavailable,
+    /// Some instances are offline or not ready, or the service has a fault.
+    Degraded,
+    /// Its zone cannot be asked.
+    Unknown,
+    /// It has no instances.
+    Empty,
+    /// All instances are connected and ready.
+    Available,
+    /// It is outside the mesh, and the control plane does not check it.
+    External,
+}
+
+/// A service and its health.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ServiceSummary {
+    r#type: &'static str,
+    /// The name under which this control plane stores it.
+    name: String,
+    /// The name that its author gave it.
+    display_name: String,
+    namespace: String,
+    zone: String,
+    kri: String,
+    status: ServiceHealth,
+    /// The reason for the status, in words.
+    message: String,
+    ports: Vec<ServicePortSummary>,
+    /// Its hostnames and virtual addresses. A global control plane knows only those in the zone of a MeshService.
+    addresses: Vec<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ServicePortSummary {
+    port: u16,
+    protocol: String,
+}
+
+pub(super) async fn list(call: Call) -> Answer {
+    let state = call.state().await?;
+    let mut services = selection::services(&call, &state)?;
+    services.retain(|it| filter(&call, "name").is_none_or(|name| it.key.name.contains(name)));
+    services.sort_by_key(|&it| (model::kri::display_name(it), it.label(ZONE)));
+    let unapplied = collect(&call, None).await?;
+    let facts = ServiceFacts::new(&state, &unapplied);
+    let rows = services.into_iter().map(|it| (facts.health(it).0, it.label(ZONE).unwrap_or_default(), it));
+    Ok(json::response(&StatusPage::new(&call, rows.collect(), &unapplied.unknown, |it| facts.summary(it))?))
+}
+
+pub(super) async fn one(call: Call) -> Answer {
+    let state = call.state().await?;
+    let service = selection::find(&call, &state, call.param("name"))?;
+    let unapplied = collect(&call, None).await?;
+    Ok(json::response(&ServiceFacts::new(&state, &unapplied).summary(service)))
+}
+
+struct ServiceFacts<'a> {
+    state: &'a State,
+    silent: &'a [Silent],
+    faults: BTreeMap<Key, &'a UnappliedStatus>,
+    /// Whether this zone gets no news of other zones.
+    is_disconnected: bool,
+}
+
+impl<'a> ServiceFacts<'a> {
+    fn new(state: &'a State, list: &'a UnappliedList) -> Self {
+        let faults =
+            list.items.iter().flat_map(|item| item.origins.iter().filter_map(move |it| Some((it.key()?, item))));
+        let is_disconnected = list.items.iter().any(|it| it.reason == UnappliedReason::ZoneDisconnected);
+        Self { state, silent: &list.unknown, faults: faults.collect(), is_disconnected }
+    }
+
+    fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
+        let (kri, (status, message)) = (Kri::of(service), self.health(service));
+        let (ports, addresses) =
+            Destination::read(service).map(|it| (it.ports, [it.hostnames, it.vips].concat())).unwrap_or_default();
+        let ports =
+            ports.iter().map(|it| ServicePortSummary { port: it.number, protocol: it.protocol.as_str().to_owned() });
+        ServiceSummary {
+            r#type: kri.kind.name,
+            name: service.key.name.to_string(),
+            display_name: kri.name.to_string(),
+            namespace: kri.namespace.to_string(),
+            zone: kri.zone.to_string(),
+            kri: kri.to_string(),
+            status,
+            message,
+            ports: ports.collect(),
+            addresses,
+        }
+    }
+
+    fn health(&self, service: &Arc<Resource>) -> (ServiceHealth, String) {
+        let (status, message) = if service.key.kind == MESH_EXTERNAL_SERVICE {
+            (ServiceHealth::External, "the control plane does not check its endpoints".to_owned())
+        } else if service.key.kind == MESH_MULTI_ZONE_SERVICE {
+            of_members(
+                &selection::members(self.state, service).into_iter().map(|it| self.health(it).0).collect::<Vec<_>>(),
+            )
+        } else {
+            self.of_instances(service)
+        };
+        match self.faults.get(&service.key) {
+            Some(fault) => (status.min(ServiceHealth::Degraded), format!("{:.500}; {message}", fault.message)),
+            None => (status, message),
+        }
+    }
+
+    fn of_instances(&self, service: &Resource) -> (ServiceHealth, String) {
+        let own = service.label(ZONE).unwrap_or_default();
+        let is_silent = |it: &Silent| matches!(it, Silent::Zone { zone, unsupported: false, .. } if zone == own);
+        if self.silent.iter().any(is_silent) || self.is_disconnected && !service.is_local() {
+            return (ServiceHealth::Unknown, format!("there is no current report from zone {own}"));
+        }
+        let DataplaneProxies { connected, healthy, total } =
+            service.status::<MeshServiceStatus>().map(|it| it.dataplane_proxies).unwrap_or_default();
+        let counted = format!("{healthy} of {total} ready, {connected} connected");
+        match (is_unavailable(service), total) {
+            (true, _) if service.is_local() && !has_instances(service) => {
+                (ServiceHealth::Empty, "it has no instances".to_owned())
+            }
+            (true, 0) => (ServiceHealth::Unavailable, "no instance is ready".to_owned()),
+            (true, _) => (ServiceHealth::Unavailable, counted),
+            (false, 0) if service.is_local() => (ServiceHealth::Available, "it has ready instances".to_owned()),
+            (false, 0) => (ServiceHealth::Available, format!("as last reported by zone {own}")),
+            (false, _) if healthy.min(connected) < total => (ServiceHealth::Degraded, counted),
+            (false, _) => (ServiceHealth::Available, format!("{healthy} of {total} ready")),
+        }
+    }
+}
+
+fn of_members(members: &[ServiceHealth]) -> (ServiceHealth, String) {
+    use ServiceHealth::{Available, Degraded, Empty, Unavailable, Unknown};
+    let available = members.iter().filter(|it| **it == Available).count();
+    let status = match available {
+        0 => [Degraded, Unknown, Unavailable].into_iter().find(|it| members.contains(it)).unwrap_or(Empty),
+        all if all == members.len() => Available,
+        _ => Degraded,
+    };
+    (status, format!("{available} of {} MeshServices fully available", members.len()))
+}

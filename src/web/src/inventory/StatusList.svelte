@@ -1,0 +1,41 @@
+<!-- @component A list of services or proxies: its summary, filters and pages. Children are its table. -->
+<script lang="ts">
+  import type { Snippet } from "svelte";
+  import Answer from "../components/Answer.svelte";
+  import Card from "../components/Card.svelte";
+  import Choice from "../components/Choice.svelte";
+  import Filter from "../components/Filter.svelte";
+  import Pager from "../components/Pager.svelte";
+  import StatusFilter from "../components/StatusFilter.svelte";
+  import type { Status } from "../design/tone";
+  import { route } from "../routing/route.svelte";
+  import { summarize, type CountedPage } from "./health";
+  import Unanswered from "../components/Unanswered.svelte";
+
+  interface Props {
+    page: CountedPage;
+    statuses: Record<string, Status>;
+    noun: string;
+    filters?: Snippet;
+    children: Snippet;
+  }
+  let { page, statuses, noun, filters, children }: Props = $props();
+  const filtered = $derived(["name", "zone", "kind", "service"].some(route.get));
+  const subject = $derived(filtered ? `matching ${noun}` : noun);
+  const summary = $derived(summarize(page, statuses, subject));
+  const zone = $derived(route.get("zone"));
+</script>
+
+<Answer tone={summary?.tone ?? "neutral"} title={summary?.title ?? `There is no ${subject}`} />
+<Unanswered unknown={page.unknown} />
+<div class="row spread">
+  <div class="row">
+    <Filter label="Filter by name" param="name" />
+    {#if page.zones.length > 1 || zone}
+      <Choice label="Zone" param="zone" all="All zones" values={page.zones} />
+    {/if}
+    {@render filters?.()}
+  </div>
+  <StatusFilter param="status" {statuses} counts={page.counts} />
+</div>
+<Card flush>{@render children()}<Pager total={page.total} /></Card>

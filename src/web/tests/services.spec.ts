@@ -1,0 +1,52 @@
+// Why does orders get 403 from backend, and who may call whom?
+
+import type { Schema } from "../src/api/client";
+import { expect, test } from "./support/fixtures";
+
+const PERMISSIONS = "/meshes/default/meshtrafficpermissions";
+
+test("a denied call leads to its explanation, and to the permission that lets it pass", async ({
+  page,
+  api,
+  expectAccessible,
+}) => {
+  await page.goto("services");
+  await page.getByRole("link", { name: "backend", exact: true }).click();
+  await expect(page.getByRole("heading", { name: "Calls from orders to backend are denied" })).toBeVisible();
+  await expect(page.getByRole("link", { name: /^client to backend: .*allowed by client-to-backend/ })).toBeVisible();
+  await expectAccessible();
+
+  const edge = page.getByRole("link", { name: /^orders to backend:/ });
+  const position = await edge.locator("g").getAttribute("transform");
+  await edge.press("Enter");
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText("no MeshTrafficPermission allows the caller");
+  await dialog.getByRole("button", { name: "Preview the permission" }).click();
+  await expect(dialog).toContainText(/orders may (now )?call backend/);
+  const name = /name: (\S+)/.exec(await dialog.locator("pre").first().innerText())?.[1];
+  await api.restoreLater(`${PERMISSIONS}/${name}`);
+  await dialog.getByRole("button", { name: "Save the permission" }).click();
+  await expect(dialog.getByRole("heading", { name: /is allowed/ })).toBeVisible();
+  await page.keyboard.press("Escape");
+  await expect(edge).toHaveAccessibleName(new RegExp(`: [\\d.]+ req/s allowed by ${name}`));
+  await expect(edge.locator("g")).toHaveAttribute("transform", position ?? "");
+});
+
+test("a rule that denies is linked instead of a permission", async ({ page, api, expectAccessible }) => {
+  const { dataplane } = await api.get<Schema<"DataplaneExplanation">>("/meshes/default/dataplanes/orders/_explain");
+  const spec = { rules: [{ default: { deny: [{ spiffeID: { type: "Exact", value: dataplane.spiffeId } }] } }] };
+  await api.put(`${PERMISSIONS}/quarantine`, {
+    type: "MeshTrafficPermission",
+    mesh: "default",
+    name: "quarantine",
+    spec,
+  });
+  await page.goto("services?explain=request&to=backend");
+  await page.getByLabel("From").fill("orders");
+  await page.keyboard.press("Enter");
+  const remedy = page.getByRole("status").filter({ hasText: "another permission would not help" });
+  await expect(remedy.getByRole("link", { name: "quarantine" })).toBeVisible();
+  await expect(page.getByRole("button", { name: "Preview the permission" })).toHaveCount(0);
+  await expectAccessible();
+  expect(api.kumactl("inspect", "service", "backend")).toMatch(/orders .* Denied .*quarantine/);
+});

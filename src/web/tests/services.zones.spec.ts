@@ -1,0 +1,97 @@
+// Services, proxies and the search on a global control plane.
+
+import { expect, test } from "./support/fixtures";
+import { whileFrozen } from "./support/mesh";
+
+const PERMISSIONS = "/meshes/default/meshtrafficpermissions";
+const identity = (zone: string, workload: string) => `spiffe://default.${zone}.mesh.local/workload/${workload}`;
+
+function permission(name: string, workload: string, callers: string[]) {
+  const allow = callers.map((value) => ({ spiffeID: { type: "Exact", value } }));
+  const spec = {
+    targetRef: { kind: "Dataplane", labels: { "kuma.io/workload": workload } },
+    rules: [{ default: { allow } }],
+  };
+  return [`${PERMISSIONS}/${name}`, { type: "MeshTrafficPermission", mesh: "default", name, spec }] as const;
+}
+
+test("a permission for a caller in one zone is offered on the global control plane", async ({
+  page,
+  api,
+  picture,
+  expectAccessible,
+}) => {
+  await api.put(...permission("clients", "backend", [identity("west", "client"), identity("west", "orders")]));
+  await api.put(
+    ...permission("checkout", "orders", [
+      identity("east", "client"),
+      identity("east", "backend"),
+      identity("west", "backend"),
+    ]),
+  );
+  await page.goto("services");
+  await expect(page.getByRole("table")).toBeVisible();
+  await expectAccessible();
+  await page
+    .getByRole("row", { name: /Multi-zone/ })
+    .getByRole("link")
+    .click();
+  const denied = page.getByRole("link", { name: /^client to backend: .*denied/ });
+  // Open connections keep their permission while they drain.
+  await expect(denied).toBeVisible({ timeout: 45_000 });
+  await expect(page.getByRole("link", { name: /^backend to orders: .*allowed by checkout/ })).toBeVisible();
+  await picture("services", { manual: true });
+
+  await denied.click();
+  const dialog = page.getByRole("dialog");
+  const offer = dialog.getByRole("status").filter({ hasText: "this call in zone east" }).getByRole("button");
+  await expect(offer).toBeVisible();
+  await picture("explanation");
+  await offer.click();
+  const yaml = await dialog.locator("pre").first().innerText();
+  expect(yaml).toContain("kuma.io/zone: east");
+  await api.restoreLater(`${PERMISSIONS}/${/name: (\S+)/.exec(yaml)?.[1]}`);
+  await expect(dialog).toContainText(/may (now )?call backend/);
+  await expectAccessible();
+  await picture("permission");
+  await dialog.getByRole("button", { name: "Save the permission" }).click();
+  await expect(dialog.getByRole("heading", { name: /is allowed/ })).toBeVisible();
+  await page.keyboard.press("Escape");
+  await expect(page.getByRole("link", { name: /^client to backend: [\d.]+ req.s partly allowed/ })).toBeVisible({
+    timeout: 60_000,
+  });
+});
+
+test("an identity leads to its proxy, whose zone explains its values", async ({ page, picture, expectAccessible }) => {
+  await page.goto("proxies?service=backend@east");
+  await expect(page.getByRole("table").getByRole("link")).toHaveText(["east-backend"]);
+  await page.keyboard.press("Control+k");
+  await page.getByRole("combobox", { name: "Search" }).fill(`UF ${identity("west", "orders")}`);
+  const found = page.getByRole("option", { name: /west-orders/ });
+  await expect(found).toBeVisible();
+  await picture("search");
+  await found.click();
+  await expect(page.getByText(identity("west", "orders"), { exact: true })).toBeVisible();
+  await picture("proxy");
+  await page.getByRole("link", { name: "Effective values" }).click();
+  await expect(page.getByRole("row", { name: /connectionTimeout.*mesh-timeout/ }).first()).toBeVisible();
+  await expectAccessible();
+  await picture("values");
+});
+
+test("nothing of a silent zone is green", async ({ page, mesh, picture, expectAccessible }) => {
+  const status = (name: string) => page.getByRole("row", { name }).getByRole("cell").nth(1);
+  await whileFrozen(
+    mesh.controlPlanes.find(({ name }) => name === "west"),
+    async () => {
+      await page.goto("services");
+      await expect(status("orders")).toHaveText("Unknown");
+      await page.goto("proxies");
+      await expect(status("west-orders")).toContainText("Unknown");
+      await expect(status("east-backend")).toHaveText("Online");
+      await expectAccessible();
+      await picture("proxies");
+    },
+  );
+  await expect(status("west-orders")).toHaveText("Online", { timeout: 60_000 });
+});
