@@ -1,13 +1,13 @@
 //! `GET /policies/_states`: one list of the policies of all kinds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use answers::preview::Excerpt;
 use model::kinds::target_ref::{RefKind, TargetRef};
-use model::labels::{DISPLAY_NAME, WORKLOAD};
-use model::{Key, Kind, Resource};
-use policy::Policy;
+use model::labels::{DISPLAY_NAME, NAMESPACE, Site, WORKLOAD, ZONE};
+use model::{Key, Kind, Resource, UnappliedReason};
+use policy::{Policy, PolicyRole};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -90,12 +90,16 @@ pub(super) async fn list(call: Call) -> Answer {
         let has_name = if is_exact { *key.name == *name } else { key.name.contains(name) };
         has_name && param("mesh").is_none_or(|mesh| key.mesh.is_empty() || *key.mesh == *mesh)
     };
-    let best = if unapplied.is_complete() { PolicyState::InEffect } else { PolicyState::Unknown };
+    // Any policy of its mesh can be the cause of such a rejection.
+    let is_unexplained = |it: &&UnappliedStatus| it.reason == UnappliedReason::RejectedByEnvoy && it.origins.is_empty();
+    let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
     let mut selection = SelectionCheck::new(&state, call.api.view_settings.trusts_producers);
     let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
     for resource in kinds.iter().flat_map(|kind| state.of_kind(*kind)).filter(|resource| matches(&resource.key)) {
         let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
         let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::of_fault(fault.reason));
+        let is_known = unapplied.is_complete() && !in_doubt.contains(&*resource.key.mesh);
+        let best = if is_known { PolicyState::InEffect } else { PolicyState::Unknown };
         let worst = of_faults.chain(own).fold(best, Ord::min);
         *counts.entry(worst).or_default() += 1;
         if wanted.is_none_or(|wanted| wanted == worst) {
@@ -104,7 +108,7 @@ pub(super) async fn list(call: Call) -> Answer {
     }
     rows.sort_by_key(|(state, _)| *state);
     let page = rows.iter().skip(offset).take(size);
-    let items = page.map(|(state, resource)| item(resource, *state, faults_of(&resource.key))).collect();
+    let items = page.map(|(state, resource)| item(&call, resource, *state, faults_of(&resource.key))).collect();
     let next =
         Some(offset.saturating_add(size)).filter(|end| *end < rows.len()).map(|end| paging::next_url(&call, end));
     json::bounded_response(&PolicyStateList {
@@ -120,7 +124,7 @@ fn policy_of(resource: &Arc<Resource>) -> Option<Policy> {
     resource.key.kind.is_policy.then(|| Policy::read(resource).ok()).flatten()
 }
 
-fn item(resource: &Arc<Resource>, state: PolicyState, faults: &[&UnappliedStatus]) -> PolicyStateItem {
+fn item(call: &Call, resource: &Arc<Resource>, state: PolicyState, faults: &[&UnappliedStatus]) -> PolicyStateItem {
     let mut groups = BTreeMap::new();
     for &fault in faults {
         let (warning, message) = (fault.reason.is_warning(), fault.dataplane.is_empty().then_some(&fault.message));
@@ -132,11 +136,27 @@ fn item(resource: &Arc<Resource>, state: PolicyState, faults: &[&UnappliedStatus
     PolicyStateItem {
         resource: (&resource.key).into(),
         state,
-        target: policy.as_ref().map(|policy| in_words(&policy.spec.target_ref, "all proxies")).unwrap_or_default(),
+        target: policy.as_ref().map(|policy| selected_proxies(call, policy)).unwrap_or_default(),
         to: Excerpt::of(to.iter().map(|item| in_words(&item.target_ref, "all services"))),
         modification_time: resource.meta.modification_time.to_string(),
         faults: Excerpt::of(groups.into_values()),
     }
+}
+
+/// The top-level target, with the namespace and the zone that the policy is limited to.
+fn selected_proxies(call: &Call, policy: &Policy) -> String {
+    let is_limited =
+        policy.role != PolicyRole::Producer || policy.is_confined && !call.api.view_settings.trusts_producers;
+    let mut words = in_words(&policy.spec.target_ref, "all proxies");
+    if let Some(namespace) =
+        policy.resource.label(NAMESPACE).filter(|_| is_limited && policy.role != PolicyRole::System)
+    {
+        words += &format!(" in namespace {namespace}");
+    }
+    if let Some(zone) = policy.resource.label(ZONE).filter(|_| is_limited && call.settings().site == Site::Global) {
+        words += &format!(" in zone {zone}");
+    }
+    words
 }
 
 /// A target such as `backend, version=2, port http`.

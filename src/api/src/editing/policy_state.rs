@@ -11,7 +11,8 @@ use store::State;
 
 use crate::inspect::proxies::selects;
 
-/// Whether a policy is in effect, worst first. `unknown`: no fault is known, but a replica or zone did not answer.
+/// Whether a policy is in effect, worst first. `unknown`: no fault is known, but a replica or zone did not answer,
+/// or a proxy of the mesh rejects its configuration for an unknown cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum PolicyState {

@@ -37,7 +37,7 @@
   const parsed = $derived(parseManifest(draft.text));
   let lastValid: Fields = {};
   const fields = $derived((lastValid = parsed.fields ?? lastValid));
-  const named = $derived(nameOf(fields));
+  const named = $derived({ ...nameOf(fields), mesh: nameOf(fields).mesh || (resource.mesh && "default") });
   const schema = $derived(named.type === resource.type ? schemaForPlatform(ofKind, current) : {});
   const create = $derived(
     !draft.base || (["type", "mesh", "name"] as const).some((part) => named[part] !== resource[part]),

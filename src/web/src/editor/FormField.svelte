@@ -149,13 +149,14 @@
   .heading {
     display: grid;
     align-items: baseline;
-    column-gap: 8px;
+    gap: 2px 8px;
   }
   .line {
     grid-template-columns: minmax(0, 1fr) 55cqw 26px;
   }
   .heading {
     grid-template-columns: auto minmax(0, 1fr) 26px;
+    padding: 4px 0 2px;
   }
   .line small {
     grid-column: 2;

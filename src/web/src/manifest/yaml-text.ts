@@ -82,7 +82,7 @@ export function setField(text: string, path: Path, value: unknown): string {
 export function renameField(text: string, path: Path, name: string): string {
   return edit(text, (document) => {
     const key = keyAt(document, path);
-    if (key) key.value = name;
+    if (key) Object.assign(key, { value: name, type: undefined });
   });
 }
 

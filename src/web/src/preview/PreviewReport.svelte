@@ -67,7 +67,7 @@
     {#each calls as call}
       <p>
         <Badge tone={call.decision.allowed ? "info" : "bad"} label={call.decision.allowed ? "Allowed" : "Denied"} />
-        {callSentence(call, Infinity)}{inZone(call.zone)}<span class="muted">: {call.message}</span>
+        {callSentence(call, Infinity)}{inZone(call.zone)} <span class="muted">· {call.message}</span>
       </p>
     {/each}
     {@render more({ total: sum((mesh) => mesh.deniedCalls.total + mesh.allowedCalls.total), items: calls })}

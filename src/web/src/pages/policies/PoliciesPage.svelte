@@ -48,7 +48,9 @@
 
 <Loaded query={list}>
   {#snippet children({ items, total, counts, unknown })}
-    <Answer {...summarizeStates(counts, filters.name || filters.type ? `matching ${noun}` : noun)} />
+    <Answer {...summarizeStates(counts, filters.name || filters.type ? `matching ${noun}` : noun)}>
+      {#if counts.unknown}<a href={links.now()}>Now</a> shows why some states are unknown.{/if}
+    </Answer>
     <Unanswered {unknown} />
     <div class="row">
       <Filter label="Filter by name" param="name" />

@@ -26,6 +26,7 @@
     {#each items as { state, target, to, modificationTime, faults }}
       <Answer tone={STATES[state].tone} title={STATES[state].sentence}>
         {#if target}It applies to {target}{to.total ? `, for calls to ${someOf(to, 5)}` : ""}.{/if}
+        {#if state === "unknown"}<a href={links.now()}>Now</a> shows why.{/if}
         Changed <Time at={modificationTime} />.
       </Answer>
       <Unanswered {unknown} />

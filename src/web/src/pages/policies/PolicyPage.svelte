@@ -15,7 +15,7 @@
   import { route } from "../../routing/route.svelte";
   import { session } from "../../session/session.svelte";
   import Code from "../../text/Code.svelte";
-  import { shellWord } from "../../text/format";
+  import { kumactl } from "../../text/kumactl";
   import PolicyEffect from "./PolicyEffect.svelte";
   import SelectedProxies from "./SelectedProxies.svelte";
 
@@ -23,13 +23,7 @@
   const { type, mesh, name } = resource;
   const [isPolicy, isSecret] = [Boolean(session.kind(type)?.policy), type.endsWith("Secret")];
   const current = isSecret ? undefined : query((signal) => readManifest(resource, signal), { kinds: [type] });
-  const words = [
-    isPolicy ? "inspect" : "get",
-    type.toLowerCase(),
-    name,
-    ...(mesh ? ["-m", mesh] : []),
-    ...(isPolicy ? [] : ["-o", "yaml"]),
-  ];
+  const command = kumactl([isPolicy ? "inspect" : "get", type.toLowerCase(), name], { output: isPolicy ? "" : "yaml" });
   const crumbs = isSecret
     ? []
     : [
@@ -39,7 +33,7 @@
   let deleting = $state(false);
 </script>
 
-<PageHeader title={name} {crumbs} command="kumactl {words.map(shellWord).join(' ')}">
+<PageHeader title={name} {crumbs} {command}>
   <a class="button" href={links.changes(resource)}>History</a>
   {#if current?.data?.stored && !current.data.readOnly}
     <button class="danger" onclick={() => (deleting = true)}>Delete…</button>

@@ -31,7 +31,10 @@
     {#snippet children({ items, total })}
       <Table label="Selected proxies" columns={["Proxy", "Workload", "Zone"]} rows={items}>
         {#snippet row({ name, labels })}
-          <td><a href={links.proxy(policy.mesh, name)}>{labels?.["kuma.io/display-name"] ?? name}</a></td>
+          <td>
+            <a href={links.proxy(policy.mesh, name)}>{labels?.["kuma.io/display-name"] ?? name}</a>
+            <span class="muted">{labels?.["k8s.kuma.io/namespace"]}</span>
+          </td>
           <td>{labels?.["kuma.io/workload"]}</td>
           <td>{labels?.["kuma.io/zone"]}</td>
         {/snippet}
