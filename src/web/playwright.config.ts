@@ -11,7 +11,10 @@ export default defineConfig<object, { zones: boolean }>({
   timeout: 90_000,
   expect: { timeout: 20_000 },
   use: {
-    launchOptions: { executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" },
+    launchOptions: {
+      executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+      args: ["--no-proxy-server", "--host-resolver-rules=MAP remote.test 127.0.0.1"],
+    },
     viewport: { width: 1280, height: 800 },
     contextOptions: { reducedMotion: "reduce" },
     actionTimeout: 20_000,

@@ -43,7 +43,7 @@ impl CredentialGroup {
                 Some(_) => CredentialState::Expired,
             },
             proxies: usize::from(expiry.key.kind == model::registry::DATAPLANE),
-            expires: expiry.expires,
+            expires: Timestamp::from_second(expiry.expires.as_second()).unwrap_or(expiry.expires),
             resource: (&expiry.key).into(),
             remedy: expiry.remedy.to_owned(),
         }

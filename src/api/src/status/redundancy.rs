@@ -148,7 +148,7 @@ fn without_raft(replicas: &[ReplicaSummary], store: &str, store_works: bool) -> 
         no(None, "No replica is the leader", "Another replica takes over when the lease of the last leader expires.")
     } else if working < 2 {
         let advice = "Without it, running proxies keep their configuration, but get no changes or certificates, and \
-                      new ones cannot start. Run a second replica on another machine.";
+                      new ones cannot start. Run a second replica on another machine (with Helm: `controlPlane.replicas`).";
         no(Some(0), "Only one replica works", advice)
     } else {
         let advice = if store == "kubernetes" {

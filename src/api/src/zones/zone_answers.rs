@@ -52,6 +52,9 @@ pub async fn faults(api: &ApiState, name_at_global: &NameAtGlobal) -> Result<Vec
     let mut list = UnappliedList::of_all_replicas(api).await;
     let names = GlobalNames { state: &api.store.snapshot(), name_at_global };
     list.all_mut().for_each(|item| *item = names.replace_item(std::mem::take(item)));
+    for group in list.replicas.iter_mut().flat_map(|replica| replica.credentials.iter_mut().flatten()) {
+        names.replace_origin(&mut group.resource);
+    }
     serde_json::to_vec(&list).map_err(|error| error.to_string())
 }
 

@@ -5,6 +5,8 @@ import { config } from "../session/config";
 import { credentials } from "../session/credentials.svelte";
 import type { components, paths } from "./schema";
 
+const baseUrl = new URL(`${config.apiUrl}/`, document.baseURI).href.slice(0, -1);
+
 /** A type of the OpenAPI document. */
 export type Schema<Name extends keyof components["schemas"]> = components["schemas"][Name];
 
@@ -47,7 +49,7 @@ async function fetchAsUser(request: Request): Promise<Response> {
 }
 
 /** The typed client. Pass its result to `data`. */
-export const api = createClient<paths>({ baseUrl: config.apiUrl, fetch: fetchAsUser });
+export const api = createClient<paths, "application/json">({ baseUrl, fetch: fetchAsUser });
 
 /** The body of a successful answer. Throws `ApiError`. */
 export async function data<Body>(call: Promise<{ data?: Body; error?: unknown; response: Response }>): Promise<Body> {
@@ -58,7 +60,7 @@ export async function data<Body>(call: Promise<{ data?: Body; error?: unknown; r
 
 /** A successful answer, for streams and for paths that depend on a kind. Encode each segment. Throws `ApiError`. */
 export async function send(path: string, init?: RequestInit): Promise<Response> {
-  const response = await fetchAsUser(new Request(config.apiUrl + path, init));
+  const response = await fetchAsUser(new Request(baseUrl + path, init));
   if (!response.ok) throw new ApiError(response.status, await response.json().catch(() => undefined));
   return response;
 }

@@ -39,6 +39,12 @@ class LiveStream {
   connect = async () => {
     this.#stop.abort();
     const { signal } = (this.#stop = new AbortController());
+    // A tab that was hidden shows old data, and must not look current until the stream times out.
+    const before = this.#last;
+    setTimeout(() => {
+      if (before && this.#last === before && !signal.aborted && !document.hidden)
+        this.error ??= ApiError.from("No answer yet.");
+    }, RECONNECT_MS);
     while (!signal.aborted && !document.hidden) {
       const error = await this.#read(signal).catch(ApiError.from);
       if (signal.aborted) return;

@@ -10,7 +10,7 @@
 <div class="answer" data-tone={tone}>
   <span class="icon"><Icon name={tone} size={22} /></span>
   <div>
-    <h2 aria-live="polite"><span class="last-known">{"Last known: "}</span>{title}</h2>
+    <h2 aria-live="polite"><span class="last-known">{"Last known: "}</span>{title.replace(/\.$/, "")}</h2>
     <div class="muted">{@render children?.()}</div>
   </div>
 </div>

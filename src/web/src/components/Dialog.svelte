@@ -19,7 +19,7 @@
   }
 </script>
 
-<dialog {@attach open} class:wide aria-label={title} closedby="any" {onclose}>
+<dialog {@attach open} class={{ wide }} aria-label={title} closedby="any" {onclose}>
   <div class="stack">
     <h2>{title}</h2>
     {@render children()}

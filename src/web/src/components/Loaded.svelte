@@ -16,7 +16,7 @@
       It was loaded <Time at={query.loadedAt} />, and the last update failed: {query.error.message}
     </Notice>
   {/if}
-  <div class="data" class:stale={query.stale} aria-busy={query.loading}>{@render children(query.data)}</div>
+  <div class={["data", { stale: query.stale }]} aria-busy={query.loading}>{@render children(query.data)}</div>
 {:else if query.error}
   <Failure error={query.error} retry={query.refresh} />
 {:else if query.loading}

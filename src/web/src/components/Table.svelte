@@ -25,7 +25,7 @@
       <thead>
         <tr>
           {#each headers as { label, number, hidden }}
-            <th scope="col" class:number><span class:sr-only={hidden}>{label}</span></th>
+            <th scope="col" class={{ number }}><span class={{ "sr-only": hidden }}>{label}</span></th>
           {/each}
         </tr>
       </thead>

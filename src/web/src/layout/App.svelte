@@ -1,7 +1,7 @@
 <!-- @component The frame around all pages. -->
 <script lang="ts">
-  import type { Component } from "svelte";
   import { live } from "../api/live.svelte";
+  import Dialog from "../components/Dialog.svelte";
   import Loaded from "../components/Loaded.svelte";
   import { route } from "../routing/route.svelte";
   import { credentials } from "../session/credentials.svelte";
@@ -11,9 +11,6 @@
   import Sidebar from "./Sidebar.svelte";
   import StaleBanner from "./StaleBanner.svelte";
 
-  const [loadSearch] = Object.values(
-    import.meta.glob<Component<{ onclose: () => void }>>("../pages/search/SearchDialog.svelte", { import: "default" }),
-  );
   const started = session.start();
   let main: HTMLElement;
   let searching = $state(false);
@@ -43,7 +40,7 @@
 
 <svelte:document {onkeydown} onvisibilitychange={live.connect} />
 
-<div class="frame" class:stale={live.lost}>
+<div class={["frame", { stale: live.lost }]}>
   <Sidebar access={started.data?.access} onsearch={() => (searching = true)} onskip={() => main.focus()} />
   <main tabindex="-1" bind:this={main}>
     <StaleBanner />
@@ -57,7 +54,14 @@
     </div>
   </main>
   {#if searching && started.data}
-    {#await loadSearch?.() then SearchDialog}<SearchDialog onclose={() => (searching = false)} />{/await}
+    {const onclose = () => (searching = false)}
+    {#await import("../pages/search/SearchDialog.svelte") then { default: SearchDialog }}
+      <SearchDialog {onclose} />
+    {:catch}
+      <Dialog title="The search could not be loaded" {onclose}>
+        Reload the page when the control plane is reachable.
+      </Dialog>
+    {/await}
   {/if}
   {#if session.signingIn}<SignInDialog />{/if}
 </div>

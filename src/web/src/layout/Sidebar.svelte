@@ -7,6 +7,7 @@
   import logo from "../design/logo.svg";
   import { links } from "../routing/links";
   import { navigate, route } from "../routing/route.svelte";
+  import { MESH, OVERVIEW, SYSTEM } from "../routing/sections";
   import { config } from "../session/config";
   import { session } from "../session/session.svelte";
   import Account from "./Account.svelte";
@@ -14,21 +15,6 @@
   let { access, onsearch, onskip }: { access?: Schema<"UserAccess">; onsearch: () => void; onskip: () => void } =
     $props();
   let open = $state(false);
-
-  const OVERVIEW = [
-    { id: "now", label: "Now", link: links.now },
-    { id: "changes", label: "Changes", link: links.changes },
-  ] as const;
-  const MESH = [
-    { id: "services", label: "Services", link: links.services },
-    { id: "proxies", label: "Proxies", link: links.proxies },
-    { id: "policies", label: "Policies", link: links.policies },
-    { id: "identity", label: "Identity", link: links.identity },
-  ] as const;
-  const SYSTEM = [
-    { id: "zones", label: "Zones", link: links.zones },
-    { id: "control-plane", label: "Control plane", link: links.controlPlane },
-  ] as const;
 
   function selectMesh(select: HTMLSelectElement) {
     const page = MESH.find(({ id }) => id === route.match?.section) ?? MESH[0];
@@ -59,7 +45,7 @@
         <Icon name="menu" />
       </button>
     </div>
-    <div class="menu" class:open>
+    <div class={["menu", { open }]}>
       <button class="search" onclick={onsearch}><Icon name="search" />Search <kbd>Ctrl K</kbd></button>
       <nav aria-label="Main">
         {@render entries(OVERVIEW)}

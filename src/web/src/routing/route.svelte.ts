@@ -8,6 +8,9 @@ export type Search = Record<string, string | number | null | undefined>;
 /** The path of the first page, with a slash at its end. */
 export const basePath = new URL(".", document.baseURI).pathname;
 
+// The control plane writes a relative base, which would move with the address.
+document.querySelector("base")?.setAttribute("href", document.baseURI);
+
 const guards = new Set<() => boolean>();
 const search = $state<Record<string, string>>({});
 let path = $state("");

@@ -36,11 +36,14 @@
     </label>
     {#if error}
       <Notice tone="bad" title={error.denied ? "The token was not accepted" : "Could not sign in"}>
-        {error.message}
+        {error.denied
+          ? "Check that it is a complete user token of this control plane, and has not expired."
+          : error.message}
       </Notice>
     {/if}
     <div class="stack tight">
       <p class="muted">The token is kept only in this tab. An administrator creates one with:</p>
+      {#if session.kubernetes}<Command command="kumactl connect" />{/if}
       <Command command="kumactl generate user-token --name NAME --valid-for 12h" />
     </div>
     <div class="row">

@@ -1,7 +1,7 @@
 // What the control plane writes into the page about itself.
 
 interface PageConfig {
-  /** Without a slash at its end; "" for the root of this host. */
+  /** May be relative to the base of the page. */
   apiUrl: string;
   version: string;
   release: string;

@@ -75,6 +75,7 @@ class Session {
   signOut() {
     if (!mayLeave()) return;
     credentials.token.set("");
+    stored("sessionStorage", "drafts").set("");
     location.reload();
   }
 }

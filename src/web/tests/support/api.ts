@@ -1,5 +1,9 @@
 // The REST API as the administrator. Resources are restored after each test.
 
+import { test } from "@playwright/test";
+import { execFileSync } from "node:child_process";
+import { program } from "../../scripts/control-plane.js";
+
 export class TestApi {
   /** By path; undefined for a resource that did not exist. */
   #originals = new Map<string, object | undefined>();
@@ -23,6 +27,14 @@ export class TestApi {
   async delete(path: string): Promise<Response> {
     await this.restoreLater(path);
     return this.#send("DELETE", path);
+  }
+
+  /** Returns the output. Writes are not undone. */
+  kumactl(...args: string[]): string {
+    const config = `--config-file=${test.info().outputPath("kumactl.yaml")}`;
+    const run = (...args: string[]) => execFileSync(program("kumactl"), [config, ...args], { encoding: "utf8" });
+    run("config", "control-planes", "add", "--overwrite", "--name=test", `--address=${this.url}`);
+    return run(...args);
   }
 
   /** Call it before the browser writes the resource. */

@@ -2,6 +2,7 @@
 // Content-Security-Policy, and on a request to another host.
 
 import { test as base, expect } from "@playwright/test";
+import { startControlPlane } from "../../scripts/control-plane.js";
 import { TestApi } from "./api";
 import { expectAccessible, picture } from "./appearance";
 import { withMesh, type Mesh } from "./mesh";
@@ -10,6 +11,8 @@ export { expect };
 
 interface Fixtures {
   api: TestApi;
+  /** Starts a control plane without proxies, which ends with the test. */
+  controlPlane: typeof startControlPlane;
   /** Accepts matching errors in the console. Chromium logs one for each answer with a status of 400 or more. */
   allowErrors: (pattern: RegExp) => void;
   /** No violation of axe in either theme, and no horizontal overflow at 400 pixels. */
@@ -31,6 +34,17 @@ export const test = base.extend<Fixtures, { zones: boolean; mesh: Mesh }>({
     // An open page would ask for the resources that are deleted now.
     if (test.info().status === "passed") await page.close();
     await api.restore();
+  },
+
+  controlPlane: async ({ page }, use) => {
+    const started: { kill: () => Promise<void> }[] = [];
+    await use(async (settings) => {
+      const controlPlane = await startControlPlane(settings);
+      started.push(controlPlane);
+      return controlPlane;
+    });
+    if (test.info().status === "passed") await page.close();
+    await Promise.all(started.map(({ kill }) => kill()));
   },
 
   allowErrors: [

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { program } from "../../scripts/control-plane.js";
 
 export interface Mesh {
   /** The address of the web interface. */
@@ -11,10 +11,8 @@ export interface Mesh {
   /** The API of the same control plane. */
   api: string;
   controlPlanes: { name: string; api: string; pid: number }[];
-}
-
-export function program(name: string): string {
-  return resolve(process.env.KUMA_PROGRAMS ?? "../../target/debug", name);
+  /** The URLs by which client and then orders call backend. */
+  calls: string[];
 }
 
 /** Starts a mesh for the duration of `use`, unless $KUMA_QUICKSTART_OUTPUT names the output of a running one. */
@@ -56,5 +54,6 @@ function parseOutput(output: string): Mesh | undefined {
   const web = /^Web interface: (\S+)\n/m.exec(output)?.[1];
   const lines = [...output.matchAll(/^Control plane (.+): (\S+), process (\d+)$/gm)];
   const controlPlanes = lines.map(([, name = "", api = "", pid]) => ({ name, api, pid: Number(pid) }));
-  return web ? { web, api: new URL(web).origin, controlPlanes } : undefined;
+  const calls = output.match(/(?<=curl )\S+/g) ?? [];
+  return web ? { web, api: new URL(web).origin, controlPlanes, calls } : undefined;
 }
