@@ -39,5 +39,8 @@ pub(crate) fn workload(entry: &DataplaneEntry) -> String {
 pub(crate) fn application(labels: &model::Labels) -> Option<&String> {
     let workload = labels.get(WORKLOAD)?;
     let of_pod = ["app.kubernetes.io/name", "app"].into_iter().find_map(|label| labels.get(label));
-    of_pod.filter(|_| labels.get(SERVICE_ACCOUNT) == Some(workload)).or(Some(workload))
+    // A machine chooses these labels itself, and must not pose as another caller. A namespace has to be in its token.
+    of_pod
+        .filter(|_| labels.contains_key(NAMESPACE) && labels.get(SERVICE_ACCOUNT) == Some(workload))
+        .or(Some(workload))
 }
