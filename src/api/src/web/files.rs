@@ -35,7 +35,7 @@ pub(crate) fn serve(settings: &Settings, method: &Method, uri: &Uri) -> Option<R
     };
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_SECURITY_POLICY, content_security_policy(settings).try_into().ok()?);
-    for name in ["referrer-policy", "cross-origin-opener-policy", "cross-origin-resource-policy"] {
+    for name in ["referrer-policy", "cross-origin-resource-policy"] {
         headers.insert(name, HeaderValue::from_static("same-origin"));
     }
     Some(response)

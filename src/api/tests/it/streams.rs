@@ -61,7 +61,8 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
         labeled["labels"] = json!({ "team": team });
         server.local("PUT /meshes/m/dataplanes/b", Some(labeled)).await;
     }
-    server.store.commit(Txn::new().delete(Key::global(registry::MESH, "m"))).await.unwrap();
+    let both = ["a", "b"].iter().fold(Txn::new(), |txn, name| txn.delete(Key::new(registry::DATAPLANE, "m", name)));
+    server.store.commit(both.delete(Key::global(registry::MESH, "m"))).await.unwrap();
     for expected in ["ADDED a", "BOOKMARK 2", "ADDED b 3, MODIFIED b 4, DELETED a, DELETED b 5", "BOOKMARK 5"] {
         assert_eq!(all.summary().await, expected);
     }

@@ -123,3 +123,16 @@ async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
     control_plane.start_again().await?;
     prints(&kumactl, "only their result is shown. Watching again. DELETED shop").await
 }
+
+#[tokio::test]
+async fn replicas_on_postgres_report_a_lost_database() -> Result<()> {
+    let (sandbox, database) = (Sandbox::of_control_planes()?, sandbox::Postgres::start().await?);
+    let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
+    let kumactl = watch(&sandbox, &[one.api()], &["meshes"]).await?;
+    other.apply(&mesh("shop")).await?;
+    prints(&kumactl, "ADDED shop").await?;
+    database.crash().await?;
+    prints(&kumactl, "may miss changes").await?;
+    database.start_again().await?;
+    prints(&kumactl, "Watching again").await
+}
