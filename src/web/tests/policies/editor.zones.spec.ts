@@ -61,6 +61,25 @@ test("a draft survives an outage, and a revision with the same manifest is no co
   expect(await api.get(TIMEOUT_PATH)).toMatchObject(timeout({ idleTimeout: "2s" }));
 });
 
+test("nothing is saved if other calls would be denied than the preview said", async ({ page, api }) => {
+  const caller = { spiffeID: { type: "Exact", value: "spiffe://partner.example/billing" } };
+  const permission = (name: string) => ({
+    type: "MeshTrafficPermission",
+    mesh: "default",
+    name,
+    spec: { rules: [{ default: { [name]: [caller] } }] },
+  });
+  await api.restoreLater("/meshes/default/meshtrafficpermissions/deny");
+  await page.goto(`edit?yaml=${encodeURIComponent(JSON.stringify(permission("deny")))}`);
+  await button(page, "Preview").click();
+  await button(page, "Save").waitFor();
+  await api.put("/meshes/default/meshtrafficpermissions/allow", permission("allow"));
+  await api.get("/propagation?wait=20s");
+  await button(page, "Save").click();
+  await expect(page.getByText("Nothing was saved, because the mesh has changed")).toBeVisible();
+  await expect(page.getByRole("heading", { name: "billing may no longer call" })).toBeVisible();
+});
+
 test("a zone says where a copy is edited, and a silent zone makes answers partial", async ({
   page,
   api,

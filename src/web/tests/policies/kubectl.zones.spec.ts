@@ -20,6 +20,28 @@ const test = base.extend<{ kubeconfig: string }>({
   },
 });
 
+/** The webhooks compute labels and record the history. */
+function webhook(kind: string, operations: string[], clientConfig: object): string {
+  const rules = [{ apiGroups: ["kuma.io"], apiVersions: ["*"], resources: ["*"], operations }];
+  const matchConditions = [{ name: "user", expression: "request.userInfo.username == 'alice'" }];
+  const webhooks = [
+    {
+      name: "test.kuma.io",
+      admissionReviewVersions: ["v1"],
+      sideEffects: "None",
+      clientConfig,
+      matchConditions,
+      rules,
+    },
+  ];
+  return JSON.stringify({
+    apiVersion: "admissionregistration.k8s.io/v1",
+    kind: `${kind}WebhookConfiguration`,
+    metadata: { name: "kuma" },
+    webhooks,
+  });
+}
+
 test("kubectl creates, edits and deletes what was previewed", async ({
   page,
   kubeconfig,
@@ -27,27 +49,42 @@ test("kubectl creates, edits and deletes what was previewed", async ({
   expectAccessible,
   picture,
 }) => {
+  const port = String(await freePort());
   const { api } = await controlPlane({
     KUBECONFIG: kubeconfig,
     KUMA_ENVIRONMENT: "kubernetes",
     KUMA_API_SERVER_READ_ONLY: "true",
-    KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT: String(await freePort()),
+    KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_PORT: port,
+    KUMA_RUNTIME_KUBERNETES_ADMISSION_SERVER_CERTIFICATE_HOSTS: "localhost",
   });
   const cwd = test.info().outputPath();
   const env = { KUBECONFIG: kubeconfig, HOME: cwd, PATH: execSync("../../tests/tools.sh").toString().trim() };
-  const run = (command: string) => execSync(command, { cwd, env }).toString();
+  const run = (command: string, input?: string) =>
+    execSync(`${command} --as=alice --as-group=system:masters`, { cwd, env, input }).toString();
   const steps = page.getByRole("region", { name: "kubectl" });
-  async function download() {
-    await button(page, "Preview").click();
+  async function download(opener = "Preview") {
+    await button(page, opener).click();
     const [file] = await Promise.all([page.waitForEvent("download"), page.getByText("Download YAML").click()]);
     await file.saveAs(`${cwd}/${file.suggestedFilename()}`);
     await expect(button(page, "Save")).toBeHidden();
   }
   async function runCommand() {
     run(await steps.locator("code").innerText());
-    await expect(page).toHaveURL(/changes\/\d+/);
+    await expect(page).toHaveURL(/changes\/\d+$/);
   }
 
+  const caBundle = JSON.parse(run("kubectl get secret kuma-tls-cert -n kuma-system -o json")).data["ca.crt"];
+  run(
+    "kubectl create -f -",
+    webhook("Mutating", ["CREATE", "UPDATE"], {
+      url: `https://localhost:${port}/default-kuma-io-v1alpha1-mesh`,
+      caBundle,
+    }),
+  );
+  run(
+    "kubectl create -f -",
+    webhook("Validating", ["*"], { url: `https://localhost:${port}/validate-kuma-io-v1alpha1`, caBundle }),
+  );
   run("kubectl create namespace shop");
   await page.goto(`${api}/gui/edit?kind=MeshTimeout`);
   await field(page, "metadata.namespace").fill("shop");
@@ -62,6 +99,8 @@ test("kubectl creates, edits and deletes what was previewed", async ({
   await button(page, "Remove spec.targetRef").click();
   await field(page, "spec.to[0].default.http.numRetries").fill("9");
   await download();
+  await runCommand();
+  await download("Take it back");
   await runCommand();
 
   await page.goto(`${api}/gui/edit?kind=Mesh`);
