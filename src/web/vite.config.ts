@@ -14,5 +14,13 @@ export default defineConfig({
     license: { fileName: "licenses.txt" },
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
+    rolldownOptions: {
+      // One file for what all pages use, instead of dozens that wait for six connections.
+      output: {
+        codeSplitting: {
+          groups: [{ name: "shared", test: /node_modules\/svelte\/|web\/src\/(api|components|list|text)\// }],
+        },
+      },
+    },
   },
 });

@@ -38,6 +38,10 @@ test("a zone falls behind, is cut off, and returns", async ({ page, mesh, api, e
       await expect(page.getByRole("table", { name: "Recent connections" })).toBeVisible();
       await expectAccessible();
       await picture("zone");
+      await page.goto("identity");
+      await expect(page.getByText("Some credentials could not be checked")).toBeVisible();
+      await expect(page.getByRole("row", { name: /Workload certificate.* west/ })).toBeHidden();
+      await page.goBack();
     },
   );
   await expect(page.getByText("Zone west is connected and up to date")).toBeVisible(DETECTED);
@@ -68,16 +72,16 @@ test("three replicas can lose one machine, but not two", async ({ page, controlP
   );
 
   await page.goto(`${first?.api}/gui/control-plane`);
-  await expect(page.getByText("Yes. 3 of 3 voters work")).toBeVisible();
+  await expect(page.getByText("Yes: 3 of 3 voters work")).toBeVisible();
   await third?.kill();
-  await expect(page.getByText("No. 2 of 3 voters work")).toBeVisible();
-  await expect(page.getByRole("row", { name: addresses[2] })).toContainText("Unreachable");
-  expect(new TestApi(first?.api ?? "").kumactl("inspect", "replicas")).toContain("No. 2 of 3 voters work");
+  await expect(page.getByText("No: 2 of 3 voters work")).toBeVisible();
+  await expect(page.getByRole("row", { name: addresses[2] }).first()).toContainText("Unreachable");
+  expect(new TestApi(first?.api ?? "").kumactl("inspect", "replicas")).toContain("No: 2 of 3 voters work");
   await expectAccessible();
   await picture("control-plane", { manual: true });
 
   await second?.kill();
-  await expect(page.getByRole("alert")).toContainText("This replica reports", DETECTED);
+  await expect(page.getByRole("alert")).toContainText("This replica cannot reach", DETECTED);
   await page.reload();
   await expect(page.getByText("This replica has no majority")).toBeVisible();
   await picture("no-majority");

@@ -80,7 +80,14 @@ pub(super) async fn answer(call: Call) -> Answer {
     let is_global = call.api.zones.is_some();
 
     let dataplanes = || state.in_mesh(DATAPLANE, mesh);
-    let certificates = dataplanes().filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
+    // A zone that is cut off renews certificates without reporting it.
+    let is_cut_off = |name: &str| {
+        list.unknown
+            .iter()
+            .any(|silent| matches!(silent, Silent::Zone { zone, unsupported: false, .. } if zone == name))
+    };
+    let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
+    let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
     let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
     let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
         zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),

@@ -122,14 +122,14 @@ fn with_raft(replicas: &[ReplicaSummary]) -> Verdict {
              cannot start. Add two replicas with `kumactl raft add`, and keep a backup.",
         ),
         Some(0) if working < total => (
-            format!("No. {count}."),
+            format!("No: {count}."),
             "Start the missing replica before you stop another. If it is lost for good, run `kumactl raft remove`, and \
              add a new one.",
         ),
-        Some(0) if working == majority => (format!("No. {count}."), "Add a third replica with `kumactl raft add`."),
+        Some(0) if working == majority => (format!("No: {count}."), "Add a third replica with `kumactl raft add`."),
         Some(0) => ("No. Too many voters run on the same machine.".to_owned(), "Give each replica its own machine."),
         Some(_) => (
-            format!("Yes. {count}."),
+            format!("Yes: {count}."),
             "If the leader fails, the others elect a new one. Proxies move to another replica.",
         ),
     };

@@ -4,6 +4,7 @@
   import PreviewAndSave from "../preview/PreviewAndSave.svelte";
   import type { Write } from "../preview/write";
   import { links } from "../routing/links";
+  import { session } from "../session/session.svelte";
   import Code from "../text/Code.svelte";
 
   let { write, ...events }: { write: Write; onsaved: (revision: number) => void; oncancel: () => void } = $props();
@@ -14,5 +15,6 @@
   <h3>The narrowest permission for this call</h3>
   <a href={links.edit({ kind: write.type, yaml })} {@attach (link) => link.focus()}>Open in the editor</a>
 </div>
-<Code text={yaml} label="the permission" />
 <PreviewAndSave {write} saveLabel="Save the permission" {...events} />
+<!-- On Kubernetes, the preview ends with the object for kubectl. -->
+{#if !session.kubernetes}<Code text={yaml} label="the permission" />{/if}

@@ -2,9 +2,12 @@
 <script lang="ts">
   import type { Schema } from "../api/client";
   import Table from "../components/Table.svelte";
+  import { count } from "../text/format";
   import PolicyLink from "./PolicyLink.svelte";
 
   let { label, values }: { label: string; values: Schema<"EffectiveValue">[] } = $props();
+  /** Longer lists and objects are folded. */
+  const INLINE_LENGTH = 36;
   const text = (value: unknown) => (typeof value === "string" ? value : JSON.stringify(value));
 </script>
 
@@ -15,7 +18,14 @@
       {field}
       {#if matches}<p class="muted">for <code>{text(matches)}</code></p>{/if}
     </td>
-    <td class="value"><code>{text(value)}</code></td>
+    <td class="value">
+      {#if typeof value === "object" && text(value).length > INLINE_LENGTH}
+        <details>
+          <summary>{Array.isArray(value) ? count(value.length, "item") : "Fields"}</summary>
+          <pre>{JSON.stringify(value, null, 2)}</pre>
+        </details>
+      {:else}<code>{text(value)}</code>{/if}
+    </td>
     <td class="source">
       {#if policy}
         <PolicyLink {policy} />
@@ -37,11 +47,11 @@
     overflow-wrap: anywhere;
   }
   .setting {
-    width: 36%;
+    width: 38%;
     min-width: 200px;
   }
   .value {
-    width: 22%;
+    width: 26%;
     min-width: 120px;
   }
   .source {

@@ -3,10 +3,10 @@
   import type { Snippet } from "svelte";
   import Answer from "../components/Answer.svelte";
   import Card from "../components/Card.svelte";
-  import Choice from "../components/Choice.svelte";
-  import Filter from "../components/Filter.svelte";
-  import Pager from "../components/Pager.svelte";
-  import StatusFilter from "../components/StatusFilter.svelte";
+  import Choice from "../list/Choice.svelte";
+  import Filter from "../list/Filter.svelte";
+  import Pager from "../list/Pager.svelte";
+  import StatusFilter from "../list/StatusFilter.svelte";
   import type { Status } from "../design/tone";
   import { route } from "../routing/route.svelte";
   import { summarize, type CountedPage } from "./health";
@@ -16,17 +16,19 @@
     page: CountedPage;
     statuses: Record<string, Status>;
     noun: string;
+    /** What the summary does not cover. */
+    note?: string;
     filters?: Snippet;
     children: Snippet;
   }
-  let { page, statuses, noun, filters, children }: Props = $props();
+  let { page, statuses, noun, note, filters, children }: Props = $props();
   const filtered = $derived(["name", "zone", "kind", "service"].some(route.get));
   const subject = $derived(filtered ? `matching ${noun}` : noun);
   const summary = $derived(summarize(page, statuses, subject));
   const zone = $derived(route.get("zone"));
 </script>
 
-<Answer tone={summary?.tone ?? "neutral"} title={summary?.title ?? `There is no ${subject}`} />
+<Answer tone={summary?.tone ?? "neutral"} title={summary?.title ?? `There is no ${subject}`}>{note}</Answer>
 <Unanswered unknown={page.unknown} />
 <div class="row spread">
   <div class="row">

@@ -22,7 +22,7 @@ export const PROXY_STATUS: Record<Schema<"ProxyHealth">, Status> = {
   Offline: { tone: "warn", label: "Offline" },
   Unknown: { tone: "warn", label: "Unknown" },
   NotReady: { tone: "warn", label: "Not ready" },
-  Pending: { tone: "info", label: "Pending" },
+  Pending: { tone: "warn", label: "Pending" },
   Online: { tone: "ok", label: "Online" },
 };
 

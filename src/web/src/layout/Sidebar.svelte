@@ -5,7 +5,6 @@
   import Badge from "../components/Badge.svelte";
   import Icon from "../components/Icon.svelte";
   import logo from "../design/logo.svg";
-  import { links } from "../routing/links";
   import { navigate, route } from "../routing/route.svelte";
   import { MESH, OVERVIEW, SYSTEM } from "../routing/sections";
   import { config } from "../session/config";
@@ -84,7 +83,7 @@
     position: fixed;
   }
   .skip:not(:focus) {
-    top: -100px;
+    left: -100vw;
   }
   .brand,
   .group,

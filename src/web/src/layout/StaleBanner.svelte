@@ -4,6 +4,7 @@
   import Notice from "../components/Notice.svelte";
   import { links } from "../routing/links";
   import { session } from "../session/session.svelte";
+  import { capitalize } from "../text/format";
 
   const since = $derived(live.currentAt ? ` (last update at ${new Date(live.currentAt).toLocaleTimeString()})` : "");
 </script>
@@ -19,7 +20,7 @@
         The control plane does not answer. Check your network and kuma-cp, or open another replica. This page reconnects
         by itself.
       {:else}
-        This replica reports: {live.cutOff}. See <a href={links.controlPlane()}>Control plane</a>.
+        {capitalize(live.cutOff ?? "")}. See <a href={links.controlPlane()}>Control plane</a>.
       {/if}
     </Notice>
   </div>

@@ -10,7 +10,8 @@ export function maglevPatch(tableSize: number) {
   const value = `lbPolicy: MAGLEV\nmaglevLbConfig:\n  tableSize: ${tableSize}\n`;
   const appendModifications = [
     { cluster: { operation: "Patch", match: { origin: "outbound" }, value } },
-    { cluster: { operation: "Patch", value: "perConnectionBufferLimitBytes: 65536" } },
+    // With a valid cluster in the same response, Envoy would withhold its answer.
+    { listener: { operation: "Patch", value: "perConnectionBufferLimitBytes: 65536" } },
   ];
   return {
     type: "MeshProxyPatch",

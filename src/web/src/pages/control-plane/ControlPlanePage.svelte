@@ -41,11 +41,10 @@
       <Settings />
     {:else}
       <Card flush>
-        <Table label="Replicas" columns={["Replica", "Status", "Role", "Address", "Release"]} rows={items}>
+        <Table label="Replicas" columns={["Replica", "Status", "Role", "Instance", "Release"]} rows={items}>
           {#snippet row(replica)}
-            <td class="nowrap">
-              <strong>{replica.id}</strong>
-              {replica.instance}
+            <td>
+              <strong>{replica.address || replica.instance}</strong>
               {#if replica.current}<Badge label="Serves this page" />{/if}
             </td>
             <td>
@@ -58,7 +57,10 @@
             </td>
             <td>{capitalize(replica.role)}</td>
 
-            <td class="mono">{replica.address || "–"}</td>
+            <td class="nowrap">
+              {replica.instance}
+              {#if replica.id}<span class="muted">ID {replica.id}</span>{/if}
+            </td>
             <td>{replica.release || "–"}</td>
           {/snippet}
         </Table>

@@ -22,7 +22,7 @@
         rows={items}
       >
         {#snippet row(replica)}
-          <td><strong>{replica.id}</strong></td>
+          <td><strong>{replica.address || replica.id}</strong></td>
           <td class="number">{replica.proxies === undefined ? "–" : count(replica.proxies)}</td>
           <td class="number">{replica.revision ?? "–"}</td>
           {#each [replica.commit, replica.fsync, replica.propagation] as latency}

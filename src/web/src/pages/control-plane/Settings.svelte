@@ -4,7 +4,7 @@
   import { query } from "../../api/query.svelte";
   import Card from "../../components/Card.svelte";
   import Empty from "../../components/Empty.svelte";
-  import Filter from "../../components/Filter.svelte";
+  import Filter from "../../list/Filter.svelte";
   import Loaded from "../../components/Loaded.svelte";
   import Table from "../../components/Table.svelte";
   import { route } from "../../routing/route.svelte";

@@ -5,13 +5,13 @@
   import Answer from "../../components/Answer.svelte";
   import Badge from "../../components/Badge.svelte";
   import Card from "../../components/Card.svelte";
-  import Choice from "../../components/Choice.svelte";
+  import Choice from "../../list/Choice.svelte";
   import Empty from "../../components/Empty.svelte";
-  import Filter from "../../components/Filter.svelte";
+  import Filter from "../../list/Filter.svelte";
   import Loaded from "../../components/Loaded.svelte";
   import PageHeader from "../../components/PageHeader.svelte";
-  import Pager from "../../components/Pager.svelte";
-  import StatusFilter from "../../components/StatusFilter.svelte";
+  import Pager from "../../list/Pager.svelte";
+  import StatusFilter from "../../list/StatusFilter.svelte";
   import Table from "../../components/Table.svelte";
   import Unanswered from "../../components/Unanswered.svelte";
   import { someOf } from "../../preview/summary";

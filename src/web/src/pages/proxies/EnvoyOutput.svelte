@@ -3,9 +3,9 @@
   import { api, data } from "../../api/client";
   import { query } from "../../api/query.svelte";
   import Empty from "../../components/Empty.svelte";
-  import Filter from "../../components/Filter.svelte";
+  import Filter from "../../list/Filter.svelte";
   import Loaded from "../../components/Loaded.svelte";
-  import Pager from "../../components/Pager.svelte";
+  import Pager from "../../list/Pager.svelte";
   import { kumactl } from "../../text/kumactl";
   import { paging } from "../../routing/paging";
   import { route } from "../../routing/route.svelte";

@@ -4,9 +4,9 @@
   import { query } from "../../api/query.svelte";
   import Card from "../../components/Card.svelte";
   import Empty from "../../components/Empty.svelte";
-  import Filter from "../../components/Filter.svelte";
+  import Filter from "../../list/Filter.svelte";
   import Loaded from "../../components/Loaded.svelte";
-  import Pager from "../../components/Pager.svelte";
+  import Pager from "../../list/Pager.svelte";
   import Caveats from "../../explain/Caveats.svelte";
   import PolicyLink from "../../explain/PolicyLink.svelte";
   import ValueTable from "../../explain/ValueTable.svelte";

@@ -4,7 +4,7 @@
   import Badge from "../../components/Badge.svelte";
   import Card from "../../components/Card.svelte";
   import Empty from "../../components/Empty.svelte";
-  import Pager from "../../components/Pager.svelte";
+  import Pager from "../../list/Pager.svelte";
   import Table from "../../components/Table.svelte";
   import PolicyLink from "../../explain/PolicyLink.svelte";
   import { links } from "../../routing/links";

@@ -30,7 +30,12 @@
     if (service.status === "Unknown") return [status.tone, `The state of ${name} is unknown`];
     const state = service.status === "External" ? "outside the mesh" : status.label.toLowerCase();
     // Ready instances do not prove that calls succeed.
-    return [status.tone === "ok" && (!own || report?.partial) ? "neutral" : status.tone, `${name} is ${state}`];
+    return [
+      status.tone === "ok" && (!own || report?.partial || own.clientErrors > (own.requests ?? 0) / 2)
+        ? "neutral"
+        : status.tone,
+      `${name} is ${state}`,
+    ];
   });
 </script>
 

@@ -3,7 +3,7 @@
   import { untrack } from "svelte";
   import { api, data, type Schema } from "../../api/client";
   import { query } from "../../api/query.svelte";
-  import Filter from "../../components/Filter.svelte";
+  import Filter from "../../list/Filter.svelte";
   import Loaded from "../../components/Loaded.svelte";
   import Tabs from "../../components/Tabs.svelte";
   import Unanswered from "../../components/Unanswered.svelte";
@@ -30,8 +30,9 @@
       const [edges, former] = [edgesOf(side, report), untrack(() => [...active[side]])];
       const keys = (some: typeof edges) => some.map((edge) => edgeKey(side, edge));
       const failing = keys(edges.filter(({ traffic }) => traffic.denied || traffic.errors));
+      const kept = [...new Set([...failing, ...former, ...keys(edges)])].slice(0, ACTIVE_MAX);
       const added = failing.filter((key) => !former.includes(key));
-      const next = [...new Set([...added, ...former, ...keys(edges)])].slice(0, ACTIVE_MAX);
+      const next = [...new Set([...added, ...former, ...kept])].filter((key) => kept.includes(key));
       if (next.join() !== former.join()) active[side] = next;
     }
   });

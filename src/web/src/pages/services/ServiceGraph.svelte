@@ -1,6 +1,7 @@
 <!-- @component A service between its callers and the services that it calls. Nodes and edges are links. -->
 <script lang="ts">
   import { links } from "../../routing/links";
+  import { session } from "../../session/session.svelte";
   import { describe, type Call } from "./calls";
   import { arrange, LABEL, NODE, type Place } from "./layout";
   import { place } from "./names";
@@ -36,19 +37,15 @@
       {#if at}
         <a
           class="node"
-          href={service
-            ? links.kri(service)
-            : isWorkload
-              ? links.proxies({ name: name.split(".")[0], zone })
-              : undefined}
+          href={service ? links.kri(service) : isWorkload ? links.proxy(session.mesh, call.key) : undefined}
         >
-          <title>{name} {place(zone, service)}</title>
+          <title>{`${name} ${place(zone, service)}`}</title>
           {@render box(at.node, NODE, name.replace("spiffe://", ""), place(zone, service))}
         </a>
         <g data-tone={tone} class={{ idle: !traffic }}>
           <path class="line" d={at.path} marker-end="url(#arrow)" />
           <a class="edge" href={call.href}>
-            <title>{title}: {traffic} {rule}</title>
+            <title>{`${title}: ${traffic} ${rule}`}</title>
             {@render box(at.label, traffic ? LABEL : { ...LABEL, height: 24 }, traffic, rule)}
           </a>
         </g>

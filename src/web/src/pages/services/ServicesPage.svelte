@@ -3,7 +3,7 @@
   import { api, data } from "../../api/client";
   import { query } from "../../api/query.svelte";
   import Badge from "../../components/Badge.svelte";
-  import Choice from "../../components/Choice.svelte";
+  import Choice from "../../list/Choice.svelte";
   import Empty from "../../components/Empty.svelte";
   import Loaded from "../../components/Loaded.svelte";
   import PageHeader from "../../components/PageHeader.svelte";
@@ -38,7 +38,12 @@
 
 <Loaded query={services}>
   {#snippet children(page)}
-    <StatusList {page} statuses={SERVICE_STATUS} noun="service">
+    <StatusList
+      {page}
+      statuses={SERVICE_STATUS}
+      noun="service"
+      note="This is the state of their instances. Open a service to see whether its calls succeed."
+    >
       {#snippet filters()}
         <Choice label="Kind" param="kind" all="All kinds">
           {#each Object.entries(KIND_LABELS) as [value, label]}<option {value}>{label}</option>{/each}

@@ -65,7 +65,10 @@ export function neighborOf(side: Side, { caller, zone, service }: Edge): Schema<
 }
 
 /** A rate per second; undefined if it was not measured. */
-export function total({ edges }: Call, field: "requests" | "connections" | "errors" | "denied"): number | undefined {
+export function total(
+  { edges }: Call,
+  field: "requests" | "connections" | "errors" | "clientErrors" | "denied",
+): number | undefined {
   const values = edges.flatMap((edge) => edge.traffic[field] ?? []);
   return values.length ? values.reduce((sum, value) => sum + value) : undefined;
 }
@@ -95,6 +98,7 @@ export function describe(call: Call): { tone: Tone; traffic: string; rule: strin
   if (denied) return { tone: "bad", traffic: `${rate(denied)} of ${volume(call)} denied`, rule };
   if (errors) return { tone: "warn", traffic: `${rate(errors)} of ${volume(call)} fail`, rule };
   if (!call.edges.length) return { tone: "neutral", traffic: "", rule };
-  const sure = access === "Allowed" && !call.edges.some((edge) => edge.traffic.clientErrors > 0);
-  return { tone: sure ? "ok" : "neutral", traffic: volume(call), rule };
+  const refused = total(call, "clientErrors");
+  if (refused) return { tone: "neutral", traffic: `${rate(refused)} of ${volume(call)} get 4xx`, rule };
+  return { tone: access === "Allowed" ? "ok" : "neutral", traffic: volume(call), rule };
 }
