@@ -10,7 +10,7 @@ use super::{control_planes, proxies};
 use crate::replicas::propagation::of_everybody;
 use crate::replicas::propagation_query::Awaited;
 use crate::request::call::Call;
-use crate::request::patience::with_timeout;
+use crate::request::question_timeout::with_timeout;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;

@@ -11,7 +11,7 @@ use super::list::{HistoryFilter, HistoryPage, IN_ZONE, own_page};
 use super::record::HistoryEntry;
 use super::retention::{AGE_MAX_DAYS, PER_RESOURCE_MAX};
 use crate::request::call::Call;
-use crate::request::patience::with_timeout;
+use crate::request::question_timeout::with_timeout;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::silent::Silent;
@@ -53,12 +53,9 @@ pub(crate) fn add(routes: &mut Routes) {
         .returns::<HistoryChange>();
 }
 
-fn param(call: &Call, name: &str) -> Option<String> {
-    call.query.get(name).filter(|text| !text.is_empty()).map(str::to_owned)
-}
-
 fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
-    let [mesh, kind, name, author, until] = ["mesh", "type", "name", "author", "until"].map(|name| param(call, name));
+    let [mesh, kind, name, author, until] =
+        ["mesh", "type", "name", "author", "until"].map(|name| call.query.non_empty(name).map(str::to_owned));
     if let Some(name) = &kind {
         call.may_access(crate::meta::served_kind(TITLE, name)?)?;
     }
@@ -86,7 +83,7 @@ fn zones(call: &Call, state: &State) -> Vec<String> {
 
 /// The parameter `zone`, unless it names this control plane.
 fn other_zone(call: &Call, state: &State) -> Result<Option<String>, Problem> {
-    match param(call, "zone").filter(|zone| call.settings().zone() != Some(zone)) {
+    match call.query.non_empty("zone").map(str::to_owned).filter(|zone| call.settings().zone() != Some(zone)) {
         Some(zone) if !zones(call, state).contains(&zone) => {
             Err(Problem::not_found_because(TITLE, format!("zone: this control plane has no zone {zone:?}")))
         }

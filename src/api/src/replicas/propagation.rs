@@ -17,7 +17,7 @@ use crate::replicas::propagation_total::PropagationTotal;
 use crate::replicas::replica_admin::ReplicaReply;
 use crate::replicas::replica_question::ReplicaQuestion;
 use crate::request::call::Call;
-use crate::request::patience::with_timeout;
+use crate::request::question_timeout::with_timeout;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
@@ -33,7 +33,7 @@ const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 
 /// The write that the client asks about: by `revision`, or by `type`, `mesh` and `name`.
 async fn awaited(call: &Call) -> Result<Awaited, Problem> {
-    let param = |name| call.query.get(name).filter(|text| !text.is_empty());
+    let param = |name| call.query.non_empty(name);
     if let Some(text) = param("revision") {
         let invalid = |_| Problem::bad_request(format_args!("revision: expected a number, got {text:?}"));
         return Ok(Awaited::Revision(Revision(text.parse().map_err(invalid)?)));

@@ -42,7 +42,7 @@ impl ReplicaQuestion {
             tracing::error!(%error, "could not write a question to the other replicas");
             Value::Null
         });
-        let timeout = crate::request::patience::shortened(timeout);
+        let timeout = crate::request::question_timeout::shortened(timeout);
         peers.ask(&question, timeout).into_iter().map(|reply| reply.map(read).boxed()).collect()
     }
 }

@@ -4,6 +4,6 @@ pub(crate) mod auth;
 pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod filters;
-pub(crate) mod patience;
+pub(crate) mod question_timeout;
 pub(crate) mod queues;
 pub(crate) mod routes;

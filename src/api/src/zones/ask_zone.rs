@@ -63,7 +63,7 @@ async fn ask_wherever_it_is(
     question: ZoneQuestion,
     time_limit: Duration,
 ) -> Result<Option<String>, NoAnswer> {
-    let time_limit = crate::request::patience::shortened(time_limit);
+    let time_limit = crate::request::question_timeout::shortened(time_limit);
     let late = || ZoneReply::Refused(format!("no answer within {time_limit:?}"));
     let here = match &api.zones {
         Some(zones) => timeout(time_limit, ask_here(&**zones, zone, question.clone())).await.unwrap_or_else(|_| late()),

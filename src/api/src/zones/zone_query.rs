@@ -15,7 +15,7 @@ use crate::history::change::HistoryChange;
 use crate::history::list::{HistoryFilter, own_page};
 use crate::inventory::in_zone::{NeighborQuestion, search};
 use crate::preview::effects;
-use crate::request::patience::with_timeout;
+use crate::request::question_timeout::with_timeout;
 use crate::response::silent::Silent;
 use crate::settings::ApiState;
 use crate::traffic::in_zone::{self as traffic, TrafficQuestion};

@@ -13,14 +13,12 @@ export function promptQuery<Data>(
 ) {
   const quick = query((signal) => load(SHORT_TIMEOUT, signal), options);
   const missing = $derived(quick.data === undefined || quick.loading ? 0 : silent(quick.data));
-  const patient = query(async (signal) => (missing ? load(undefined, signal) : undefined), options);
-  const waiting = $derived(missing > 0 && (patient.loading || (patient.data === undefined && !patient.error)));
+  const slow = query(async (signal) => (missing ? load(undefined, signal) : undefined), options);
+  const waiting = $derived(missing > 0 && (slow.loading || (slow.data === undefined && !slow.error)));
   return {
     /** The query with the more complete answer. */
     get best(): Query<Data> {
-      return !waiting && patient.data !== undefined && silent(patient.data) < missing
-        ? (patient as Query<Data>)
-        : quick;
+      return !waiting && slow.data !== undefined && silent(slow.data) < missing ? (slow as Query<Data>) : quick;
     },
     /** Whether those who are missing may only be slow. */
     get waiting() {

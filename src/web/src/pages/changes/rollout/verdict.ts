@@ -14,7 +14,7 @@ export function verdict(report: Schema<"PropagationTotal">, subject: string): [T
     return [
       "bad",
       `${share(rejected)} rejected ${subject}`,
-      "The rejected part is not in effect there. Fix the cause, or take it back.",
+      "It is not fully in effect there. Fix the cause, or take it back.",
     ];
   if (report.refusedByZones?.length) return ["bad", `A zone refused ${subject}`];
   if (report.unapplied?.length) return ["bad", `A part of ${subject} is not applied`];
@@ -31,6 +31,6 @@ export function verdict(report: Schema<"PropagationTotal">, subject: string): [T
   if (offline) return ["warn", progress, "Offline proxies get it when they connect."];
   if (!report.complete)
     return ["warn", `No proxy has received ${subject}`, "The mesh has services, but no connected proxy."];
-  if (!report.concerned) return ["info", `No proxy's configuration depends on ${subject}`];
+  if (!report.concerned) return ["info", `No proxy was altered by ${subject}`];
   return ["ok", `Everywhere: ${progress}`];
 }

@@ -1,0 +1,59 @@
+// The pages Now and Changes in one zone.
+
+import { expect, test } from "./support/fixtures";
+import { whileFrozen } from "./support/mesh";
+import { changePage, envoyOf, maglevPatch, PATCH_PATH } from "./support/rollout";
+
+test("a rejection appears on Now, leads to its change, and is taken back", async ({
+  page,
+  api,
+  expectAccessible,
+  picture,
+}) => {
+  await page.goto("");
+  await expect(page.getByRole("heading", { name: "No problems found" })).toBeVisible();
+  const written = await api.put(PATCH_PATH, maglevPatch(1000));
+  const finding = page.getByRole("region").filter({ hasText: "RejectedByEnvoy" });
+  await expect(finding.getByRole("link", { name: "MeshProxyPatch sticky-sessions", exact: true })).toHaveAttribute(
+    "href",
+    /policies\/default\/MeshProxyPatch\/sticky-sessions/,
+  );
+  await expect(finding).toContainText(/Began .*prime number.*Last change/s);
+  await expectAccessible();
+  await picture("now", { manual: true });
+
+  await finding.getByRole("link", { name: "Created MeshProxyPatch" }).click();
+  await expect(page.getByRole("heading", { name: "2 of 3 proxies rejected this change" })).toBeVisible();
+  const selected = page.getByRole("region", { name: "Selected proxy" });
+  await expect(selected).toContainText(/prime number.*Caused by MeshProxyPatch sticky-sessions/s);
+  await page.getByRole("slider").click({ position: { x: 10, y: 10 } });
+  await expect(selected).toContainText("Accepted backend-1");
+  await page.keyboard.press("ArrowRight");
+  await expect(selected).toContainText("Rejected client-1");
+  await expectAccessible();
+
+  await page.getByRole("button", { name: "Take it back" }).click();
+  await expect(page.getByRole("dialog")).toContainText(/3 (of 3 )?proxies/);
+  await page.getByRole("button", { name: "Delete sticky-sessions" }).click();
+  await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
+  await page.goto(changePage(written));
+  await expect(page.getByRole("heading", { name: "A later change has replaced this one" })).toBeVisible();
+  await page.getByRole("link", { name: "All its changes" }).click();
+  await expect(page.getByRole("row").nth(1)).toContainText("Deleted MeshProxyPatch sticky-sessions");
+  await expectAccessible();
+});
+
+test("only altered proxies count, and a stopped Envoy waits until it continues", async ({ page, api, mesh }) => {
+  await page.goto(changePage(await api.put(PATCH_PATH, maglevPatch(1009))));
+  await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
+  await whileFrozen(envoyOf(mesh, "client-1"), async () => {
+    // It selects all three proxies, but the backend has no outbound.
+    await page.goto(`${changePage(await api.put(PATCH_PATH, maglevPatch(1013)))}?view=table`);
+    await expect(page.getByRole("heading", { name: "1 of 2 proxies accepted" })).toBeVisible();
+    await expect(page.getByRole("row", { name: "client-1" })).toContainText("Waiting");
+  });
+  await expect(page.getByRole("heading", { name: "Everywhere: 2 of 2 proxies" })).toBeVisible();
+  await page.getByRole("button", { name: "Take it back" }).click();
+  await page.getByRole("button", { name: "Restore sticky-sessions" }).click();
+  await expect(page.getByRole("region", { name: "Difference" }).getByRole("insertion")).toContainText("1009");
+});
