@@ -9,8 +9,9 @@ use answers::traffic::{ProxyActivity, ProxySample, RefusedCall, StatsReading, Tr
 use model::registry::DATAPLANE;
 use model::{Key, Resource};
 use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::control_plane::EnvoyAdmin;
 use crate::explain::in_zone::is_online;
@@ -20,8 +21,12 @@ use crate::zones::zone_answers::NameAtGlobal;
 
 /// With [`READINGS_TIMEOUT`], the longest window ends before the global control plane gives up. A longer one is refused.
 pub(super) const WINDOW_SECONDS_MAX: u8 = 10;
-/// The time for both readings of a proxy. After it, the proxy counts as silent.
+/// The time for all readings. After it, a proxy counts as silent.
 const READINGS_TIMEOUT: Duration = Duration::from_secs(8);
+/// No first reading starts after this time. So a busy control plane completes a smaller sample, instead of half of a large one.
+const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many first readings run at once. The others wait.
+const STARTS_MAX: usize = 128;
 
 /// What to measure.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,11 +45,14 @@ pub(super) async fn measure(api: &ApiState, question: &TrafficQuestion) -> ZoneT
         ProxySample::new(&view, &question.selection, |key| is_online(&state, key), RandomState::new().hash_one(0));
     let window = Duration::from_secs(question.window_seconds.clamp(1, WINDOW_SECONDS_MAX).into());
     // Tasks take the time of a reading at once, even if the blocking threads are busy. They end with the request.
-    let mut tasks = JoinSet::new();
+    let (mut tasks, starts, begun) = (JoinSet::new(), Arc::new(Semaphore::new(STARTS_MAX)), Instant::now());
     for dataplane in sample.proxies() {
         let Some(admin) = api.envoy_admin.clone() else { break };
+        let permit = timeout_at(begun + START_TIMEOUT, Arc::clone(&starts).acquire_owned()).await;
+        let Some(Ok(permit)) = permit.ok().filter(|_| begun.elapsed() < START_TIMEOUT) else { break };
         tasks.spawn(async move {
-            let answer = timeout(window + READINGS_TIMEOUT, activity(&*admin, &dataplane, window)).await;
+            let answer =
+                timeout_at(begun + window + READINGS_TIMEOUT, activity(&*admin, &dataplane, window, permit)).await;
             (dataplane.key.name.to_string(), answer.unwrap_or_else(|_| Err("no answer in time".to_owned())))
         });
     }
@@ -72,8 +80,10 @@ async fn activity(
     admin: &dyn EnvoyAdmin,
     dataplane: &Arc<Resource>,
     window: Duration,
+    start_permit: OwnedSemaphorePermit,
 ) -> Result<ProxyActivity, String> {
     let (first, start) = read(admin, dataplane, &StatsReading::filter(false)).await?;
+    drop(start_permit);
     sleep_until(start + window).await;
     let (second, end) = read(admin, dataplane, &StatsReading::filter(true)).await?;
     second.since(&first, end - start).map_err(|error| error.to_string())

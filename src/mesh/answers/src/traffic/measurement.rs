@@ -58,7 +58,7 @@ impl ZoneTraffic {
 }
 
 impl ProxySample<'_> {
-    /// Adds up the answers of the proxies, by the names of their Dataplanes. An error says why one is silent.
+    /// Adds up the answers of the proxies that were asked, by the names of their Dataplanes. An error says why one is silent.
     pub fn measure(&self, answers: &BTreeMap<String, Result<ProxyActivity, String>>) -> ZoneTraffic {
         let measurement = Measurement { sample: self, answers, ports: ports_by_scope(self.view) };
         let silent = answers.iter().filter_map(|(name, answer)| {
@@ -94,7 +94,7 @@ impl Measurement<'_> {
             let is_online = self.sample.online.get(*name) == Some(&true);
             coverage.add(ProxyCoverage {
                 total: is_online.into(),
-                asked: self.sample.asked.contains(*name).into(),
+                asked: self.answers.contains_key(*name).into(),
                 answered: self.activity(name).is_some().into(),
                 offline: (!is_online).into(),
             });

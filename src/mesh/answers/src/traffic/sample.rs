@@ -49,7 +49,7 @@ pub struct ProxySample<'a> {
     pub(super) own: BTreeMap<String, Members<'a>>,
     /// All of the above, and whether they are online.
     pub(super) online: BTreeMap<&'a str, bool>,
-    pub(super) asked: Members<'a>,
+    asked: Vec<&'a str>,
 }
 
 impl<'a> ProxySample<'a> {
@@ -63,17 +63,17 @@ impl<'a> ProxySample<'a> {
         let all = servers.iter().flat_map(|it| it.scopes.keys()).chain(callers.values().chain(own.values()).flatten());
         let online =
             all.map(|name| (*name, view.dataplane(name).is_some_and(|it| is_online(&it.resource.key)))).collect();
-        let mut sample = Self { view, has_edges, called, servers, callers, own, online, asked: Members::new() };
+        let mut sample = Self { view, has_edges, called, servers, callers, own, online, asked: Vec::new() };
         sample.asked = sample.choose(seed);
         sample
     }
 
-    /// The Dataplanes to ask.
+    /// The Dataplanes to ask, the most important first.
     pub fn proxies(&self) -> Vec<Arc<Resource>> {
         self.asked.iter().filter_map(|name| Some(Arc::clone(&self.view.dataplane(name)?.resource))).collect()
     }
 
-    fn choose(&self, seed: u64) -> Members<'a> {
+    fn choose(&self, seed: u64) -> Vec<&'a str> {
         // All groups have the same order, so one proxy serves as an instance and as a caller.
         let shuffled = |mut names: Vec<&'a str>| {
             names.retain(|name| self.online.get(name) == Some(&true));
@@ -91,7 +91,7 @@ impl<'a> ProxySample<'a> {
             access.iter().any(|it| it.allows(CallerIdentity { spiffe_id: id.as_deref(), server_name: None }))
         });
         let firsts = servers.iter().chain(&permitted).chain(&others).filter_map(|names| names.first().copied());
-        let mut asked = Members::new();
+        let mut asked = Vec::new();
         fill(&mut asked, firsts, PROXIES_MAX);
         let (half, all) = (asked.len() + FURTHER_MAX / 2, asked.len() + FURTHER_MAX);
         for (groups, limit) in [(&servers, half), (&permitted, all), (&others, all), (&servers, all)] {
@@ -167,10 +167,12 @@ fn position(seed: u64, name: &str) -> u64 {
     hasher.finish()
 }
 
-fn fill<'a>(asked: &mut Members<'a>, mut names: impl Iterator<Item = &'a str>, limit: usize) {
+fn fill<'a>(asked: &mut Vec<&'a str>, mut names: impl Iterator<Item = &'a str>, limit: usize) {
     while asked.len() < limit
         && let Some(name) = names.next()
     {
-        asked.insert(name);
+        if !asked.contains(&name) {
+            asked.push(name);
+        }
     }
 }
