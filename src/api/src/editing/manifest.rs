@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 
 use identity::Action;
-use model::labels::{self, COMPUTED, MANAGED_BY, Site, ZONE};
-use model::{Key, Kind, Labels, Resource, Scope, crd, document, registry};
+use model::labels::{self, MANAGED_BY, Site, ZONE};
+use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Map, Value, json};
 
+use crate::history::version::manifest_of;
 use crate::meta;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -91,17 +91,9 @@ pub(super) async fn read(call: Call) -> Answer {
 
 impl StoredManifest {
     fn of(resource: &Resource) -> Result<Self, serde_json::Error> {
-        const SET_BY_SERVER: [&str; 6] = ["creationTime", "modificationTime", "kri", "snis", "status", "labels"];
-        let mut fields: Map<String, Value> = serde_json::from_str(&document::render(resource))?;
-        fields.retain(|name, _| !SET_BY_SERVER.contains(&name.as_str()));
-        let mut own = resource.meta.labels.clone();
-        own.retain(|key, _| !COMPUTED.contains(&key.as_str()));
-        if !own.is_empty() {
-            fields.insert("labels".to_owned(), json!(own));
-        }
         let status = resource.status.as_ref().filter(|_| resource.key.kind.has_status);
         Ok(Self {
-            manifest: Value::Object(fields).to_string(),
+            manifest: manifest_of(resource)?.to_string(),
             revision: resource.meta.version,
             labels: resource.meta.labels.clone(),
             status: status.map(|status| status.json().to_owned()),

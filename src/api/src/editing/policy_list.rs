@@ -64,7 +64,7 @@ struct PolicyFaultGroup {
 }
 
 pub(super) async fn list(call: Call) -> Answer {
-    let param = |name| call.query.get(name).filter(|value| !value.is_empty());
+    let param = |name| call.query.non_empty(name);
     let (offset, size) = (paging::offset(&call, TITLE)?, paging::size(&call, TITLE)?);
     let wanted = param("state").map(|name| serde_json::from_value::<PolicyState>(name.into())).transpose();
     let wanted = wanted.map_err(|error| Problem::invalid_field(TITLE, "state", error.to_string()))?;

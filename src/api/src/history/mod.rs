@@ -10,4 +10,4 @@ mod rollback;
 pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
-mod version;
+pub(crate) mod version;

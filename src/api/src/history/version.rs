@@ -69,6 +69,13 @@ impl KeptVersion {
     }
 }
 
+/// The body for a `PUT` of the resource as it is. Nothing is omitted.
+pub(crate) fn manifest_of(resource: &Resource) -> Result<Value, serde_json::Error> {
+    let labels = own_labels(resource).map(|(key, value)| (key.clone(), value.clone())).collect();
+    let spec = serde_json::from_str(resource.spec.json())?;
+    Ok(KeptVersion { labels, spec, omission: None }.document(&resource.key))
+}
+
 /// Whether two versions are equal in all that users write.
 pub(super) fn is_same(a: &Resource, b: &Resource) -> bool {
     a.spec == b.spec && own_labels(a).eq(own_labels(b))

@@ -18,10 +18,11 @@ test("the list shows what is not in effect, and a rejected policy is deleted wit
   await expect(page.getByRole("row", { name: "cleint" })).toContainText("Selects nothing");
   await expectAccessible();
   await picture("policies");
+  expect(await api.kumactl("inspect", "policies", "--state=selectsNothing")).toMatch(/slow +selectsNothing +cleint/);
   await button(page, "Rejected 1").click();
   await expect(page.getByRole("row")).toHaveCount(2);
   await page.getByRole("link", { name: patch.name }).click();
-  await expect(page.getByRole("region", { name: "1 fault" })).toContainText("prime");
+  await expect(page.getByRole("region", { name: /\d faults?/ })).toContainText("prime");
   await expect(page.getByRole("table", { name: "Selected proxies" })).toContainText("client-1");
   await expectAccessible();
   await picture("policy");

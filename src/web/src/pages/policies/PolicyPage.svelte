@@ -20,7 +20,7 @@
   import SelectedProxies from "./SelectedProxies.svelte";
 
   const resource = { type: route.param("kind"), mesh: route.param("mesh"), name: route.param("name") };
-  const { type, mesh, name } = resource;
+  const { type, name } = resource;
   const [isPolicy, isSecret] = [Boolean(session.kind(type)?.policy), type.endsWith("Secret")];
   const current = isSecret ? undefined : query((signal) => readManifest(resource, signal), { kinds: [type] });
   const command = kumactl([isPolicy ? "inspect" : "get", type.toLowerCase(), name], { output: isPolicy ? "" : "yaml" });
