@@ -1,6 +1,7 @@
 //! Creates, replaces and deletes resources.
 
 use api::Settings;
+use model::kinds::config::is_history;
 use model::kinds::dataplane::Registration;
 use model::labels::Site;
 use model::{Key, Spec, registry};
@@ -30,7 +31,7 @@ async fn a_mesh_comes_with_its_policies_and_key_at_one_revision() {
     let state = server.store.snapshot();
     assert_eq!(answer.revision(), 1);
     assert_eq!(state.revision().0, 1);
-    let names: Vec<_> = state.iter().map(|r| r.key.to_string()).collect();
+    let names: Vec<_> = state.iter().filter(|r| !is_history(&r.key)).map(|r| r.key.to_string()).collect();
     assert_eq!(
         names,
         [
@@ -46,8 +47,19 @@ async fn a_mesh_comes_with_its_policies_and_key_at_one_revision() {
     );
     let deleted = server.local("DELETE /meshes/shop", None).await;
     assert_eq!((deleted.status, deleted.revision()), (200, 2));
-    assert!(server.store.snapshot().is_empty(), "a mesh takes with it all that it owns");
+    assert!(server.store.snapshot().iter().all(|r| is_history(&r.key)), "a mesh takes with it all that it owns");
     assert_eq!(server.local("DELETE /meshes/shop", None).await.status, 404);
+}
+
+#[tokio::test]
+async fn the_record_of_a_large_write_does_not_enlarge_its_transaction() {
+    let server = Server::new();
+    for (name, bytes, further_revisions) in [("small", 4, 0), ("large", 4 << 20, 1)] {
+        let secret = json!({"type": "GlobalSecret", "name": name, "data": "A".repeat(bytes)});
+        let revision = server.local(&format!("PUT /global-secrets/{name}"), Some(secret)).await.revision();
+        assert_eq!(server.store.snapshot().revision().0, revision + further_revisions);
+        assert_eq!(server.local(&format!("GET /history/{revision}"), None).await.json()["entry"]["name"], name);
+    }
 }
 
 #[tokio::test]

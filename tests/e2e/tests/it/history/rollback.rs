@@ -84,16 +84,6 @@ async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()>
         .await
 }
 
-#[tokio::test]
-async fn the_largest_write_is_stored_and_recorded() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
-    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let secret = json!({"type": "Secret", "mesh": "default", "name": "large", "data": "A".repeat((8 << 20) - 600)});
-    let revision = control_plane.write(&secret).await?;
-    assert_eq!(control_plane.get(&format!("/history/{revision}")).await?["entry"]["name"], "large");
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn the_global_control_plane_lists_the_writes_of_zones_and_names_a_silent_one() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
