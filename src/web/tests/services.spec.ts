@@ -23,7 +23,7 @@ test("a denied call leads to its explanation, and to the permission that lets it
   await expect(dialog).toContainText("no MeshTrafficPermission allows the caller");
   await dialog.getByRole("button", { name: "Preview the permission" }).click();
   await expect(dialog).toContainText(/orders may (now )?call backend/);
-  const name = /name: (\S+)/.exec(await dialog.locator("pre").first().innerText())?.[1];
+  const name = /name: (\S+)/.exec(await dialog.locator("pre", { hasText: "targetRef" }).innerText())?.[1];
   await api.restoreLater(`${PERMISSIONS}/${name}`);
   await dialog.getByRole("button", { name: "Save the permission" }).click();
   await expect(dialog.getByRole("heading", { name: /is allowed/ })).toBeVisible();

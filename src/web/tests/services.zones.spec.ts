@@ -1,5 +1,6 @@
 // Services, proxies and the search on a global control plane.
 
+import { TestApi } from "./support/api";
 import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
 
@@ -40,6 +41,7 @@ test("a permission for a caller in one zone is offered on the global control pla
   // Open connections keep their permission while they drain.
   await expect(denied).toBeVisible({ timeout: 45_000 });
   await expect(page.getByRole("link", { name: /^backend to orders: .*allowed by checkout/ })).toBeVisible();
+  await page.mouse.move(0, 0);
   await picture("services", { manual: true });
 
   await denied.click();
@@ -48,7 +50,7 @@ test("a permission for a caller in one zone is offered on the global control pla
   await expect(offer).toBeVisible();
   await picture("explanation");
   await offer.click();
-  const yaml = await dialog.locator("pre").first().innerText();
+  const yaml = await dialog.locator("pre", { hasText: "targetRef" }).innerText();
   expect(yaml).toContain("kuma.io/zone: east");
   await api.restoreLater(`${PERMISSIONS}/${/name: (\S+)/.exec(yaml)?.[1]}`);
   await expect(dialog).toContainText(/may (now )?call backend/);
@@ -94,4 +96,43 @@ test("nothing of a silent zone is green", async ({ page, mesh, picture, expectAc
     },
   );
   await expect(status("west-orders")).toHaveText("Online", { timeout: 60_000 });
+});
+
+test("traffic is not measured while the page is hidden", async ({ page }) => {
+  await page.goto("services/default/MeshMultiZoneService/backend");
+  await page.waitForRequest(/_traffic.*window=3/);
+  const aborted = page.waitForEvent("requestfailed", (request) => request.url().includes("_traffic"));
+  await page.evaluate(() => {
+    Object.defineProperty(document, "visibilityState", { value: "hidden" });
+    document.dispatchEvent(new Event("visibilitychange"));
+  });
+  await aborted;
+  await expect(page.getByText("Live traffic")).toHaveCount(0);
+});
+
+test("an anonymous user sees why a call is denied, but is offered no write", async ({ page, mesh }) => {
+  const web = mesh.web.replace("127.0.0.1", "remote.test");
+  await page.goto(`${web}services?explain=request&from=orders&to=backend@west`);
+  await expect(page.getByText("Ask the owner of the service")).toBeVisible();
+  await expect(page.getByRole("button", { name: "Preview the permission" })).toHaveCount(0);
+});
+
+test("a service links to the configured dashboard", async ({ page, controlPlane }) => {
+  const { api } = await controlPlane({
+    KUMA_API_SERVER_GUI_LINKS_SERVICE_DASHBOARD: "https://grafana.test/?m={mesh}&s={service}",
+  });
+  const spec = { ports: [{ port: 80 }] };
+  await new TestApi(api).put("/meshes/default/meshservices/db", {
+    type: "MeshService",
+    mesh: "default",
+    name: "db",
+    spec,
+  });
+  await page.goto(`${api}/gui/services/default/MeshService/db`);
+  await expect(page.getByRole("heading", { name: "db is without instances" })).toBeVisible();
+  await expect(page.getByRole("link", { name: "Dashboard" })).toHaveAttribute(
+    "href",
+    "https://grafana.test/?m=default&s=db",
+  );
+  await expect(page.getByRole("link", { name: "Traces" })).toHaveCount(0);
 });

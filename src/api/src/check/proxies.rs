@@ -69,10 +69,14 @@ pub(super) fn check_stored(report: &mut Report, state: &State) {
 fn unready_instance(state: &State, insight: &Resource) -> Option<CheckItem> {
     insight.spec::<DataplaneInsight>().filter(|it| it.is_online())?;
     let dataplane = state.get(&model::Key { kind: DATAPLANE, ..insight.key.clone() })?;
-    let is_unready = |it: &&Inbound| it.state != InboundState::Ignored && !it.is_ready();
-    dataplane.spec::<Dataplane>()?.inbounds().iter().find(is_unready)?;
+    unready_inbound(dataplane.spec::<Dataplane>()?)?;
     let item = CheckItem::new("", "the proxy is online, but its application is not ready");
     Some(item.about(DATAPLANE, &dataplane.key.mesh, &dataplane.key.name))
+}
+
+/// The first inbound that should get calls, but is not ready.
+pub(crate) fn unready_inbound(dataplane: &Dataplane) -> Option<&Inbound> {
+    dataplane.inbounds().iter().find(|it| it.state != InboundState::Ignored && !it.is_ready())
 }
 
 pub(crate) fn has_identity(state: &State, dataplane: &Resource) -> bool {

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use answers::neighbors::{CallAccess, Neighbor, Neighbors, Participants, decide, participants};
 use model::Kri;
-use model::registry::{DATAPLANE, MESH_TRAFFIC_PERMISSION, ZONE};
+use model::registry::{DATAPLANE, MESH_TRAFFIC_PERMISSION};
 use schemars::JsonSchema;
 use serde::Serialize;
 use store::State;
 
 use super::in_zone::NeighborQuestion;
-use super::page::filter;
 use super::selection;
 use crate::inspect::dataplane_view::mesh_view;
 use crate::request::call::Call;
@@ -20,6 +19,7 @@ use crate::response::errors::Problem;
 use crate::response::silent::Silent;
 use crate::response::{json, paging};
 use crate::settings::ApiState;
+use crate::zones::propagation::zones;
 use crate::zones::zone_query::{ZoneQuery, ask_each};
 
 const TITLE: &str = "Could not list the neighbors";
@@ -80,8 +80,7 @@ fn of_this_zone(api: &ApiState, state: &State, service: &Kri) -> Collected {
 
 async fn of_all_zones(api: &ApiState, state: &State, service: &Kri) -> Collected {
     let query = |participants| ZoneQuery::Neighbors(NeighborQuestion { service: service.to_string(), participants });
-    let zones = state.of_kind(ZONE).map(|zone| zone.key.name.to_string()).collect();
-    let (answers, mut unknown) = ask_each(api, zones, &query(None), ZONE_TIMEOUT).await;
+    let (answers, mut unknown) = ask_each(api, zones(state), &query(None), ZONE_TIMEOUT).await;
     let (zones, mut all) = (answers.keys().cloned().collect(), Participants::default());
     answers.into_values().for_each(|of_zone| all.append(of_zone));
     let (decisions, silent) = ask_each(api, zones, &query(Some(all.clone())), ZONE_TIMEOUT).await;
@@ -91,7 +90,7 @@ async fn of_all_zones(api: &ApiState, state: &State, service: &Kri) -> Collected
 
 fn page(call: &Call, mut all: Vec<Neighbor>) -> Result<NeighborPage, Problem> {
     let first: BTreeSet<_> = call.query.all("first").collect();
-    all.retain(|it| filter(call, "neighbor").is_none_or(|name| it.party.name.contains(name)));
+    all.retain(|it| call.query.non_empty("neighbor").is_none_or(|name| it.party.name.contains(name)));
     all.sort_by_cached_key(|Neighbor { party, access, .. }| {
         let id = party.spiffe_id.as_deref().or(party.service.as_deref()).unwrap_or_default();
         (!first.contains(id) && !first.contains(&*format!("{}@{}", party.name, party.zone)), *access)

@@ -31,11 +31,6 @@ pub(super) struct StatusPage<T> {
     unknown: Vec<Silent>,
 }
 
-/// A filter; `None` if it is absent or empty.
-pub(super) fn filter<'a>(call: &'a Call, name: &str) -> Option<&'a str> {
-    call.query.get(name).filter(|text| !text.is_empty())
-}
-
 impl<T> StatusPage<T> {
     /// Filters, sorts and counts rows of status, zone and source. Only those on the page are rendered.
     pub(super) fn new<S: Copy + Ord + std::fmt::Debug + DeserializeOwned, R>(
@@ -45,16 +40,16 @@ impl<T> StatusPage<T> {
         render: impl Fn(R) -> T,
     ) -> Result<Self, Problem> {
         let (size, offset) = (paging::size(call, TITLE)?, paging::offset(call, TITLE)?);
-        let wanted = filter(call, "status").map(|text| serde_json::from_value::<S>(json!(text))).transpose();
+        let wanted = call.query.non_empty("status").map(|text| serde_json::from_value::<S>(json!(text))).transpose();
         let wanted = wanted.map_err(|error| Problem::bad_request(format_args!("status: {error}")))?;
         let zones: BTreeSet<_> = rows.iter().map(|(_, zone, _)| *zone).filter(|zone| !zone.is_empty()).collect();
-        rows.retain(|(_, zone, _)| filter(call, "zone").is_none_or(|wanted| wanted == *zone));
+        rows.retain(|(_, zone, _)| call.query.non_empty("zone").is_none_or(|wanted| wanted == *zone));
         rows.sort_by_key(|(status, ..)| *status);
         let counts = rows.chunk_by(|a, b| a.0 == b.0).map(|same| (format!("{:?}", same[0].0), same.len())).collect();
         rows.retain(|(status, ..)| wanted.is_none_or(|wanted| wanted == *status));
         Ok(Self {
             total: rows.len(),
-            next: (offset + size < rows.len()).then(|| paging::next_url(call, offset + size)),
+            next: (offset.saturating_add(size) < rows.len()).then(|| paging::next_url(call, offset + size)),
             items: rows.into_iter().skip(offset).take(size).map(|(_, _, row)| render(row)).collect(),
             counts,
             zones: zones.into_iter().map(str::to_owned).collect(),

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use store::State;
 
-use super::page::{StatusPage, filter};
+use super::page::StatusPage;
 use super::proxy_health::{ProxyHealth, ProxyReports, StoredProxy};
 use super::selection::{self, selector_of};
 use crate::control_plane::UnappliedStatus;
@@ -93,13 +93,13 @@ pub(super) async fn list(call: Call) -> Answer {
     call.may_access(DATAPLANE)?;
     let (state, mesh) = (call.state().await?, call.param("mesh"));
     call.mesh(&state)?;
-    let service = filter(&call, "service").map(|name| selection::find(&call, &state, name)).transpose()?;
+    let service = call.query.non_empty("service").map(|name| selection::find(&call, &state, name)).transpose()?;
     let total = of_everybody(&call.api, &Awaited::Newest, Duration::ZERO).await?;
     let reports = ProxyReports::new(&total, mesh);
     let mut all: Vec<_> = state.in_mesh(DATAPLANE, mesh).map(|it| Proxy::of(&state, it)).collect();
     let faults = reports.faults.values().filter(|it| state.get(&Key::new(DATAPLANE, mesh, &it.dataplane)).is_none());
     all.extend(faults.map(|fault| Proxy::without_dataplane(fault)));
-    if let Some(name) = filter(&call, "name") {
+    if let Some(name) = call.query.non_empty("name") {
         all.retain(|it| it.stored.name.contains(name));
     }
     if let Some(service) = service {

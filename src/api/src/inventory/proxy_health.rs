@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::UnappliedReason;
-use model::kinds::dataplane::{Dataplane, InboundState};
+use model::kinds::dataplane::Dataplane;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::check::proxies::unready_inbound;
 use crate::control_plane::UnappliedStatus;
 use crate::replicas::propagation_total::PropagationTotal;
 use crate::response::silent::Silent;
@@ -50,6 +51,8 @@ pub(super) struct ProxyReports<'a> {
     pending_ms: BTreeMap<&'a str, u64>,
     offline: BTreeSet<&'a str>,
     silent: &'a [Silent],
+    /// Whether some replica or zone has not processed the newest revision, so that `pending_ms` can lack proxies.
+    is_behind: bool,
 }
 
 impl<'a> ProxyReports<'a> {
@@ -64,6 +67,7 @@ impl<'a> ProxyReports<'a> {
             pending_ms: pending.map(|it| (it.name.as_str(), it.for_ms)).collect(),
             offline: total.impact.offline.iter().filter(|it| it.mesh == mesh).map(|it| it.name.as_str()).collect(),
             silent: &total.unknown,
+            is_behind: !total.propagation.folded,
         }
     }
 
@@ -84,17 +88,18 @@ impl<'a> ProxyReports<'a> {
                     .then(|| "it may be connected to a replica that did not answer".to_owned())
             }
         });
-        let mut inbounds = proxy.spec.into_iter().flat_map(Dataplane::inbounds);
         if let Some(why) = silence {
             (ProxyHealth::Unknown, why)
         } else if is_offline {
             (ProxyHealth::Offline, "it is down, or keeps the configuration that it had".to_owned())
         } else if !proxy.is_connected {
             (ProxyHealth::Unknown, "no connection is recorded yet".to_owned())
-        } else if let Some(inbound) = inbounds.find(|it| !it.is_ready() && it.state != InboundState::Ignored) {
+        } else if let Some(inbound) = proxy.spec.and_then(unready_inbound) {
             (ProxyHealth::NotReady, format!("the workload is not ready on port {}", inbound.port))
         } else if let Some(ms) = self.pending_ms.get(proxy.name) {
             (ProxyHealth::Pending, format!("it has not acknowledged the newest configuration for {} s", ms / 1000))
+        } else if self.is_behind {
+            (ProxyHealth::Pending, "a control plane has not processed the newest change yet".to_owned())
         } else {
             (ProxyHealth::Online, "it runs the newest configuration".to_owned())
         }

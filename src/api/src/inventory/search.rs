@@ -13,6 +13,7 @@ use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
 use crate::response::silent::Silent;
+use crate::zones::propagation::zones;
 use crate::zones::zone_query::{ZoneQuery, ask_each};
 
 /// Enough for a line of a log in JSON. A longer text is refused.
@@ -40,8 +41,8 @@ pub(super) async fn answer(call: Call) -> Answer {
         )));
     }
     let (terms, state) = (SearchTerms::parse(text), call.state().await?);
-    let zones = state.of_kind(registry::ZONE).filter(|_| api.zones.is_some() && terms.depends_on_zone());
-    let (zones, query) = (zones.map(|zone| zone.key.name.to_string()).collect(), ZoneQuery::Search(text.to_owned()));
+    let zones = if api.zones.is_some() && terms.depends_on_zone() { zones(&state) } else { Vec::new() };
+    let query = ZoneQuery::Search(text.to_owned());
     let (of_zones, unknown) = ask_each::<Vec<SearchHit>>(api, zones, &query, ZONE_TIMEOUT).await;
     let mut hits = search(api, text, &|it| it.key.name.to_string());
     hits.extend(of_zones.into_values().flatten());

@@ -10,14 +10,14 @@ use model::registry::{KINDS, MESH_SERVICE};
 use model::{Kri, Resource};
 use store::State;
 
-use super::page::filter;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
 /// The services of the mesh in the path, of the kinds that the parameter `type` admits.
 pub(super) fn services<'a>(call: &'a Call, state: &'a State) -> Result<Vec<&'a Arc<Resource>>, Problem> {
     call.mesh(state)?;
-    let kinds = KINDS.iter().filter(|it| it.is_destination && filter(call, "type").is_none_or(|name| name == it.name));
+    let kinds =
+        KINDS.iter().filter(|it| it.is_destination && call.query.non_empty("type").is_none_or(|name| name == it.name));
     let kinds = kinds.map(|kind| call.may_access(*kind).map(|()| *kind)).collect::<Result<Vec<_>, _>>()?;
     if kinds.is_empty() {
         return Err(Problem::bad_request("type: expected MeshService, MeshMultiZoneService or MeshExternalService"));

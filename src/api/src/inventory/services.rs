@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use store::State;
 use xds::view::Destination;
 
-use super::page::{StatusPage, filter};
+use super::page::StatusPage;
 use super::selection;
 use crate::control_plane::UnappliedStatus;
 use crate::request::call::Call;
@@ -69,7 +69,7 @@ struct ServicePortSummary {
 pub(super) async fn list(call: Call) -> Answer {
     let state = call.state().await?;
     let mut services = selection::services(&call, &state)?;
-    services.retain(|it| filter(&call, "name").is_none_or(|name| it.key.name.contains(name)));
+    services.retain(|it| call.query.non_empty("name").is_none_or(|name| it.key.name.contains(name)));
     services.sort_by_key(|&it| (model::kri::display_name(it), it.label(ZONE)));
     let unapplied = collect(&call, None).await?;
     let facts = ServiceFacts::new(&state, &unapplied);

@@ -139,6 +139,11 @@ impl Query {
         Ok(Some(parsed.map_err(|error| Problem::bad_request(format_args!("{name}: {error}")))?.to_std()))
     }
 
+    /// The same, but an empty value counts as absent.
+    pub(crate) fn non_empty(&self, name: &str) -> Option<&str> {
+        self.get(name).filter(|text| !text.is_empty())
+    }
+
     /// All values of a parameter.
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.iter().filter(move |(key, _)| *key == name).map(|(_, value)| value)

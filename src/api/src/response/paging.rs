@@ -15,7 +15,7 @@ pub(crate) fn size(call: &Call, title: &str) -> Result<usize, Problem> {
     if crate::streams::watch::is_requested(call)? {
         return Err(Problem::bad_request("watch: this list is computed; watch a list of stored resources instead"));
     }
-    let Some(text) = call.query.get("size").filter(|text| !text.is_empty()) else { return Ok(SIZE_DEFAULT) };
+    let Some(text) = call.query.non_empty("size") else { return Ok(SIZE_DEFAULT) };
     let size: i64 = text.parse().map_err(|_| Problem::page_size(title, "invalid format"))?;
     match usize::try_from(size) {
         Err(_) | Ok(0) => Err(Problem::page_size(title, "must be greater than 0")),
@@ -29,7 +29,7 @@ pub(crate) fn size(call: &Call, title: &str) -> Result<usize, Problem> {
 
 /// The first item of the page.
 pub(crate) fn offset(call: &Call, title: &str) -> Result<usize, Problem> {
-    let Some(text) = call.query.get("offset").filter(|text| !text.is_empty()) else { return Ok(0) };
+    let Some(text) = call.query.non_empty("offset") else { return Ok(0) };
     let refuse = |why: String| Problem::refused(title, format_args!("invalid offset: {why}"));
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
