@@ -9,7 +9,7 @@ use super::schemas::{NamedSchemas, inline};
 use crate::response::errors::ErrorBody;
 
 /// The parameters in paths.
-const PATH_PARAMETERS: [(&str, &str); 9] = [
+const PATH_PARAMETERS: [(&str, &str); 10] = [
     ("revision", "The `revision` of an entry of the history."),
     ("mesh", "The name of the mesh."),
     ("name", "The name of the resource; on Kubernetes `name.namespace`."),
@@ -18,6 +18,7 @@ const PATH_PARAMETERS: [(&str, &str); 9] = [
     ("outbound", "The KRI of an outbound, from `_layout`."),
     ("route", "The KRI of a route, from `_routes`."),
     ("type", "`xds`, `stats` or `clusters`."),
+    ("service", "The name, hostname or KRI of a service."),
     ("service_kind", "`meshservices`, `meshexternalservices` or `meshmultizoneservices`."),
 ];
 

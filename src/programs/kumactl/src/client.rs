@@ -1,5 +1,6 @@
 //! The HTTP client for a control plane.
 
+mod encoding;
 mod events;
 mod tunnel;
 
@@ -17,6 +18,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::Value;
 
+pub(crate) use self::encoding::{escaped, query_string};
 use self::tunnel::Tunnel;
 pub(crate) use self::tunnel::{ADMIN_TOKEN, ClusterAddress};
 use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};

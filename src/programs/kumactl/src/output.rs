@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use anyhow::{Context, Result};
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
@@ -135,13 +136,14 @@ pub(crate) fn resource_yaml(document: &Value, is_proto: bool) -> String {
     out
 }
 
-/// Prints an answer of the control plane in a format.
-pub(crate) fn show(answer: &Value, format: Format, as_text: impl FnOnce(&Value) -> String) {
-    match format {
-        Format::Table => println!("{}", as_text(answer)),
-        Format::Json => println!("{}", indent(&answer.to_string())),
-        Format::Yaml => print!("{}", model::yaml::to_string(answer)),
-    }
+/// The body in the requested format, or as columns.
+pub(crate) fn formatted(format: Format, body: &str, columns: impl FnOnce(&Value) -> String) -> Result<String> {
+    let value: Value = serde_json::from_str(body).context("the response is not JSON")?;
+    Ok(match format {
+        Format::Json => indent(body),
+        Format::Yaml => model::yaml::to_string(&value),
+        Format::Table => columns(&value),
+    })
 }
 
 #[cfg(test)]

@@ -81,10 +81,13 @@ impl<'a> ProxySample<'a> {
             names
         };
         let servers = self.servers.iter().map(|it| it.scopes.keys().copied().collect());
-        let servers: Vec<_> =
+        let mut servers: Vec<_> =
             servers.chain(self.own.values().map(|it| it.iter().copied().collect())).map(shuffled).collect();
         let mut callers: Vec<_> = self.callers.values().map(|it| shuffled(it.iter().copied().collect())).collect();
-        callers.sort_by_cached_key(|names| names.first().map(|name| position(seed, name)));
+        // If not all groups are read, the next sample has others.
+        for groups in [&mut servers, &mut callers] {
+            groups.sort_by_cached_key(|names| names.first().map(|name| position(!seed, name)));
+        }
         let access = self.access();
         let (permitted, others): (Vec<_>, Vec<_>) = callers.into_iter().partition(|names| {
             let id = names.first().and_then(|name| identity_of(self.view, self.view.dataplane(name)?));

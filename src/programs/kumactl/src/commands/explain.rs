@@ -1,11 +1,11 @@
 //! `explain`: prints the explanations of the control plane.
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use serde_json::Value;
 
 use super::unapplied::list;
-use crate::cli::{ExplainCommand, Format};
-use crate::client::Client;
+use crate::cli::ExplainCommand;
+use crate::client::{Client, escaped, query_string};
 use crate::output;
 
 /// A longer value would make the whole table too wide. It gets a line of its own.
@@ -14,23 +14,21 @@ const VALUE_WIDTH_MAX: usize = 16;
 pub(crate) async fn run(command: &ExplainCommand, client: &Client) -> Result<()> {
     let (name, suffix, flags, query, render): (_, _, _, Vec<_>, fn(&Value) -> String) = match command {
         ExplainCommand::Dataplane { name, to, flags } => {
-            (name, None, flags, to.iter().map(|to| ("to", to)).collect(), dataplane)
+            (name, "", flags, to.iter().map(|to| ("to", to)).collect(), dataplane)
         }
         ExplainCommand::Request { from, to, method, path, header, flags } => {
             let query = [("to", to), ("method", method), ("path", path)].into_iter();
-            (from, Some("request"), flags, query.chain(header.iter().map(|it| ("header", it))).collect(), request)
+            (from, "/request", flags, query.chain(header.iter().map(|it| ("header", it))).collect(), request)
         }
     };
-    let mut url = reqwest::Url::parse("api:/meshes")?;
-    let segments = [flags.mesh.as_str(), "dataplanes", name.as_str(), "_explain"];
-    url.path_segments_mut().map_err(|()| anyhow!("the URL has no path"))?.extend(segments).extend(suffix);
-    url.query_pairs_mut().extend_pairs(query);
-    let body = client.get(url.as_str().trim_start_matches("api:")).await?;
-    match flags.output {
-        Format::Json => print!("{}", output::indent(&body)),
-        Format::Yaml => print!("{}", model::yaml::to_string(&serde_json::from_str::<Value>(&body)?)),
-        Format::Table => print!("{}", render(&serde_json::from_str(&body)?)),
-    }
+    let query: Vec<_> = query.into_iter().map(|(name, value)| (name, Some(value.as_str()))).collect();
+    let path = format!(
+        "/meshes/{}/dataplanes/{}/_explain{suffix}?{}",
+        escaped(&flags.mesh),
+        escaped(name),
+        query_string(&query)
+    );
+    print!("{}", output::formatted(flags.output, &client.get(&path).await?, render)?);
     Ok(())
 }
 

@@ -1,15 +1,19 @@
 //! `kumactl inspect`.
 
+pub(crate) mod inventory;
+
+mod control_plane;
+
 use anyhow::{Context, Result, bail};
 use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::cli::{Format, InspectFlags};
-use crate::client::Client;
+use crate::client::{Client, query_string};
 use crate::commands::get::{one_page, tags};
 use crate::commands::wait::unheard;
 use crate::commands::zones::{COLUMNS, ZoneStates};
-use crate::output::{ago, date, indent, table, time};
+use crate::output::{ago, date, formatted, table, time};
 use crate::pages;
 use crate::resources::{by_argument, successor};
 
@@ -21,9 +25,16 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
     let text = match (flags.what.as_str(), &flags.name) {
         ("dataplanes", None) => dataplanes(flags, client, now).await?,
         ("dataplane", Some(name)) => dataplane(flags, name, client).await?,
+        ("services" | "service" | "proxies" | "proxy", _) => inventory::inspect(flags, client).await?,
         ("zones", None) => zones(flags, client, now).await?,
+        ("policies", _) => policy_states(flags, client).await?,
+        ("replicas", None) => formatted(flags.output, &client.get("/replicas").await?, control_plane::replicas)?,
+        ("identity", None) => {
+            let body = client.get(&format!("/meshes/{}/_identity", flags.mesh)).await?;
+            formatted(flags.output, &body, control_plane::identity)?
+        }
         ("meshes", None) => meshes(flags, client).await?,
-        ("dataplanes" | "zones" | "meshes", Some(_)) => bail!("accepts 0 arg(s), received 1"),
+        ("dataplanes" | "zones" | "meshes" | "replicas" | "identity", Some(_)) => bail!("accepts 0 arg(s), received 1"),
         ("dataplane", None) => bail!("accepts 1 arg(s), received 0"),
         (what, name) => match (by_argument(what).filter(|kind| kind.is_policy), name) {
             (Some(kind), Some(name)) => policy(flags, kind.path, name, client).await?,
@@ -33,16 +44,6 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
     };
     print!("{text}");
     Ok(())
-}
-
-/// The body in the requested format, or as columns.
-fn formatted(format: Format, body: &str, columns: impl Fn(&Value) -> String) -> Result<String> {
-    let value: Value = serde_json::from_str(body).context("the response is not JSON")?;
-    Ok(match format {
-        Format::Json => indent(body),
-        Format::Yaml => model::yaml::to_string(&value),
-        Format::Table => columns(&value),
-    })
 }
 
 fn items(list: &Value) -> &[Value] {
@@ -88,6 +89,25 @@ async fn dataplanes(flags: &InspectFlags, client: &Client, now: Timestamp) -> Re
         path = format!("{path}?{}", query.join("&"));
     }
     formatted(flags.output, &pages::all(client, &path).await?, |list| dataplane_rows(list, now))
+}
+
+/// The policies of all kinds whose name contains the argument.
+async fn policy_states(flags: &InspectFlags, client: &Client) -> Result<String> {
+    let query = query_string(&[
+        ("mesh", Some(&flags.mesh)),
+        ("type", flags.kind.as_deref()),
+        ("state", flags.state.as_deref()),
+        ("name", flags.name.as_deref()),
+    ]);
+    let body = pages::all(client, &format!("/policies/_states?{query}")).await?;
+    formatted(flags.output, &body, |list| {
+        let fields = ["/type", "/name", "/state", "/target", "/faults/items/0/first/reason"];
+        let rows: Vec<_> = items(list).iter().map(|it| fields.map(|field| text(it, field)).to_vec()).collect();
+        if let Some(silent) = list["unknown"].as_array().filter(|silent| !silent.is_empty()) {
+            eprintln!("Warning: the faults of these are missing:\n{}", unheard(silent));
+        }
+        table(&["TYPE", "NAME", "STATE", "TARGET", "REASON"], &rows)
+    })
 }
 
 const DATAPLANE_HEADERS: &[&str] = &[

@@ -11,6 +11,7 @@ pub(crate) mod inspect;
 pub(crate) mod joining;
 pub(crate) mod raft;
 pub(crate) mod rotate;
+pub(crate) mod top;
 mod unapplied;
 pub(crate) mod wait;
 pub(crate) mod write;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::MissedTickBehavior;
@@ -10,40 +10,30 @@ use tokio::time::MissedTickBehavior;
 use super::explain::plain;
 use super::unapplied::list;
 use crate::cli::{Format, TopCommand};
-use crate::client::Client;
+use crate::client::{Client, escaped, query_string};
 use crate::output;
 
 const RATES: [&str; 9] = ["REQ/S", "CONN/S", "ERRORS/S", "DENIED/S", "4XX/S", "RETRIES/S", "P50", "P95", "P99"];
 
 pub(crate) async fn run(command: &TopCommand, client: &Client) -> Result<()> {
-    let mut url = reqwest::Url::parse("api:/meshes")?;
-    let (service, flags) = match command {
-        TopCommand::Service { name, flags } => (Some(name), flags),
-        TopCommand::Services { name, namespace, zone, size, flags } => {
-            let filters = [("name", name), ("namespace", namespace), ("zone", zone)].into_iter();
-            url.query_pairs_mut()
-                .extend_pairs(filters.filter_map(|(key, value)| Some((key, value.as_ref()?))))
-                .append_pair("size", &size.to_string());
-            (None, flags)
+    let (TopCommand::Service { flags, .. } | TopCommand::Services { flags, .. }) = command;
+    let (base, window) = (format!("/meshes/{}/_traffic", escaped(&flags.mesh)), flags.window);
+    let path = &match command {
+        TopCommand::Service { name, .. } => format!("{base}/{}?window={window}", escaped(name)),
+        TopCommand::Services { name, namespace, zone, size, .. } => {
+            let filters = [("name", name.as_deref()), ("namespace", namespace.as_deref()), ("zone", zone.as_deref())];
+            format!("{base}?window={window}&size={size}&{}", query_string(&filters))
         }
     };
-    url.path_segments_mut()
-        .map_err(|()| anyhow!("the URL has no path"))?
-        .extend([flags.mesh.as_str(), "_traffic"])
-        .extend(service);
-    url.query_pairs_mut().append_pair("window", &flags.window.to_string());
-    let path = url.as_str().trim_start_matches("api:");
     let show = |body: String| {
-        let report: Value = serde_json::from_str(&body)?;
+        let text =
+            output::formatted(flags.output, &body, |it| render(it, matches!(command, TopCommand::Service { .. })))?;
         match flags.output {
-            Format::Json => print!("{}", output::indent(&body)),
-            Format::Yaml => print!("{}{}", if flags.watch { "---\n" } else { "" }, model::yaml::to_string(&report)),
-            Format::Table if flags.watch => {
-                println!("{}\n{}", output::date(Some(Timestamp::now())), render(&report, service.is_some()))
-            }
-            Format::Table => print!("{}", render(&report, service.is_some())),
+            Format::Yaml if flags.watch => print!("---\n{text}"),
+            Format::Table if flags.watch => println!("{}\n{text}", output::date(Some(Timestamp::now()))),
+            Format::Json | Format::Yaml | Format::Table => print!("{text}"),
         }
-        anyhow::Ok(report)
+        anyhow::Ok(serde_json::from_str::<Value>(&body)?)
     };
     // An answer comes at once if there is no proxy to read.
     let mut pace = tokio::time::interval(Duration::from_secs(flags.window.max(1).into()));

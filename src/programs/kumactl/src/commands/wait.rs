@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::cli::WaitFlags;
-use crate::client::Client;
+use crate::client::{Client, query_string};
 use crate::commands::unapplied::{SETTLE_TIME, first_lines, list, summary};
 
 /// Maximum wait of one request. Load balancers close connections that are idle for longer.
@@ -50,7 +50,7 @@ impl NotEverywhere {
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
     let queries = match (&flags.revision, &flags.file) {
         (Some(revision), _) => vec![format!("revision={revision}")],
-        (None, Some(file)) => queries_of(&crate::manifests::stored_keys(file, client).await?)?,
+        (None, Some(file)) => queries_of(&crate::manifests::stored_keys(file, client).await?),
         (None, None) => bail!("either --revision or --file is required"),
     };
     for_all(queries, flags, client).await
@@ -58,7 +58,7 @@ pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
 
 /// The same for the last write of each of these resources.
 pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
-    for_all(queries_of(keys)?, &WaitFlags { revision: None, file: None, timeout }, client).await
+    for_all(queries_of(keys), &WaitFlags { revision: None, file: None, timeout }, client).await
 }
 
 async fn for_all(queries: Vec<String>, flags: &WaitFlags, client: &Client) -> Result<()> {
@@ -224,14 +224,11 @@ fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 }
 
 /// The query for each resource of a file. It names no revision, because on Kubernetes each replica counts its own.
-fn queries_of(keys: &[Key]) -> Result<Vec<String>> {
-    let mut queries = Vec::new();
-    for key in keys {
-        let mut url = reqwest::Url::parse("query:")?;
-        url.query_pairs_mut().extend_pairs([("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name)]);
-        queries.extend(url.query().map(str::to_owned));
-    }
-    Ok(queries)
+fn queries_of(keys: &[Key]) -> Vec<String> {
+    let query = |key: &Key| {
+        query_string(&[("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))])
+    };
+    keys.iter().map(query).collect()
 }
 
 /// Names the meshes that have lost all proxies.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::cli::{Format, GetFlags};
-use crate::client::{ApiError, Client};
+use crate::client::{ApiError, Client, query_string};
 use crate::output::table;
 use crate::resources::list_path;
 
@@ -88,9 +88,10 @@ impl Watcher<'_> {
     /// Prints the changes of one connection.
     async fn follow(&mut self, client: &Client, attempt: usize) -> Result<Infallible> {
         let wanted = self.flags.name.as_deref();
-        let name = wanted.map(|name| format!("&name={name}")).unwrap_or_default();
-        let from = self.from.map(|from| format!("&from={from}&epoch={}", self.epoch)).unwrap_or_default();
-        let path = format!("{}?watch=true{from}{name}", list_path(self.kind, &self.flags.mesh));
+        let (from, epoch) = self.from.map(|from| (from.to_string(), self.epoch.as_str())).unzip();
+        let query =
+            query_string(&[("watch", Some("true")), ("from", from.as_deref()), ("epoch", epoch), ("name", wanted)]);
+        let path = format!("{}?{query}", list_path(self.kind, &self.flags.mesh));
         let mut events = client.events(&path, attempt).await?.ok_or(Unsupported)?;
         if self.failure.take().is_some() {
             eprintln!("Watching again.");

@@ -4,18 +4,17 @@ use anyhow::{Context, Result};
 use model::printable;
 use serde_json::Value;
 
-use super::formatted;
 use crate::cli::{Format, InspectFlags};
-use crate::client::Client;
+use crate::client::{Client, escaped, query_string};
 use crate::commands::unapplied::{list, text};
 use crate::commands::wait::unheard;
-use crate::output::table;
+use crate::output::{formatted, table};
 
 /// The largest page of the API. The output says if there are more items.
 const SIZE_DEFAULT: usize = 1000;
 
 pub(super) async fn inspect(flags: &InspectFlags, client: &Client) -> Result<String> {
-    let name = || flags.name.as_deref().context("accepts 1 arg(s), received 0");
+    let name = || flags.name.as_deref().map(escaped).context("accepts 1 arg(s), received 0");
     let (path, render): (_, fn(&Value) -> String) = match flags.what.as_str() {
         "services" => ("_services".to_owned(), services),
         "service" => (format!("_services/{}/_neighbors", name()?), neighbors),
@@ -23,21 +22,21 @@ pub(super) async fn inspect(flags: &InspectFlags, client: &Client) -> Result<Str
         _ => (format!("_proxies/{}", name()?), model::yaml::to_string),
     };
     let size = if flags.size == 0 { SIZE_DEFAULT } else { flags.size }.to_string();
-    let filters = [
-        ("name", &flags.name),
-        ("zone", &flags.zone),
-        ("status", &flags.state),
-        ("service", &flags.service),
-        ("type", &flags.kind),
-    ];
-    let query = filters.into_iter().filter_map(|(key, value)| Some((key, value.as_deref()?)));
-    let query: Vec<_> = query.chain([("size", &*size), ("offset", &*flags.offset)]).collect();
-    formatted(flags.output, &get(client, &format!("/meshes/{}/{path}", flags.mesh), &query).await?, render)
+    let query = query_string(&[
+        ("name", flags.name.as_deref()),
+        ("zone", flags.zone.as_deref()),
+        ("status", flags.state.as_deref()),
+        ("service", flags.service.as_deref()),
+        ("type", flags.kind.as_deref()),
+        ("size", Some(&size)),
+        ("offset", Some(&flags.offset)),
+    ]);
+    formatted(flags.output, &client.get(&format!("/meshes/{}/{path}?{query}", escaped(&flags.mesh))).await?, render)
 }
 
 /// Prints what a text refers to.
 pub(crate) async fn search(words: &[String], format: Format, client: &Client) -> Result<()> {
-    let body = get(client, "/_search", &[("q", &words.join(" "))]).await?;
+    let body = client.get(&format!("/_search?q={}", escaped(&words.join(" ")))).await?;
     let row = |hit: &Value| {
         let resource = cells(&hit["resource"], &["type", "mesh", "displayName", "zone"]);
         [cells(hit, &["term"]), resource, cells(hit, &["meaning"])].concat()
@@ -52,11 +51,6 @@ pub(crate) async fn search(words: &[String], format: Format, client: &Client) ->
     };
     print!("{}", formatted(format, &body, render)?);
     Ok(())
-}
-
-async fn get(client: &Client, path: &str, query: &[(&str, &str)]) -> Result<String> {
-    let url = reqwest::Url::parse_with_params(&format!("api:{path}"), query)?;
-    client.get(url.as_str().trim_start_matches("api:")).await
 }
 
 fn services(answer: &Value) -> String {

@@ -91,7 +91,7 @@ fn show(answer: Answer, format: Format) -> Result<Value> {
         bail!("this control plane has no previews: it runs Kuma, or an older release");
     }
     let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
-    output::show(&report, format, preview_text::describe);
+    print!("{}", output::formatted(format, &report.to_string(), |it| preview_text::describe(it) + "\n")?);
     let (resources, silent) = (list(&report, "resources"), list(&report, "unknown"));
     let refused = resources.iter().filter(|it| it["action"] == "refused").count();
     let refused = (refused > 0).then(|| format!("{refused} of {} writes would be refused", resources.len()));

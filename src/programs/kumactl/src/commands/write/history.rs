@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::preview_text;
 use crate::cli::{Format, HistoryFlags};
-use crate::client::{ApiError, Client};
+use crate::client::{ApiError, Client, query_string};
 use crate::commands::unapplied::{list, qualified, text};
 use crate::commands::wait::unheard;
 use crate::output::{self, show};
@@ -65,9 +65,7 @@ pub(super) fn kind(argument: &str) -> Result<Kind> {
 
 /// Reads a path of the history, with the parameters that have a value.
 pub(super) async fn get(client: &Client, path: &str, query: &[(&str, Option<&str>)]) -> Result<Value> {
-    let mut url = reqwest::Url::parse("query:")?;
-    url.query_pairs_mut().extend_pairs(query.iter().filter_map(|(name, value)| Some((name, (*value)?))));
-    let answer = client.send(Method::GET, &format!("{path}?{}", url.query().unwrap_or_default()), None).await?;
+    let answer = client.send(Method::GET, &format!("{path}?{}", query_string(query)), None).await?;
     if answer.status == 404 && serde_json::from_str::<ApiError>(&answer.body).is_err() {
         bail!("this control plane has no history: it runs Kuma, or an older release");
     }

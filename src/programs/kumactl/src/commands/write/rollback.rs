@@ -52,7 +52,7 @@ pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
             format!("{subject} is rolled back to {target}, as revision {revision}")
         }
     };
-    crate::output::show(&result, flags.output, |_| outcome);
+    print!("{}", crate::output::formatted(flags.output, &result.to_string(), |_| outcome + "\n")?);
     ensure!(action != "refused", "the rollback of {subject} would be refused");
     if flags.wait {
         wait::run(&WaitFlags { revision: result["revision"].as_u64(), file: None, timeout: flags.timeout }, client)
