@@ -20,7 +20,7 @@ macro_rules! reasons {
 
 reasons! {
     RejectedByEnvoy:
-        "Envoy sent a NACK",
+        "Envoy rejected a part of its configuration",
         "fix or delete the policy that the message names",
         "operate/troubleshooting.md#a-proxy-rejects-its-configuration";
     InvalidResource:

@@ -145,10 +145,11 @@ impl InFlight {
         Some(self.0.remove(at))
     }
 
-    /// Whether the response with this number brings a resource that the proxy does not have.
+    /// Whether the response with this number brings a resource that the proxy may not have.
     pub(super) fn brings_new(&self, nonce: Nonce) -> bool {
         let sent = self.0.iter().find(|sent| sent.nonce == nonce);
-        let is_new = |change: &Change| change.before == ProxyHas::Nothing && change.after != ProxyHas::Nothing;
+        let is_new =
+            |change: &Change| !matches!(change.before, ProxyHas::Version(_)) && change.after != ProxyHas::Nothing;
         sent.is_some_and(|sent| sent.changes.iter().any(is_new))
     }
 

@@ -326,8 +326,8 @@ fn what_a_refusal_names_is_held_back_and_the_rest_is_sent_again() {
     session.offer(2, config(&[(Cluster, "a", "1"), (Cluster, "a-b", "1"), (Cluster, "c", "1")]));
     let sent = responses(&mut session);
     nack(&mut session, &sent[0], "Error adding/updating cluster(s) a-b: port is missing.");
-    let sent = refuse_each(&mut session, |name| (name == "a-b").then(|| "a-b: port is missing.".to_owned()));
-    assert_eq!(sent, [["+a-b=1"], ["+a=1"], ["+c=1"]]);
+    let sent = refuse_each(&mut session, |_| None);
+    assert_eq!(sent, [["+a=1"], ["+c=1"]]);
     assert_eq!(session.rejections().map(|r| &*r.name).collect::<Vec<_>>(), ["a-b"]);
 }
 

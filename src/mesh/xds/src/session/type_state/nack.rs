@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Refused, TypeState};
-use crate::proxy_config::ContentHash;
+use crate::proxy_config::{ContentHash, ResourceType};
 use crate::session::in_flight::{Change, SentResponse};
 use crate::session::known_versions::ProxyHas;
 use crate::session::message::{Rejection, and_then, shorten};
@@ -17,7 +17,10 @@ impl TypeState {
     /// again.
     ///
     /// An error message quotes texts of policies, so it can name any resource. A version counts as rejected only after the
-    /// proxy has rejected it alone.
+    /// proxy has rejected it alone, or if the message starts with the name of the cluster.
+    ///
+    /// Envoy stores a cluster before it checks its load balancer. After such a rejection it acknowledges the same version as
+    /// unmodified, without running it. So sending it again proves nothing, and the former version must be sent to replace it.
     pub(super) fn refuse(&mut self, sent: &SentResponse, message: &str) {
         self.difference = None;
         let upserts: Vec<_> = sent.upserts().collect();
@@ -27,12 +30,18 @@ impl TypeState {
         }
         let named = named_in(message, upserts.iter().map(|(name, _)| &***name));
         let alone = upserts.len() == 1;
+        let first = first_cluster_in(message, &named);
+        let keeps_former = alone && self.ty != ResourceType::Cluster;
         let (mut suspected, mut others) = (Vec::new(), Vec::new());
         for change in &sent.changes {
             // Envoy applies the valid resources of a response that it rejects.
             self.restore(
                 change,
-                if alone && change.after != ProxyHas::Nothing { change.before } else { ProxyHas::UnknownVersion },
+                if keeps_former && change.after != ProxyHas::Nothing {
+                    change.before
+                } else {
+                    ProxyHas::UnknownVersion
+                },
             );
             let ProxyHas::Version(version) = change.after else {
                 self.refused_removals.insert(Arc::clone(&change.name));
@@ -42,7 +51,7 @@ impl TypeState {
             let former = self.rejected.get(&change.name).map(|refused| &refused.rejection);
             let again =
                 former.filter(|former| is_named && former.version == version).map(|former| Arc::clone(&former.message));
-            match if alone { Some(shorten(message)) } else { again } {
+            match if alone || first == Some(&*change.name) { Some(shorten(message)) } else { again } {
                 Some(message) if self.subscription.wants(&change.name) => {
                     self.reject(&change.name, version, sent, message)
                 }
@@ -102,6 +111,13 @@ impl TypeState {
             self.difference = None;
         }
     }
+}
+
+/// The cluster that an error message starts with. No text of a policy comes before it.
+fn first_cluster_in<'a>(message: &str, names: &BTreeSet<&'a str>) -> Option<&'a str> {
+    let list = message.strip_prefix("Error adding/updating cluster(s) ")?;
+    let mut matches = names.iter().filter(|name| list.strip_prefix(**name).is_some_and(|rest| rest.starts_with(": ")));
+    matches.next().copied().filter(|_| matches.next().is_none())
 }
 
 /// The names that an error message mentions. They are only hints.
