@@ -11,7 +11,7 @@ use crate::cli::{Format, HistoryFlags};
 use crate::client::{ApiError, Client, query_string};
 use crate::commands::unapplied::{list, qualified, text};
 use crate::commands::wait::unheard;
-use crate::output::{self, show};
+use crate::output::{self, formatted};
 use crate::resources::{by_argument, by_list_argument, successor};
 
 /// Lists changes, or shows one.
@@ -25,7 +25,7 @@ pub(crate) async fn run(flags: &HistoryFlags, client: &Client, now: Timestamp) -
         if let Some((kind, name)) = kind.zip(flags.name.as_ref()) {
             check_subject(&change["entry"], kind, flags.mesh.as_deref(), name)?;
         }
-        show(&change, flags.output, describe);
+        print!("{}", formatted(flags.output, &change.to_string(), |it| describe(it) + "\n")?);
         return Ok(());
     }
     let [size, offset] = [flags.size, flags.offset].map(|number| number.to_string());
@@ -40,7 +40,7 @@ pub(crate) async fn run(flags: &HistoryFlags, client: &Client, now: Timestamp) -
         zone,
     ];
     let page = get(client, "/history", &query).await?;
-    show(&page, flags.output, |page| table(list(page, "items"), now));
+    print!("{}", formatted(flags.output, &page.to_string(), |page| table(list(page, "items"), now) + "\n")?);
     if flags.output == Format::Table {
         if page.get("next").is_some() {
             eprintln!(
