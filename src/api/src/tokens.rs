@@ -236,7 +236,7 @@ pub(crate) async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapsh
 /// Signs the token on a blocking thread, because RSA takes milliseconds.
 async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C, valid_for: SignedDuration) -> Answer {
     let state = state_with_key(&call, &ring).await?;
-    call.check_token(&state)?;
+    call.check_credential(&state)?;
     let grants = serde_json::json!(claims);
     let sign = move || {
         let key = signing_key(&state, &ring).map_err(|e| match e {

@@ -129,7 +129,7 @@ impl Call {
         if !matches!(self.credential, Credential::Token(_)) {
             return Ok(());
         }
-        self.check_token(&*self.acknowledged_state().await?)
+        self.check_credential(&*self.acknowledged_state().await?)
     }
 
     /// A state with every write that the group of this replica has acknowledged.
@@ -147,7 +147,7 @@ impl Call {
     }
 
     /// Returns an error if the user has a token that is not valid in this state, or a certificate that has expired.
-    pub(crate) fn check_token(&self, state: &store::State) -> Result<(), Problem> {
+    pub(crate) fn check_credential(&self, state: &store::State) -> Result<(), Problem> {
         match &self.credential {
             Credential::Token(token) => of_token(&self.api, state, token, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),

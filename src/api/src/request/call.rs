@@ -58,7 +58,7 @@ impl Call {
                 ));
             }
             let state = self.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
-            return self.check_token(&state).map(|()| state);
+            return self.check_credential(&state).map(|()| state);
         }
         Ok(self.api.store.snapshot())
     }

@@ -38,6 +38,8 @@ impl Queues {
     /// The queue for an anonymous read of this route, if it is forwarded.
     pub(crate) fn forwarding(&self, template: &str, is_consistent: bool) -> Option<RequestQueue> {
         const FORWARDED: &[&str] = &[
+            "/replicas",
+            "/_identity",
             "/_search",
             "/_services",
             "/_services/{name}",

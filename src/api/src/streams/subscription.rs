@@ -138,7 +138,7 @@ impl Subscription {
         }
         let state = self.call.api.store.snapshot();
         let message = "the token or certificate has expired or was revoked; sign in with a new one";
-        self.call.check_token(&state).map_err(|_| StreamEndReason::Unauthenticated.because(message))?;
+        self.call.check_credential(&state).map_err(|_| StreamEndReason::Unauthenticated.because(message))?;
         Ok(state)
     }
 

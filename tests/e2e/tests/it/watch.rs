@@ -28,8 +28,14 @@ async fn prints(kumactl: &Process, text: &str) -> Result<()> {
     test_cluster::eventually(text, is_printed).await.with_context(|| kumactl.log())
 }
 
-async fn live(control_plane: &ControlPlaneProcess) -> Result<reqwest::Response> {
-    Ok(reqwest::Client::builder().no_proxy().timeout(SOON).build()?.get(control_plane.api() + "/_live").send().await?)
+async fn open(control_plane: &ControlPlaneProcess, path: &str) -> Result<reqwest::Response> {
+    Ok(reqwest::Client::builder().no_proxy().timeout(SOON).build()?.get(control_plane.api() + path).send().await?)
+}
+
+/// The path of a watch that continues the current list of meshes, without an epoch.
+async fn after_list(control_plane: &ControlPlaneProcess) -> Result<String> {
+    let list = open(control_plane, "/meshes").await?;
+    Ok(format!("/meshes?watch=true&from={}", list.headers()["kuma-revision"].to_str()?))
 }
 
 async fn receives(stream: &mut reqwest::Response, text: &str) -> Result<()> {
@@ -55,7 +61,7 @@ async fn a_global_control_plane_streams_the_proxies_of_two_zones() -> Result<()>
         prints(&kumactl, &format!("ADDED default {proxy}")).await?;
     }
     let policy = watch(&sandbox, &[global.api()], &["meshproxypatch", "patch", "-oyaml"]).await?;
-    let mut stream = live(&global).await?;
+    let mut stream = open(&global, "/_live").await?;
     global.apply(&patch("no-address")).await?;
     receives(&mut stream, "DataplaneInsight").await?;
     prints(&policy, "type: ADDED").await?;
@@ -69,12 +75,14 @@ async fn a_store_that_starts_empty_is_listed_again() -> Result<()> {
     let sandbox = Sandbox::of_control_planes()?;
     let variables = vec![("KUMA_STORE_TYPE", "memory".to_owned())];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let path = after_list(&control_plane).await?;
     control_plane.apply(&mesh("lost")).await?;
     let kumactl = watch(&sandbox, &[control_plane.api()], &["meshes"]).await?;
     prints(&kumactl, "ADDED lost").await?;
     control_plane.process().kill().await?;
     control_plane.start_again().await?;
     control_plane.apply(&mesh("new")).await?;
+    assert_eq!(open(&control_plane, &path).await?.status(), 410);
     for text in ["Listing again", "DELETED lost", "ADDED new"] {
         prints(&kumactl, text).await?;
     }
@@ -98,7 +106,7 @@ async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> 
     let log = kumactl.log();
     assert!(log.matches("ADDED").count() == 4 && log.contains("Watching again") && !log.contains("Listing"), "{log}");
 
-    let mut stream = live(&replicas.get(places[0])?.control_plane).await?;
+    let mut stream = open(&replicas.get(places[0])?.control_plane, "/_live").await?;
     for place in &places[1..] {
         replicas.at(*place)?.control_plane.process().kill().await?;
     }
@@ -118,9 +126,11 @@ async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
     let shop = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": {"name": "shop"}});
     cluster.request(Method::POST, "/apis/kuma.io/v1alpha1/meshes", &shop).await?;
     prints(&kumactl, "ADDED shop").await?;
+    let path = after_list(&control_plane).await?;
     control_plane.process().stop().await?;
     cluster.request(Method::DELETE, "/apis/kuma.io/v1alpha1/meshes/shop", &Value::Null).await?;
     control_plane.start_again().await?;
+    assert_eq!(open(&control_plane, &path).await?.status(), 410);
     prints(&kumactl, "only their result is shown. Watching again. DELETED shop").await
 }
 
@@ -129,7 +139,9 @@ async fn replicas_on_postgres_report_a_lost_database() -> Result<()> {
     let (sandbox, database) = (Sandbox::of_control_planes()?, sandbox::Postgres::start().await?);
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let kumactl = watch(&sandbox, &[one.api()], &["meshes"]).await?;
+    let path = after_list(&other).await?;
     other.apply(&mesh("shop")).await?;
+    receives(&mut open(&one, &path).await?, "shop").await?;
     prints(&kumactl, "ADDED shop").await?;
     database.crash().await?;
     prints(&kumactl, "may miss changes").await?;

@@ -52,7 +52,9 @@ pub(crate) async fn open(
     match &settings.store {
         StoreSettings::Memory => {
             tracing::warn!("store.type is memory: everything is lost when the process ends");
-            Ok(OpenStore::new(Arc::new(MemoryStore::new()), settings))
+            // Clients may remember revisions of the previous process, so these must not be used again.
+            let first = store::Revision(model::Timestamp::now().as_microsecond().unsigned_abs());
+            Ok(OpenStore::new(Arc::new(MemoryStore::with_state(store::State::restore(first, []))), settings))
         }
         StoreSettings::Postgres(database) => {
             let store = postgres::open(database, settings.site()).await?;
