@@ -52,6 +52,8 @@ impl Queues {
             "/history/{revision}",
             "/_vitals",
             "/_states",
+            "/replicas",
+            "/_identity",
             "faults",
             "/check",
             "/_config",
