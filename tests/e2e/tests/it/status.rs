@@ -88,8 +88,9 @@ async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
         let briefly = ["wait", "-f", "-", "--timeout=2s"];
         expect(&kumactl, &briefly, &of_workload("down"), 3, "are offline:\n  default/down-1").await?;
     }
+    // Only the client has an outbound.
     let revision = control_plane.write(&timeout(json!({"kind": "Mesh"}))).await?;
-    expect(&kumactl, &["wait", "--revision", &revision], &Value::Null, 0, "(2); these are offline:\n  default/down-1")
+    expect(&kumactl, &["wait", "--revision", &revision], &Value::Null, 0, "(1); these are offline:\n  default/down-1")
         .await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "default/down-1").await
 }

@@ -84,11 +84,16 @@
     min-width: 280px;
   }
   section {
-    position: sticky;
-    bottom: 0;
     padding: 12px;
     border: 1px solid var(--border);
     border-radius: var(--radius);
     background: var(--page);
+  }
+  /* In a narrow window it would cover whole zones. */
+  @media (width > 900px) {
+    section {
+      position: sticky;
+      bottom: 0;
+    }
   }
 </style>
