@@ -74,6 +74,7 @@ add_programs() {
 add_licenses() {
     local name number license
     cp LICENSE $sources/NOTICE "$tree/share/doc/kuma"
+    cp src/web/dist/licenses.txt "$tree/share/doc/kuma/web-licenses.txt"
     cargo tree --quiet --locked --edges normal --prefix none --format '{p} {l}' \
         -p kuma-cp -p kuma-dp -p kumactl -p kuma-injector -p kuma-cni | sed -E '/^$/d; s/ \((\*|\/[^)]*|proc-macro)\)//g' |
         sort -u >"$work/crates"
@@ -134,7 +135,7 @@ make_rpm() {
 
 make_images() {
     ENVOY=$tree/libexec/kuma/envoy "$programs/images" --tag "$version" --output "$work/images" >/dev/null
-    cp "$tree"/share/doc/kuma/{LICENSE,NOTICE,crate-licenses.txt.gz} "$work/images"
+    cp "$tree"/share/doc/kuma/{LICENSE,NOTICE,crate-licenses.txt.gz,web-licenses.txt} "$work/images"
     archive images "kuma-images-$version-$arch"
 }
 
@@ -158,8 +159,8 @@ packages_in_images() {
     echo ca-certificates
 }
 
-# Syft reads the entries of Cargo.lock that are in the programs, and those of dpkg that are in the images. It does not
-# recognize this version of Envoy, so it gets a description.
+# Syft reads the entries of Cargo.lock and package-lock.json that are in the programs, and those of dpkg that are in the images.
+# It does not recognize this version of Envoy, so it gets a description.
 make_sbom() {
     local root=$work/sbom envoy
     mkdir -p "$root"/{etc,var/lib/dpkg}
@@ -167,6 +168,7 @@ make_sbom() {
     sed "s/@VERSION@/$envoy/g" $sources/envoy.cdx.json >"$root/envoy.cdx.json"
     awk 'NR == FNR { used[$1 " " $2]; next } FNR == 1 || ($2 " v" $4) in used' \
         "$work/crates" RS= ORS='\n\n' FS='"' Cargo.lock >"$root/Cargo.lock"
+    cp src/web/package-lock.json "$root"
     if wants images; then
         cp /etc/os-release "$root/etc"
         packages_in_images | xargs dpkg-query --status >"$root/var/lib/dpkg/status"

@@ -5,7 +5,7 @@ cd "$(dirname "$0")" || exit
 
 usage() {
     cat <<'EOF'
-usage: ./test.sh            the gate: format, lints and tests, with real Envoys and a Kubernetes API server
+usage: ./test.sh            the gate: format, lints and tests, with real Envoys, a Kubernetes API server and Chromium
        ./test.sh --all      the gate, and what takes long: real Pods, packages, fleets, simulation, fuzzing
        ./test.sh NAME...    only the tests whose names contain one of these words, long ones included
 EOF
@@ -54,7 +54,7 @@ install_packages() {
 }
 
 install_tools() {
-    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2)
+    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2 chromium fonts-inter)
     [ $mode != all ] ||
         packages+=(containerd runc containernetworking-plugins busybox-static nginx mariadb-server-core mariadb-client-core)
     tools=$(tests/tools.sh) || tools=$target/tools/bin
@@ -64,6 +64,8 @@ install_tools() {
 }
 
 run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
+
+run_browser_tests() { tests/web.sh "$@" 2>&1 | tee -a "$log"; }
 
 # Warnings fail too: text in angle brackets is taken for HTML, and disappears.
 build_manual() {
@@ -95,7 +97,10 @@ run_fleets() {
         "$target/debug/load" envoys --envoys 10 >"$target/envoys.json"
 }
 
-count() { grep -E '^ +Summary ' "$log" | grep -oE "[0-9]+ ($1)" | awk '{ sum += $1 } END { print sum + 0 }'; }
+# Adds up the summaries of nextest and Playwright.
+count() {
+    grep -E '^ +Summary |^  [0-9]+ (passed|failed)' "$log" | grep -oE "[0-9]+ ($1)" | awk '{ sum += $1 } END { print sum + 0 }'
+}
 
 finish() {
     local skipped failed
@@ -138,6 +143,13 @@ else
 fi
 step installer tests/packages/installer.sh
 step manifests tests/manifests.sh
+if [ ! -x "${CHROMIUM:-/usr/bin/chromium}" ]; then
+    skip_step "web interface" "Chromium is not installed; CHROMIUM can name its program"
+elif [ $mode = gate ]; then
+    step "web interface" run_browser_tests --project gate
+else
+    step "web interface" run_browser_tests
+fi
 if [ $mode = gate ]; then
     step tests run_tests
     finish

@@ -1,7 +1,7 @@
 //! Two zones under a global control plane.
 
 use anyhow::Result;
-use sandbox::{ControlPlaneProcess, Sandbox, TwoZones, global_settings};
+use sandbox::{ControlPlaneProcess, RunningWorkload, Sandbox, TwoZones, global_settings};
 
 use crate::demo::{Demo, Steps};
 use crate::explore::RunningMesh;
@@ -14,6 +14,7 @@ const CERTIFICATE_LIFETIME: &str = "40s";
 pub(crate) struct Federation {
     pub(crate) global: ControlPlaneProcess,
     pub(crate) zones: TwoZones,
+    _bank: RunningWorkload,
 }
 
 impl Demo for Federation {
@@ -22,7 +23,8 @@ impl Demo for Federation {
         let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
         let say = |text: &str| steps.say(text);
         let zones = TwoZones::start(sandbox, &global, global.zone_port(), CERTIFICATE_LIFETIME, say).await?;
-        Ok(Self { global, zones })
+        let bank = TwoZones::start_bank(&global).await?;
+        Ok(Self { global, zones, _bank: bank })
     }
 
     async fn show(&mut self, sandbox: &Sandbox, steps: &Steps) -> Result<()> {
@@ -45,6 +47,7 @@ impl Demo for Federation {
                 ("client in east -> backend", east_client.outbound_port(TwoZones::BACKEND)),
                 ("client in east -> orders in west", east_client.outbound_port(TwoZones::ORDERS)),
                 ("client in west -> backend", west_client.outbound_port(TwoZones::BACKEND)),
+                ("client in west -> bank, outside the mesh", west_client.outbound_port(TwoZones::BANK)),
             ],
         }
     }

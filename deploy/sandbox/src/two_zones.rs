@@ -1,6 +1,7 @@
 //! Two zones with the same service in both, another one in west alone, and a client in each.
 
 use anyhow::Result;
+use serde_json::json;
 
 use crate::Sandbox;
 use crate::control_plane::ControlPlaneProcess;
@@ -41,7 +42,7 @@ impl TwoZones {
     pub const BACKEND: usize = 0;
     /// The outbound of clients to the service `orders` in west.
     pub const ORDERS: usize = 1;
-    /// The outbound of clients to a MeshExternalService `bank`, if somebody creates one.
+    /// The outbound of clients to a MeshExternalService `bank`; see [`TwoZones::start_bank`].
     pub const BANK: usize = 2;
 
     /// Starts the zones. They connect to a port of the global control plane: its own, or one that leads there.
@@ -85,6 +86,20 @@ impl TwoZones {
         )?;
         let (backends, clients) = ([east_backend, west_backend], [east_client, west_client]);
         Ok(Self { east, west, backends, orders, clients, workloads })
+    }
+
+    /// Starts a workload outside the mesh, and creates the MeshExternalService `bank` for it.
+    ///
+    /// # Errors
+    /// When the workload cannot listen, or the write is refused.
+    pub async fn start_bank(global: &ControlPlaneProcess) -> Result<RunningWorkload> {
+        let bank = RunningWorkload::start("bank").await?;
+        let spec = json!({
+            "match": {"type": "HostnameGenerator", "port": BANK_PORT, "protocol": "http"},
+            "endpoints": [{"address": "127.0.0.1", "port": bank.port()}],
+        });
+        global.apply(&json!({"type": "MeshExternalService", "mesh": "default", "name": "bank", "spec": spec})).await?;
+        Ok(bank)
     }
 
     /// Joins one more client to a zone.

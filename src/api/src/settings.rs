@@ -17,7 +17,7 @@ use crate::control_plane::{EnvoyAdmin, ExpirySource, JoinServer, RunningControlP
 use crate::preview::settings::PreviewSettings;
 use crate::replicas::replica_admin::{Group, ReplicaPeers};
 use crate::request::queues::Queues;
-use crate::streams::subscription::Subscriptions;
+use crate::streams::limits::Subscriptions;
 use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]

@@ -122,7 +122,7 @@ fn content(payloads: &[Payload], schemas: &mut NamedSchemas) -> Value {
 
 fn media_type(payload: Payload) -> &'static str {
     match payload {
-        Payload::Events(_) => crate::streams::subscription::EVENT_STREAM,
+        Payload::Events(_) => crate::response::text::EVENT_STREAM,
         Payload::Text => "text/plain",
         Payload::Binary => "application/octet-stream",
         _ => "application/json",

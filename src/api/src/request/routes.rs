@@ -22,8 +22,8 @@ use crate::request::body::{self, Takes};
 use crate::request::call::{Call, Query};
 use crate::request::queues::run_read;
 use crate::response::errors::{Problem, Refusal};
+use crate::response::text::EVENT_STREAM;
 use crate::settings::ApiState;
-use crate::streams::subscription::EVENT_STREAM;
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use model::Key;
 use store::Store;
 use tokio::sync::watch;
 
@@ -19,14 +20,14 @@ pub(super) type Reachability = watch::Receiver<Option<bool>>;
 pub(super) struct StoreProbe(Arc<Mutex<Weak<Reachability>>>);
 
 impl StoreProbe {
-    /// Returns when there is a result.
-    pub(super) async fn subscribe(&self, store: &Arc<dyn Store>) -> Arc<Reachability> {
-        let shared = self.start(store);
+    /// Returns when there is a result. `key` is the resource to read.
+    pub(super) async fn subscribe(&self, store: &Arc<dyn Store>, key: Key) -> Arc<Reachability> {
+        let shared = self.start(store, key);
         drop(Reachability::clone(&shared).wait_for(Option::is_some).await);
         shared
     }
 
-    fn start(&self, store: &Arc<dyn Store>) -> Arc<Reachability> {
+    fn start(&self, store: &Arc<dyn Store>, key: Key) -> Arc<Reachability> {
         let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(shared) = running.upgrade() {
             return shared;
@@ -34,14 +35,13 @@ impl StoreProbe {
         let (sender, receiver) = watch::channel(None);
         let shared = Arc::new(receiver);
         *running = Arc::downgrade(&shared);
-        tokio::spawn(probe(Arc::clone(store), sender, Arc::clone(&shared)));
+        tokio::spawn(probe(Arc::clone(store), key, sender, Arc::clone(&shared)));
         shared
     }
 }
 
 /// It holds the result itself until its pause is over, so short streams cause no additional reads.
-async fn probe(store: Arc<dyn Store>, sender: watch::Sender<Option<bool>>, mut shared: Arc<Reachability>) {
-    let key = crate::meta::cluster_id_key();
+async fn probe(store: Arc<dyn Store>, key: Key, sender: watch::Sender<Option<bool>>, mut shared: Arc<Reachability>) {
     loop {
         let is_reachable = matches!(tokio::time::timeout(TIMEOUT, store.consistent_for(&key)).await, Ok(Ok(_)));
         sender.send_replace(Some(is_reachable));

@@ -1,4 +1,4 @@
-//! What all streams share: their limits, their pace, their format, and the reasons to end.
+//! What all streams share: their pace, their format, and the reasons to end.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -9,46 +9,22 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use schemars::JsonSchema;
 use serde::Serialize;
-use server::limits::{AuthenticatedStream, OpenCall, OpenCalls};
+use server::limits::{AuthenticatedStream, OpenCall};
 use store::{KindFilter, Revision, Snapshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::store_probe::{Reachability, StoreProbe};
+use super::store_probe::Reachability;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
-
-pub(crate) const EVENT_STREAM: &str = "text/event-stream";
+use crate::response::text::EVENT_STREAM;
 
 /// A quiet stream sends an event this often, so that its client notices a dead connection.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(2);
 /// Changes within this time are sent together.
 pub(super) const PACE: Duration = Duration::from_millis(100);
 
-/// Each stream costs CPU time for each change. Further anonymous clients get 429, and can sign in.
-const ANONYMOUS_MAX: usize = 256;
-/// The same for one address, which can be that of a load balancer.
-const ANONYMOUS_BY_ADDRESS_MAX: usize = 64;
-
 const STALE: &str = "this replica cannot reach its store or a majority of the replicas, so it may miss changes; \
                      use another replica, and run 'kumactl check'";
-
-/// The open streams of one API server. Clones share them.
-#[derive(Clone)]
-pub(crate) struct Subscriptions {
-    probe: StoreProbe,
-    anonymous: OpenCalls,
-    anonymous_by_address: OpenCalls,
-}
-
-impl Default for Subscriptions {
-    fn default() -> Self {
-        Self {
-            probe: StoreProbe::default(),
-            anonymous: OpenCalls::at_most(ANONYMOUS_MAX),
-            anonymous_by_address: OpenCalls::at_most(ANONYMOUS_BY_ADDRESS_MAX),
-        }
-    }
-}
 
 /// Why the server ends a stream. After `gone`, list again. After `unauthenticated`, sign in again. Otherwise, connect again.
 #[derive(Clone, Copy, Serialize, JsonSchema)]
@@ -110,7 +86,7 @@ impl Subscription {
         Ok(Self {
             _authenticated: anonymous.is_none().then(|| call.client.authenticated_stream()),
             _anonymous: anonymous.transpose()?,
-            reachability: all.probe.subscribe(&call.api.store).await,
+            reachability: all.probe.subscribe(&call.api.store, crate::meta::cluster_id_key()).await,
             call: Arc::new(call),
         })
     }

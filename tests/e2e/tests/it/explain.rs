@@ -11,7 +11,7 @@ use test_cluster::{TestCluster, eventually};
 
 use crate::kumactl::Kumactl;
 use crate::nack::patch;
-use crate::status::{expect, resource};
+use crate::status::expect;
 use crate::status_on_kubernetes::{OBJECTS, start};
 use crate::world::{SOON, allow};
 
@@ -32,10 +32,7 @@ async fn the_global_control_plane_explains_requests_across_zones() -> Result<()>
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, bank) = (&Kumactl::of(sandbox, global).await?, RunningWorkload::start("bank").await?);
-    let spec = json!({"match": {"type": "HostnameGenerator", "port": 443, "protocol": "http"},
-        "endpoints": [{"address": "127.0.0.1", "port": bank.port()}]});
-    global.apply(&resource("MeshExternalService", "bank", spec)).await?;
+    let (kumactl, _bank) = (&Kumactl::of(sandbox, global).await?, TwoZones::start_bank(global).await?);
     for (verdict, status) in [("Denied", 403), ("Allowed", 200)] {
         for (at, to, server) in [(TwoZones::ORDERS, "orders", "west-orders"), (TwoZones::BANK, "bank", "east-egress")] {
             let port = zones.clients[0].outbound_port(at).unwrap_or_default();

@@ -6,8 +6,7 @@ use anyhow::{Context, Result, ensure};
 use axum::http::{StatusCode, Uri};
 use sandbox::resources::{identity, service};
 use sandbox::{
-    ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, TwoZones, Upstream,
-    global_settings,
+    ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, TwoZones, Upstream, global_settings,
 };
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -203,10 +202,7 @@ bank@external: {requests: 15, denied: 10}";
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, bank) = (&Kumactl::of(sandbox, global).await?, RunningWorkload::start("bank").await?);
-    let spec = json!({"match": {"type": "HostnameGenerator", "port": 443, "protocol": "http"},
-        "endpoints": [{"address": "127.0.0.1", "port": bank.port()}]});
-    global.apply(&resource("MeshExternalService", "bank", spec)).await?;
+    let (kumactl, _bank) = (&Kumactl::of(sandbox, global).await?, TwoZones::start_bank(global).await?);
     global.apply(&allow("Prefix", "spiffe://default.west.mesh.local")).await?;
     let mut load = Load::default();
     for outbound in [TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK] {

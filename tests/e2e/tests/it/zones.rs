@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use sandbox::{
-    Call, Calls, ControlPlaneProcess, JoinRole, Proxy, Replicas, RunningWorkload, Sandbox, TcpLoadBalancer, TwoZones,
-    global_settings,
+    Call, Calls, ControlPlaneProcess, JoinRole, Proxy, Replicas, Sandbox, TcpLoadBalancer, TwoZones, global_settings,
 };
 use serde_json::{Value, json};
 
@@ -86,17 +85,7 @@ async fn an_external_service_is_called_through_the_egress(
     zones: &TwoZones,
     global: &ControlPlaneProcess,
 ) -> Result<()> {
-    let bank = RunningWorkload::start("bank").await?;
-    let service = json!({
-        "type": "MeshExternalService",
-        "mesh": "default",
-        "name": "bank",
-        "spec": {
-            "match": {"type": "HostnameGenerator", "port": 443, "protocol": "http"},
-            "endpoints": [{"address": "127.0.0.1", "port": bank.port()}],
-        },
-    });
-    global.apply(&service).await?;
+    let _bank = TwoZones::start_bank(global).await?;
     for client in &zones.clients {
         until_answered_by(&mut calls(client, TwoZones::BANK)?, &["bank"]).await?;
     }

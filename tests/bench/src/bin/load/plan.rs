@@ -34,6 +34,9 @@ pub(crate) struct Plan {
     /// Also measure the preview of each change
     #[arg(long)]
     pub(crate) preview: bool,
+    /// After the scenarios, print the address of the web interface, and keep the mesh running until Ctrl-C
+    #[arg(long)]
+    pub(crate) keep: bool,
     /// Repetitions of each change, and three times as many of `endpoint` and `permission`. Figures are medians
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
     pub(crate) rounds: u8,

@@ -45,6 +45,10 @@ pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
         figures.add_medians(&measured);
     }
     figures.add("peak RSS, MiB", target.usage()?.peak_rss_mib);
+    if plan.keep {
+        eprintln!("Web interface: {}/gui/", target.control_plane.api());
+        tokio::signal::ctrl_c().await.context("could not wait for Ctrl-C")?;
+    }
     fleet.disconnect().await;
     target.control_plane.process().kill().await?;
     Ok(figures)
