@@ -4,7 +4,7 @@ import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
 import { changePage, envoyOf, maglevPatch, PATCH_PATH } from "./support/rollout";
 
-test("a rejection appears on Now, leads to its change, and is taken back", async ({
+test("a rejection appears on Now, leads to its change, and is rolled back", async ({
   page,
   api,
   expectAccessible,
@@ -32,7 +32,7 @@ test("a rejection appears on Now, leads to its change, and is taken back", async
   await expect(selected).toContainText("Rejected client-1");
   await expectAccessible();
 
-  await page.getByRole("button", { name: "Take it back" }).click();
+  await page.getByRole("button", { name: "Roll back" }).click();
   await expect(page.getByRole("dialog")).toContainText(/3 (of 3 )?proxies/);
   await page.getByRole("button", { name: "Delete sticky-sessions" }).click();
   await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
@@ -53,7 +53,7 @@ test("only altered proxies count, and a stopped Envoy waits until it continues",
     await expect(page.getByRole("row", { name: "client-1" })).toContainText("Waiting");
   });
   await expect(page.getByRole("heading", { name: "Everywhere: 2 of 2 proxies" })).toBeVisible();
-  await page.getByRole("button", { name: "Take it back" }).click();
+  await page.getByRole("button", { name: "Roll back" }).click();
   await page.getByRole("button", { name: "Restore sticky-sessions" }).click();
   await expect(page.getByRole("region", { name: "Difference" }).getByRole("insertion")).toContainText("1009");
 });

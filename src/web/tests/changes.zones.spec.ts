@@ -4,7 +4,7 @@ import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
 import { changePage, maglevPatch, PATCH_PATH } from "./support/rollout";
 
-test("a rollout is shown by zone, and is taken back in all", async ({ page, api, expectAccessible, picture }) => {
+test("a rollout is shown by zone, and is rolled back in all", async ({ page, api, expectAccessible, picture }) => {
   await page.goto("");
   await api.put(PATCH_PATH, maglevPatch(1000));
   const finding = page.getByRole("region").filter({ hasText: "RejectedByEnvoy" });
@@ -15,7 +15,7 @@ test("a rollout is shown by zone, and is taken back in all", async ({ page, api,
   await picture("rollout", { manual: true });
   await page.getByRole("button", { name: "Table" }).click();
   await expectAccessible();
-  await page.getByRole("button", { name: "Take it back" }).click();
+  await page.getByRole("button", { name: "Roll back" }).click();
   await page.getByRole("button", { name: "Delete sticky-sessions" }).click();
   await expect(page.getByRole("heading", { name: "Everywhere" })).toBeVisible();
 });

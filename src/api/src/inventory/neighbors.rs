@@ -82,10 +82,10 @@ async fn of_all_zones(api: &ApiState, state: &State, service: &Kri) -> Collected
     let query = |participants| ZoneQuery::Neighbors(NeighborQuestion { service: service.to_string(), participants });
     let (answers, mut unknown) = ask_each(api, zones(state), &query(None), ZONE_TIMEOUT).await;
     let (zones, mut all) = (answers.keys().cloned().collect(), Participants::default());
-    answers.into_values().for_each(|of_zone| all.append(of_zone));
+    answers.into_iter().for_each(|(zone, of_zone)| all.append(&zone, of_zone));
     let (decisions, silent) = ask_each(api, zones, &query(Some(all.clone())), ZONE_TIMEOUT).await;
     unknown.extend(silent);
-    (all, decisions.into_values().collect(), unknown)
+    (all, decisions.into_iter().map(|(zone, it)| Neighbors::confined_to(it, &zone)).collect(), unknown)
 }
 
 fn page(call: &Call, mut all: Vec<Neighbor>) -> Result<NeighborPage, Problem> {

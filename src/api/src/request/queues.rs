@@ -52,8 +52,6 @@ impl Queues {
             "/history/{revision}",
             "/_vitals",
             "/_states",
-            "/replicas",
-            "/_identity",
             "faults",
             "/check",
             "/_config",

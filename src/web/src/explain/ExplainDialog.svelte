@@ -86,7 +86,7 @@
     </form>
     {#if saved !== undefined}
       <Notice tone="info" title="The permission is saved">
-        <a href={links.change(saved)} {@attach (link) => link.focus()}>See which proxies have it, or take it back</a>
+        <a href={links.change(saved)} {@attach (link) => link.focus()}>See which proxies have it, or roll it back</a>
       </Notice>
     {/if}
     <Loaded query={explanation}>

@@ -89,7 +89,7 @@
     {const { verb, body, current } = $derived(previewed)}
     <PreviewReport report={previewed.report} />
     {#if writes}
-      <details>
+      <details open={!current.stored}>
         <summary>Changes to the resource</summary>
         <Diff
           before={yamlForPlatform(current.stored?.manifest ?? "", current)}

@@ -22,7 +22,9 @@ export function duration(milliseconds: number): string {
 
 /** Quotes a value for a shell. Use it for each value of the address or the API in a command that users copy. */
 export function shellWord(value: string): string {
-  return /^[\w@%+=:,./-]+$/.test(value) ? value : `'${value.replaceAll("'", `'\\''`)}'`;
+  if (/^[\w@%+=:,./-]+$/.test(value)) return value;
+  // A terminal acts on control characters, and fish on backslashes within quotes.
+  return `'${value.replace(/\p{Cc}/gu, " ").replace(/['\\]/g, "'\\$&'")}'`;
 }
 
 /** For a message of the control plane that starts a sentence. */

@@ -9,5 +9,8 @@ export function kumactl(words: string[], flags: Record<string, string | string[]
   const pairs = all.flatMap(([name, values]) =>
     [values].flat().flatMap((value) => (value ? [`--${name}`, value] : [])),
   );
-  return ["kumactl", ...words, ...pairs].filter(Boolean).map(shellWord).join(" ");
+  // A name from a link must not become a flag.
+  const at = words.findIndex((word) => word.startsWith("-"));
+  const args = at < 0 ? [...words, ...pairs] : [...words.slice(0, at), ...pairs, "--", ...words.slice(at)];
+  return ["kumactl", ...args].filter(Boolean).map(shellWord).join(" ");
 }

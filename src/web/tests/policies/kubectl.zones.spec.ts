@@ -100,7 +100,7 @@ test("kubectl creates, edits and deletes what was previewed", async ({
   await field(page, "spec.to[0].default.http.numRetries").fill("9");
   await download();
   await runCommand();
-  await download("Take it back");
+  await download("Roll back");
   await runCommand();
 
   await page.goto(`${api}/gui/edit?kind=Mesh`);

@@ -20,10 +20,10 @@ pub struct Participants {
 }
 
 impl Participants {
-    /// Adds those of another zone.
-    pub fn append(&mut self, other: Self) {
-        self.workloads.extend(other.workloads);
-        self.own.extend(other.own);
+    /// Adds what a zone says about itself.
+    pub fn append(&mut self, zone: &str, other: Self) {
+        self.workloads.extend(other.workloads.into_iter().filter(|it| it.zone == zone));
+        self.own.extend(other.own.into_iter().filter(|(it, _)| it.zone == zone));
     }
 
     /// The workloads of the service, as `name[.namespace]@zone`.

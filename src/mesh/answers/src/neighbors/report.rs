@@ -105,6 +105,20 @@ pub struct Neighbors {
 }
 
 impl Neighbors {
+    /// Keeps the decisions of the zone that sent them. The permissions that it proposes select only its own proxies.
+    #[must_use]
+    pub fn confined_to(mut self, zone: &str) -> Self {
+        for neighbor in self.callers.iter_mut().chain(&mut self.callees) {
+            for mut decision in std::mem::take(&mut neighbor.decisions).into_iter().filter(|it| it.zone == zone) {
+                if let Some(missing) = &mut decision.missing {
+                    missing.labels.insert(model::labels::ZONE.to_owned(), zone.to_owned());
+                }
+                neighbor.decisions.insert(decision);
+            }
+        }
+        self
+    }
+
     /// Combines the decisions of zones. The lists are ordered by name.
     pub fn sum(zones: Vec<Self>) -> Self {
         let (callers, callees): (Vec<_>, Vec<_>) = zones.into_iter().map(|it| (it.callers, it.callees)).unzip();

@@ -3,6 +3,7 @@
 use model::Kri;
 use serde_json::{Value, json};
 
+use super::report::PortDecision;
 use super::{CallAccess, Neighbor, Neighbors, decide, participants};
 use crate::explain::tests::{DOMAIN, ask, named, permission, proxy, service, with, zone_proxy};
 
@@ -69,4 +70,18 @@ fn a_called_service_without_instances_is_not_reported_as_allowed() {
     let scope = named("MeshScope", "all", json!({"targetRef": {"kind": "Dataplane"}, "default": {"mode": "All"}}));
     let all = neighbors(API, &[scope, service("web", 1, "http"), service("gone", 5, "http")]).callees;
     assert_eq!(["web", "gone"].map(|name| find(&all, name).access), [CallAccess::Allowed, CallAccess::Unknown]);
+}
+
+#[test]
+fn a_zone_cannot_propose_a_permission_for_another_zone() {
+    let sent_by_west = |claimed: &str| {
+        let mut answer = neighbors(API, &[permission("all", "allow", "/other")]);
+        for caller in &mut answer.callers {
+            let forged = |it: &PortDecision| PortDecision { zone: claimed.to_owned(), ..it.clone() };
+            caller.decisions = caller.decisions.iter().map(forged).collect();
+        }
+        find(&answer.confined_to("west").callers, "web").decisions.first().cloned()
+    };
+    assert_eq!(sent_by_west("east"), None);
+    assert_eq!(sent_by_west("west").unwrap().missing.unwrap().labels["kuma.io/zone"], "west");
 }

@@ -38,7 +38,7 @@
       <button onclick={() => route.set({ rollback: "restore" })}>Restore this version</button>
     {/if}
     {#if change.data.undo.write}
-      <button class="primary" onclick={() => route.set({ rollback: "undo" })}>Take it back</button>
+      <button class="primary" onclick={() => route.set({ rollback: "undo" })}>Roll back</button>
     {/if}
   {/if}
 </PageHeader>

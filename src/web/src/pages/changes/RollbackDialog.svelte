@@ -29,9 +29,9 @@
   }
 </script>
 
-<Dialog title="{restore ? 'Restore' : 'Take back'} revision {revision} of {type} {name}" wide {onclose}>
+<Dialog title="{restore ? 'Restore' : 'Roll back'} revision {revision} of {type} {name}" wide {onclose}>
   {#if write}
-    {#if !change.current}<Notice title="This also takes back all later changes of this resource" />{/if}
+    {#if !change.current}<Notice title="This also rolls back all later changes of this resource" />{/if}
     <p><Command command={write.kubectl?.manifest ? `${command} | ${write.kubectl.command}` : command} /></p>
     <PreviewAndSave
       {write}

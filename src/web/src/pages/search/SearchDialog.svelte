@@ -106,7 +106,7 @@
         Nothing was found in any mesh. Try a part of a name. Deleted resources are in Changes.
       {/if}
     </small>
-    {#if wanted}<Command command="kumactl search {shellWord(wanted)}" />{/if}
+    {#if wanted}<Command command={kumactl(["search", wanted], { mesh: "" })} />{/if}
   </div>
 </Dialog>
 

@@ -14,7 +14,7 @@ export function verdict(report: Schema<"PropagationTotal">, subject: string): [T
     return [
       "bad",
       `${share(rejected)} rejected ${subject}`,
-      "It is not fully in effect there. Fix the cause, or take it back.",
+      "It is not fully in effect there. Fix the cause, or roll it back.",
     ];
   if (report.refusedByZones?.length) return ["bad", `A zone refused ${subject}`];
   if (report.unapplied?.length) return ["bad", `A part of ${subject} is not applied`];
