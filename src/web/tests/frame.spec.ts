@@ -83,3 +83,8 @@ test("a page says that it is stale while the control plane is down", async ({
   await expect(page.getByRole("alert")).toBeHidden();
   await expect(badge).toHaveCSS("color", green);
 });
+
+test("a link cannot add commands or flags to a copied command", async ({ page }) => {
+  await page.goto(`services?name=${encodeURIComponent("--x\\';id\x03")}`);
+  await expect(page.getByRole("main")).toContainText(String.raw`kumactl inspect services -- '--x'\\''\'';id '`);
+});

@@ -109,8 +109,3 @@ test("a client certificate signs in, but not for other origins", async ({ browse
   await expectAttacksToFail(page, site.foreign, api);
   await page.close();
 });
-
-test("a link cannot add commands or flags to a copied command", async ({ page }) => {
-  await page.goto(`services?name=${encodeURIComponent("--x\\';id\x03")}`);
-  await expect(page.getByRole("main")).toContainText(String.raw`kumactl inspect services -- '--x'\\''\'';id '`);
-});

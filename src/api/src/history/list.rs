@@ -59,6 +59,17 @@ impl HistoryFilter {
             && self.until.is_none_or(|until| entry.time <= until)
     }
 
+    /// A note if its mesh or resource does not exist. That is no error, because a deleted one has a history.
+    pub(super) fn unknown_name(&self, state: &State) -> Option<String> {
+        let named = [(Some(MESH), &self.mesh), (self.kind.as_deref().and_then(registry::by_name), &self.name)];
+        named.into_iter().find_map(|(kind, name)| {
+            let (kind, name) = kind.zip(name.as_deref())?;
+            let names = || state.of_kind(kind).flat_map(|it| [&*it.key.name, model::kri::display_name(it)]);
+            let note = || format!("There is no {kind} {name:?}{}.", model::input::hint(name, None, names()));
+            names().all(|known| known != name).then(note)
+        })
+    }
+
     /// If it names a copy from a zone: that zone, and the name there.
     pub(super) fn original(&self, state: &State) -> Option<(String, String)> {
         let (kind, name) = (registry::by_name(self.kind.as_ref()?)?, self.name.as_ref()?);

@@ -96,7 +96,7 @@ async fn list(call: Call) -> Answer {
     let end = offset.saturating_add(paging::size(&call, TITLE)?);
     let mut filter = filter(&call, end)?;
     let (state, stale) = newest_state(&call).await;
-    let mut only_zone = other_zone(&call, &state)?;
+    let (mut only_zone, unknown_name) = (other_zone(&call, &state)?, filter.unknown_name(&state));
     if let Some((zone, name)) = filter.original(&state).filter(|_| call.api.zones.is_some()) {
         (only_zone, filter.name) = (Some(zone), Some(name));
     }
@@ -114,6 +114,7 @@ async fn list(call: Call) -> Answer {
     page.items = page.items.into_iter().take(end).skip(offset).collect();
     page.items.iter_mut().for_each(|entry| restrict(&call, entry));
     page.next = (end < page.total).then(|| paging::next_url(&call, end));
+    page.notes.extend(unknown_name.filter(|_| page.total == 0));
     page.notes.extend(stale);
     page.notes.extend(call.settings().is_federated_zone().then(|| IN_ZONE.to_owned()));
     page.notes.extend(call.user.is_anonymous().then(|| ANONYMOUS.to_owned()));

@@ -36,7 +36,9 @@
         <Notice tone="info" title="No permission allows this call in zone {zone}">
           <div class="row spread">
             {#if session.may("preview", PERMISSION)}
-              <p>You can allow <code>{id}</code> on <code>{port}</code>. You see the effect before anything is saved.</p>
+              <p>
+                You can allow <code>{id}</code> on <code>{port}</code>. You see the effect before anything is saved.
+              </p>
               <button class="primary" onclick={() => onpropose(permission(caller, to.name, missing))}>
                 Preview the permission
               </button>

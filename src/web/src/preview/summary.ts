@@ -40,7 +40,10 @@ export function summarize(report: Report): { tone: Tone; title: string } {
   const parts = [
     proxies,
     first,
-    second && "and more calls are affected",
+    second &&
+      (calls[0]?.decision.allowed === calls.at(-1)?.decision.allowed
+        ? "and more calls are affected"
+        : "and other calls become allowed"),
     unapplied.length && "but not everything would be in effect",
   ];
   const risky = !complete || calls.some((call) => !call.decision.allowed);

@@ -42,7 +42,9 @@
     {const errors = $derived(findings.filter((finding) => finding.severity === "error").length)}
     {const warnings = $derived(findings.length > errors ? count(findings.length - errors, "warning") : "")}
     {#snippet coverage()}
-      Checked {count(report.connectedProxies, "connected proxy")} in all meshes.
+      Checked {count(report.connectedProxies, "connected proxy")} in all meshes. Traffic is not checked:
+      <a href={links.services()}>open a service</a>
+      to see its errors and denials.
       {#if !report.complete}This is partial: not all replicas and zones have answered.{/if}
     {/snippet}
     {#if errors}

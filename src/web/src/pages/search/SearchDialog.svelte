@@ -10,7 +10,8 @@
   import { MESH, OVERVIEW, SYSTEM } from "../../routing/sections";
   import { session } from "../../session/session.svelte";
   import Command from "../../text/Command.svelte";
-  import { count, shellWord } from "../../text/format";
+  import { count } from "../../text/format";
+  import { kumactl } from "../../text/kumactl";
 
   let { onclose }: { onclose: () => void } = $props();
   const TYPING_PAUSE_MS = 120;

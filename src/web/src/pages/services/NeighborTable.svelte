@@ -21,7 +21,7 @@
 
 <Card flush>
   <Table
-    label={side === "callers" ? "Callers" : "Called services"}
+    label={side === "callers" ? "Possible callers" : "Services in scope"}
     columns={["Name", "Zone", "Access", "Decided by", ...NUMBERS, { label: "Explanation", hidden: true }]}
     {rows}
   >

@@ -57,8 +57,8 @@
     <div class="row spread">
       <Tabs
         tabs={[
-          { id: "callers", label: "Callers", count: neighbors.callers.total },
-          { id: "callees", label: "Called services", count: neighbors.callees.total },
+          { id: "callers", label: "Possible callers", count: neighbors.callers.total },
+          { id: "callees", label: "Services in scope", count: neighbors.callees.total },
         ]}
       />
       <Filter label="Filter by name" param="neighbor" />

@@ -30,6 +30,7 @@ async fn a_rollback_repairs_traffic_also_after_a_crash() -> Result<()> {
     let repeated = world.control_plane.write(&typo()).await?;
     world.client.call_until(SOON, |status, _| status == 403).await?;
 
+    run(kumactl, "history --mesh defualt", 0, r#"did you mean "default""#).await?;
     run(kumactl, "history", 0, "updated spec.rules[0].default.allow[0].spiffeID.type and more").await?;
     run(kumactl, &format!("history --revision {broken}"), 0, "by mesh-system:admin from 127.0.0.1").await?;
     run(kumactl, &format!("history --revision {repeated}"), 1, "is not in the history").await?;
