@@ -1,4 +1,5 @@
-// Measures how long pages take to show their data, with an empty cache. See docs/develop/performance.md.
+// Measures how long pages take to become interactive and to show their data, with an empty cache.
+// See docs/develop/performance.md.
 // Usage: node scripts/measure.js ADDRESS [PAGE...]
 
 import { chromium } from "@playwright/test";
@@ -10,7 +11,15 @@ const PAGES = ["", "changes", "services", "proxies", "policies", "identity", "zo
 function figures() {
   if (!document.querySelector("main h1") || document.querySelector('[aria-busy="true"]')) return;
   const bytes = performance.getEntries().map((it) => (it instanceof PerformanceResourceTiming ? it.transferSize : 0));
-  return { ms: Math.round(performance.now()), KB: Math.round(bytes.reduce((sum, it) => sum + it) / 1000) };
+  // The HTML is empty, so the first content is painted by scripts that already handle input.
+  const [paint] = performance.getEntriesByName("first-contentful-paint");
+  return (
+    paint && {
+      interactiveMs: Math.round(paint.startTime),
+      ms: Math.round(performance.now()),
+      KB: Math.round(bytes.reduce((sum, it) => sum + it) / 1000),
+    }
+  );
 }
 
 const [address, ...further] = process.argv.slice(2);
