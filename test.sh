@@ -54,7 +54,7 @@ install_packages() {
 }
 
 install_tools() {
-    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2 chromium fonts-inter)
+    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2 openssl chromium fonts-inter)
     [ $mode != all ] ||
         packages+=(containerd runc containernetworking-plugins busybox-static nginx mariadb-server-core mariadb-client-core)
     tools=$(tests/tools.sh) || tools=$target/tools/bin
