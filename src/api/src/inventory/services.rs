@@ -138,8 +138,7 @@ impl<'a> ServiceFacts<'a> {
 
     fn of_instances(&self, service: &Resource) -> (ServiceHealth, String) {
         let own = service.label(ZONE).unwrap_or_default();
-        let is_silent = |it: &Silent| matches!(it, Silent::Zone { zone, unsupported: false, .. } if zone == own);
-        if self.silent.iter().any(is_silent) || self.is_disconnected && !service.is_local() {
+        if self.silent.iter().any(|it| it.is_cut_off(own)) || self.is_disconnected && !service.is_local() {
             return (ServiceHealth::Unknown, format!("there is no current report from zone {own}"));
         }
         let DataplaneProxies { connected, healthy, total } =

@@ -134,7 +134,7 @@ impl Query {
 
     /// A parameter such as `10s`.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<std::time::Duration>, Problem> {
-        let Some(text) = self.get(name).filter(|text| !text.is_empty()) else { return Ok(None) };
+        let Some(text) = self.non_empty(name) else { return Ok(None) };
         let parsed = text.parse::<model::kinds::duration::GoDuration>();
         Ok(Some(parsed.map_err(|error| Problem::bad_request(format_args!("{name}: {error}")))?.to_std()))
     }

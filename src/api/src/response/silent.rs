@@ -32,6 +32,11 @@ pub(crate) fn not_understood(error: serde_json::Error) -> String {
 }
 
 impl Silent {
+    /// Whether it is this zone, and the zone is unreachable. A zone of Kuma that cannot answer still syncs its resources.
+    pub(crate) fn is_cut_off(&self, name: &str) -> bool {
+        matches!(self, Self::Zone { zone, unsupported: false, .. } if zone == name)
+    }
+
     /// The same as the global control plane shows it.
     pub(crate) fn in_zone(self, of: &str) -> Self {
         match self {

@@ -81,11 +81,7 @@ pub(super) async fn answer(call: Call) -> Answer {
 
     let dataplanes = || state.in_mesh(DATAPLANE, mesh);
     // A zone that is cut off renews certificates without reporting it.
-    let is_cut_off = |name: &str| {
-        list.unknown
-            .iter()
-            .any(|silent| matches!(silent, Silent::Zone { zone, unsupported: false, .. } if zone == name))
-    };
+    let is_cut_off = |zone: &str| list.unknown.iter().any(|silent| silent.is_cut_off(zone));
     let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
     let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
     let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));

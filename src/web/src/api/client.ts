@@ -7,6 +7,9 @@ import type { components, paths } from "./schema";
 
 const baseUrl = new URL(`${config.apiUrl}/`, document.baseURI).href.slice(0, -1);
 
+/** Longer than the default `apiServer.writeTimeout`. After it, a request fails and can be retried. */
+export const TIMEOUT_MS = 35_000;
+
 /** A type of the OpenAPI document. */
 export type Schema<Name extends keyof components["schemas"]> = components["schemas"][Name];
 

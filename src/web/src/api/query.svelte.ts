@@ -2,7 +2,7 @@
 
 import { untrack } from "svelte";
 import { credentials } from "../session/credentials.svelte";
-import { ApiError } from "./client";
+import { ApiError, TIMEOUT_MS } from "./client";
 import { live, type Interest } from "./live.svelte";
 
 /** A query pauses this many times as long as its answer took, so an open page uses at most a fifth of a core. */
@@ -11,8 +11,6 @@ const MIN_PAUSE_MS = 200;
 /** Even an expensive answer is updated after this pause. */
 const MAX_PAUSE_MS = 10_000;
 const RETRY_MS = 2_000;
-/** Longer than the default `apiServer.writeTimeout`. After it, the query fails and is retried. */
-const TIMEOUT_MS = 35_000;
 
 export interface QueryOptions extends Interest {
   /** Also asks at this interval, for data that changes without a write. */

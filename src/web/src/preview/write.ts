@@ -1,14 +1,12 @@
 // Previews a write, and saves the same bytes if the resource is still the one that was previewed.
 
-import { ApiError, json, send, type Schema } from "../api/client";
+import { ApiError, TIMEOUT_MS, json, send, type Schema } from "../api/client";
 import { forPlatform, nameOf, type ResourceName } from "../manifest/forms";
 import { readManifest, resourcePath } from "../manifest/stored";
 import { parseManifest, toJson, toYaml } from "../manifest/yaml-text";
 
 /** Each new status of the resource costs an attempt. After the last one, the user sees the error and can save again. */
 const MAX_ATTEMPTS = 4;
-/** Longer than the default `apiServer.writeTimeout`. After it, the request fails and the user can try again. */
-const TIMEOUT_MS = 35_000;
 const JSON_BODY = { "content-type": "application/json" };
 
 export interface Write extends ResourceName {
