@@ -21,7 +21,7 @@ pub struct Excerpt<T> {
 
 impl<T> Excerpt<T> {
     /// Computes only the items that it keeps.
-    pub fn of(all: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Self {
+    pub fn new(all: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Self {
         let all = all.into_iter();
         Self { total: all.len(), items: all.take(ITEMS_MAX).collect() }
     }
