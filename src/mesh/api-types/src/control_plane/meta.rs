@@ -1,0 +1,56 @@
+//! `/`, `/who-am-i` and `/_resources`. Kuma serves these paths too.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "Index")]
+pub struct ControlPlaneIndex {
+    #[serde(default)]
+    pub cluster_id: String,
+    #[serde(default)]
+    pub gui: String,
+    pub hostname: String,
+    pub instance_id: String,
+    pub product: String,
+    /// The version of this project. Kuma has no such field.
+    #[serde(default)]
+    pub release: String,
+    /// The compatible version of Kuma.
+    pub version: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CurrentUser {
+    pub name: String,
+    pub groups: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ResourceTypes {
+    pub resources: Vec<ServedResourceType>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "ResourceType")]
+pub struct ServedResourceType {
+    pub include_in_federation: bool,
+    pub name: String,
+    pub path: String,
+    pub plural_display_name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub policy: Option<PolicyParts>,
+    pub read_only: bool,
+    pub scope: String,
+    pub short_name: String,
+    pub singular_display_name: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyParts {
+    pub has_rules_target_ref: bool,
+    pub has_to_target_ref: bool,
+}

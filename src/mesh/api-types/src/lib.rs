@@ -1,0 +1,26 @@
+//! The bodies of the REST API that Kuma does not define. The control plane writes them, and `kumactl` and other control
+//! planes read them.
+//!
+//! A field that the server always writes is required when it is read, so a renamed field is an error and not an empty value.
+//! A new field needs `#[serde(default)]`, because older releases do not send it. Documentation comments become the
+//! descriptions in the OpenAPI document.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
+//! | `status` | faults, the propagation of a write, checks, zones, and who did not answer |
+
+mod control_plane;
+mod status;
+
+pub use control_plane::credentials::*;
+pub use control_plane::meta::*;
+pub use control_plane::raft::*;
+pub use control_plane::replicas::*;
+pub use control_plane::rotation::*;
+pub use status::check::*;
+pub use status::faults::*;
+pub use status::impact::*;
+pub use status::propagation::*;
+pub use status::unreachable::*;
+pub use status::zones::*;

@@ -1,0 +1,52 @@
+//! `GET /check`. Its body is a [`checks::CheckReport`] of these items.
+
+use model::Timestamp;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{NamedResource, UnappliedStatus};
+
+/// Where a problem occurs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct CheckItem {
+    /// The zone; only set by a global control plane.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub zone: String,
+    /// The mesh of the resources.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub mesh: String,
+    /// The proxy on which the resources are not in effect.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub dataplane: String,
+    /// The resources; empty for a problem of a control plane.
+    pub origins: Vec<NamedResource>,
+    /// The problem, for people.
+    pub message: String,
+    /// When it began, in RFC 3339; absent if that is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub since: Option<Timestamp>,
+    /// With `items`: how many more occurrences have the same causes, on any proxy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub similar: Option<usize>,
+}
+
+impl CheckItem {
+    /// A problem of a control plane. `zone` is empty for the one that responds.
+    pub fn new(zone: &str, message: impl Into<String>) -> Self {
+        Self { zone: zone.to_owned(), message: message.into(), ..Self::default() }
+    }
+
+    /// Names the resource that has the problem.
+    #[must_use]
+    pub fn about(self, kind: model::Kind, mesh: &str, name: &str) -> Self {
+        let origin = NamedResource { kind: kind.name.to_owned(), mesh: mesh.to_owned(), name: name.to_owned() };
+        Self { mesh: mesh.to_owned(), origins: vec![origin], ..self }
+    }
+}
+
+impl From<UnappliedStatus> for CheckItem {
+    fn from(UnappliedStatus { zone, mesh, dataplane, origins, message, since, .. }: UnappliedStatus) -> Self {
+        Self { zone, mesh, dataplane, origins, message, since, similar: None }
+    }
+}

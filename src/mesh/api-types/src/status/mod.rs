@@ -1,0 +1,8 @@
+//! Whether resources are in effect: on proxies, replicas and zones.
+
+pub(crate) mod check;
+pub(crate) mod faults;
+pub(crate) mod impact;
+pub(crate) mod propagation;
+pub(crate) mod unreachable;
+pub(crate) mod zones;

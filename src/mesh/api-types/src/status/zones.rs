@@ -1,0 +1,69 @@
+//! `GET /zones/_vitals`: the zones of a global control plane, and how current they are.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{NamedResource, UnreachablePeer};
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneSummaries {
+    pub total: usize,
+    pub items: Vec<ZoneSummary>,
+    /// Replicas that did not answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<UnreachablePeer>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneSummary {
+    pub name: String,
+    /// Whether other zones may use its services.
+    pub enabled: bool,
+    pub online: bool,
+    /// It was last connected to a replica that does not answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unconfirmed: bool,
+    /// When it connected, or when it disconnected if it is not online; absent if it never was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+    /// Absent if it is not online.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub vitals: Option<ZoneVitals>,
+}
+
+/// How a connected zone does. Revisions are those of the global control plane.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneVitals {
+    /// Version of its control plane.
+    pub version: String,
+    /// Replicas of its control plane; absent if it does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u32>,
+    /// Proxies that are connected to them; absent if it does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxies: Option<u32>,
+    /// The last revision with something for the zone.
+    pub sent: u64,
+    /// The last of these that the zone has stored.
+    pub received: u64,
+    /// The last of these that all its proxies run; absent if it does not tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<u64>,
+    /// How many revisions with something for the zone it has not stored yet.
+    pub behind: u64,
+    /// Resources of the global control plane that the zone did not take.
+    pub refused_by_zone: Vec<ZoneRefusal>,
+    /// Resources of the zone that the global control plane did not take.
+    pub refused_by_global: Vec<ZoneRefusal>,
+}
+
+/// A resource that was not taken. The receiver keeps its former copy, if it has one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneRefusal {
+    /// The resource.
+    #[serde(flatten)]
+    pub resource: NamedResource,
+    /// Why it was not taken.
+    pub reason: String,
+}
