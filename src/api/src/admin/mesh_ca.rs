@@ -1,0 +1,154 @@
+//! `/meshes/{mesh}/_ca-rotation`: `POST` requests a rotation of the CAs of a mesh, and `GET` reports its progress.
+
+use std::collections::BTreeMap;
+
+use controllers::identities::mesh_ca::has_provider;
+use controllers::identities::rotation::{check_rotatable, published};
+use controllers::identities::zone_trust::authorities;
+use identity::Action;
+use model::kinds::mesh_trust::rollout::{
+    ROTATING, ROTATION, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, time_label,
+};
+use model::kinds::zone_insight::ZoneInsight;
+use model::labels::ZONE;
+use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::{Resource, Timestamp};
+use schemars::JsonSchema;
+use serde::Serialize;
+use store::{State, Txn};
+
+use crate::request::call::Call;
+use crate::request::routes::{Answer, Routes};
+use crate::response::errors::Problem;
+use crate::response::json;
+
+const TITLE: &str = "Could not rotate the CA";
+
+/// How long a request to skip holds, in seconds. It must not apply to a later change, so after that stages wait again.
+const SKIP_DURATION_S: i64 = 600;
+
+/// The progress of a rotation.
+#[derive(Serialize, JsonSchema)]
+struct MeshRotationReport<'a> {
+    /// The last requested rotation, as a Unix time; 0 if the Mesh has none.
+    rotation: i64,
+    /// By zone. A control plane that is not global has one, with an empty name.
+    zones: BTreeMap<&'a str, ZoneProgress>,
+    /// Why a rotation cannot replace all CAs.
+    obstacles: Vec<String>,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct ZoneProgress {
+    /// The earliest stage that is in progress.
+    stage: Option<TrustStage>,
+    /// Whether the zone has a CA from before the rotation.
+    outdated: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MeshRotationStart {
+    /// Identifies the rotation, as a Unix time.
+    rotation: i64,
+    /// Whether this request started it.
+    started: bool,
+}
+
+pub(crate) fn add(routes: &mut Routes) {
+    routes
+        .get("/meshes/{mesh}/_ca-rotation", progress)
+        .summary("Get the progress of the rotation of a mesh CA")
+        .query::<i64>("rotation", "The rotation to report on; by default the last one.")
+        .returns::<MeshRotationReport<'_>>();
+    routes
+        .post("/meshes/{mesh}/_ca-rotation", request)
+        .summary("Start to replace the CAs of a mesh")
+        .query::<bool>("resume", "Starts no new rotation.")
+        .query::<bool>("skipUnreachable", "Continues without zones and proxies that do not acknowledge.")
+        .returns::<MeshRotationStart>();
+}
+
+/// Reports on the rotation in the parameter `rotation`, or on the last one.
+async fn progress(call: Call) -> Answer {
+    call.may(Action::Write(SECRET))?;
+    let state = call.acknowledged_state().await?;
+    let (mesh, rotation) = (call.param("mesh"), time_label(&*call.mesh(&state)?, ROTATION));
+    let asked = call.query.get("rotation").map_or(Ok(rotation), str::parse);
+    let asked = asked.map_err(|_| Problem::bad_request("rotation: expected a number"))?;
+    let mut zones = BTreeMap::<_, ZoneProgress>::new();
+    for trust in published(&state, mesh) {
+        let zone = zones.entry(zone_of(&call, trust).unwrap_or_default()).or_default();
+        zone.stage = zone.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
+        zone.outdated |= time_label(trust, ROTATION) < asked;
+    }
+    Ok(json::response(&MeshRotationReport { rotation, zones, obstacles: obstacles(&state, mesh) }))
+}
+
+/// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
+async fn request(call: Call) -> Answer {
+    call.may(Action::Write(SECRET))?;
+    call.may(Action::Write(MESH))?;
+    if call.settings().is_federated_zone() {
+        return Err(Problem::invalid_because(TITLE, "run the command on the global control plane of this zone"));
+    }
+    if call.settings().read_only {
+        return Err(Problem::read_only("the API is read-only (apiServer.readOnly)"));
+    }
+    let (state, now) = (call.acknowledged_state().await?, Timestamp::now().as_second());
+    let (mesh, is_set) = (call.mesh(&state)?, |name| call.query.get(name) == Some("true"));
+    let (mut labels, mut rotation) = (mesh.meta.labels.clone(), time_label(&mesh, ROTATION));
+    let started = !is_set("resume") && !is_in_progress(&call, &state, rotation);
+    if started {
+        let obstacles = obstacles(&state, &mesh.key.name);
+        if !obstacles.is_empty() {
+            return Err(Problem::invalid_because(TITLE, obstacles.join("; ")));
+        }
+        // Also after the clock was set back, it must be newer than those that zones have completed.
+        let completed = published(&state, &mesh.key.name).map(|trust| time_label(trust, ROTATION));
+        let plausible =
+            completed.chain([rotation]).filter(|time| *time <= Timestamp::MAX.as_second() || *time == rotation);
+        rotation = plausible.map(|time| time.saturating_add(1)).fold(now, i64::max);
+        labels.insert(ROTATION.to_owned(), rotation.to_string());
+    }
+    labels.remove(SKIP_UNTIL);
+    labels.extend(is_set("skipUnreachable").then(|| (SKIP_UNTIL.to_owned(), (now + SKIP_DURATION_S).to_string())));
+    if labels != mesh.meta.labels {
+        let txn = Txn::new().require_as_in(&state, mesh.key.clone()).put(mesh.key.clone(), labels, mesh.spec.clone());
+        let committed = call.commit(txn).await?;
+        committed.map_err(|error| Problem::from_commit(TITLE, &mesh.key, &error))?;
+    }
+    Ok(json::response(&MeshRotationStart { rotation, started }))
+}
+
+/// The zone of a MeshTrust, if this is a global control plane.
+fn zone_of<'a>(call: &Call, trust: &'a Resource) -> Option<&'a str> {
+    trust.label(ZONE).filter(|_| call.settings().zone().is_none())
+}
+
+/// Whether a rotation is running and no zone has completed it. A zone that was left behind must not prevent the next one.
+fn is_in_progress(call: &Call, state: &State, rotation: i64) -> bool {
+    let is_online = |zone| state.spec(&ZoneInsight::key(zone)).is_some_and(ZoneInsight::is_online);
+    let with = |label| published(state, call.param("mesh")).filter(move |trust| time_label(trust, label) == rotation);
+    rotation > 0
+        && with(ROTATION).next().is_none()
+        && with(ROTATING).any(|trust| zone_of(call, trust).is_none_or(is_online))
+}
+
+fn obstacles(state: &State, mesh: &str) -> Vec<String> {
+    let identities = || state.in_mesh(MESH_IDENTITY, mesh).filter(|identity| has_provider(identity));
+    let describe = |identity: &Resource| Some(format!("{}: {}", identity.key, check_rotatable(state, identity).err()?));
+    let mut obstacles: Vec<_> = identities().filter_map(|identity| describe(identity)).collect();
+    let cas: Vec<_> = published(state, mesh).flat_map(|trust| authorities(trust)).collect();
+    if obstacles.is_empty() && (cas.is_empty() || identities().next().is_none()) {
+        obstacles.push(format!("the mesh {mesh:?} has no CA: create a MeshIdentity"));
+    }
+    let manual = state.list_kind(MESH_TRUST).filter(|trust| !is_published(trust) && !is_managed_copy(trust));
+    obstacles.extend(manual.filter(|trust| authorities(trust).iter().any(|ca| cas.contains(ca))).map(|trust| {
+        format!(
+            "{} is a manual copy of the old CA, and would not get the new one: delete it. If zones need it, first give the Mesh \
+             the label `{TRUST_ZONES}: enabled`",
+            trust.key
+        )
+    }));
+    obstacles
+}

@@ -1,4 +1,0 @@
-//! `/_traffic`: live traffic of services. Proxies are read during a request, and nothing is kept after it.
-
-pub(crate) mod in_zone;
-pub(crate) mod routes;

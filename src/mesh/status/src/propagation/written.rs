@@ -1,0 +1,71 @@
+//! Finds the resources that a revision wrote, and the revision that last changed a resource.
+
+use controllers::backend_refs::REFERRING;
+use model::registry::MESH_IDENTITY;
+use model::{Change, Key, Resource};
+use serde_json::Value;
+use store::{Revision, State};
+
+/// The resources that a revision wrote. Of an old revision, only those that were not written again are known.
+pub(crate) fn keys(state: &State, revision: Revision) -> Vec<Key> {
+    let mut keys: Vec<_> = match state.recent_batches().find(|batch| batch.revision == revision) {
+        Some(batch) => batch.changes.iter().map(|change| change.key.clone()).collect(),
+        None => state.iter().filter(|it| it.meta.version == revision.0).map(|it| it.key.clone()).collect(),
+    };
+    keys.retain(|key| !model::kinds::config::is_history(key));
+    keys
+}
+
+/// The last change of a resource, up to a revision, that can affect proxies. A repeated write or a new condition affects none,
+/// so waiting for that would succeed too early. If the change is too old, the resource counts as created.
+pub(crate) fn last_change(state: &State, key: &Key, up_to: Revision) -> Option<(Revision, Change)> {
+    let mut oldest = state.get(key);
+    for batch in state.recent_batches() {
+        let Ok(index) = batch.changes.binary_search_by(|change| change.key.cmp(key)) else { continue };
+        let change = &batch.changes[index];
+        let is_same = change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| is_same_for_proxies(a, b));
+        if batch.revision <= up_to && !is_same {
+            return Some((batch.revision, change.clone()));
+        }
+        oldest = change.before.as_ref();
+    }
+    Some((Revision(oldest?.meta.version), Change { key: key.clone(), before: None, after: oldest.cloned() }))
+}
+
+/// Whether a new resource still lacks the conditions that say whether it works.
+pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
+    let has_conditions = key.kind == MESH_IDENTITY || REFERRING.contains(&key.kind);
+    has_conditions && state.get(key).is_some_and(|resource| resource.status.is_none())
+}
+
+fn is_same_for_proxies(a: &Resource, b: &Resource) -> bool {
+    let status = |resource: &Resource| {
+        let mut status: Value = serde_json::from_str(resource.status.as_ref()?.json()).ok()?;
+        status.as_object_mut()?.remove("dataplaneProxies");
+        Some(status)
+    };
+    a.spec == b.spec && a.meta.labels == b.meta.labels && (a.key.kind.is_policy || status(a) == status(b))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::registry::MESH_TRACE;
+    use model::{Labels, Spec, Timestamp};
+    use serde_json::json;
+    use store::Txn;
+
+    use super::*;
+
+    #[test]
+    fn a_status_or_a_repeated_write_is_not_the_last_change_of_a_policy() {
+        let (mut state, key) = (State::new(), Key::new(MESH_TRACE, "m", "trace"));
+        let put = |n: u8| Txn::new().put(key.clone(), Labels::new(), Spec::from_typed(json!({"n": n})).unwrap());
+        let status = Txn::new().put_status(key.clone(), Spec::from_typed(json!({"conditions": []})).unwrap());
+        for txn in [put(1), put(2), status, put(2), Txn::new().delete(key.clone())] {
+            state.apply(&txn, Timestamp::default(), 1).unwrap();
+        }
+        let last = [1, 2, 3, 4, 5].map(|up_to| last_change(&state, &key, Revision(up_to)).unwrap().0.0);
+        assert_eq!(last, [1, 2, 2, 2, 5]);
+        assert_eq!(keys(&state, Revision(5)), [key]);
+    }
+}
