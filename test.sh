@@ -20,32 +20,46 @@ esac
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 log=$target/test.log
+steps=$target/test-steps.txt
 export SKIPPED_TESTS=$target/skipped-tests.txt
 # Fixed seeds: a change is judged by what it changes.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+# Most long tests wait for other processes, so three of them keep one core busy.
+export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
+[ $mode != all ] || export LONG_TESTS=1
 mkdir -p "$target"
 : >"$log"
+: >"$steps"
 : >"$SKIPPED_TESTS"
-times=()
 skipped_steps=()
-failed_steps=0
 
 # step NAME COMMAND...: runs the command, and records its time and result.
 step() {
     local started=$SECONDS result=ok
     printf '\n== %s ==\n' "$1"
-    "${@:2}" || { result=FAILED; failed_steps=$((failed_steps + 1)); }
-    times+=("$(printf '%5d s  %-14s %s' $((SECONDS - started)) "$1" $result)")
+    "${@:2}" || result=FAILED
+    printf '%5d s  %-14s %s\n' $((SECONDS - started)) "$1" $result >>"$steps"
     [ $result = ok ]
 }
 
-# skip_step NAME REASON
-skip_step() {
-    skipped_steps+=("$1: $2")
-    [ -z "${CI:-}" ] || failed_steps=$((failed_steps + 1))
+# start_step NAME COMMAND...: runs a step in the background. finish_step waits for it, and prints its output.
+start_step() { exec {background}< <(step "$@" 2>&1); }
+finish_step() { cat <&"$background"; }
+
+# can_run STEP PROGRAM...: whether the programs are installed. If not, the step is listed as skipped.
+can_run() {
+    local program
+    for program in "${@:2}"; do
+        command -v "$program" >/dev/null || { skipped_steps+=("$1: $program is not installed"); return 1; }
+    done
 }
 
-# Installs Debian packages, which only root can. Tests that miss one are reported as skipped.
+# is_root STEP: if not, the step is listed as skipped.
+is_root() { [ "$(id -u)" = 0 ] || { skipped_steps+=("$1: needs root"); return 1; }; }
+
+has_conda() { command -v micromamba || command -v mamba || command -v conda; } >/dev/null
+
+# Installs Debian packages, which only root can. None of them may be a system service.
 install_packages() {
     [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
     dpkg --status "$@" >/dev/null 2>&1 ||
@@ -53,18 +67,31 @@ install_packages() {
             DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-upgrade --no-install-recommends "$@" >/dev/null; }
 }
 
+# conda-forge has no promtool, and Debian's package would start a Prometheus server. So it is only unpacked.
+unpack_promtool() (
+    ! command -v promtool >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return 0
+    mkdir -p "$target/tools" && cd "$target/tools" &&
+        apt-get update -qq && apt-get download -qq -o APT::Sandbox::User=root prometheus &&
+        dpkg-deb --fsys-tarfile prometheus_*.deb | tar --extract --strip-components=2 ./usr/bin/promtool &&
+        rm prometheus_*.deb
+)
+
 install_tools() {
-    local tools packages=(curl postgresql prometheus python3 faketime strace iptables iproute2 openssl chromium fonts-inter)
-    packages+=(redis-server python3-aiohttp python3-grpcio)
-    [ $mode != all ] ||
-        packages+=(containerd runc containernetworking-plugins busybox-static nginx mariadb-server-core mariadb-client-core)
-    tools=$(tests/tools.sh) || tools=$target/tools/bin
-    PATH=$tools:$PATH
-    command -v cargo-nextest >/dev/null || cargo install --locked --root "$target/tools" cargo-nextest@0.9.132 || return
-    install_packages "${packages[@]}"
+    if has_conda; then
+        tests/tools.sh >/dev/null || return
+    elif ! command -v cargo-nextest >/dev/null; then
+        cargo install --quiet --locked --debug --root "$target/tools" cargo-nextest@0.9.132 || return
+    fi
+    install_packages chromium curl faketime fonts-inter iproute2 iptables python3-aiohttp python3-grpcio strace &&
+        unpack_promtool
 }
 
-run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
+# With this list, nextest does not wait for the lock that clippy holds on the target directory.
+list_test_programs() {
+    cargo nextest list --workspace --cargo-quiet --list-type binaries-only --message-format json >"$target/test-programs.json"
+}
+
+run_tests() { cargo nextest run --binaries-metadata "$target/test-programs.json" "$@" 2>&1 | tee -a "$log"; }
 
 run_browser_tests() { tests/web.sh "$@" 2>&1 | tee -a "$log"; }
 
@@ -76,14 +103,14 @@ build_manual() {
     return 1
 }
 
-simulate() {
-    # Simulated disks are synced often, so they are kept in memory.
-    TMPDIR=/dev/shm RAFT_SIM_SEEDS=200 run_tests --profile long sim::no_promise
-}
-
 lint_scripts() {
     shellcheck --severity warning --external-sources ./*.sh .ci/run tests/{,packages/}*.sh deploy/packages/{*.sh,deb/p*} &&
         actionlint .github/workflows/*
+}
+
+test_pods() {
+    install_packages runc containernetworking-plugins busybox-static mariadb-server-core mariadb-client-core &&
+        "$target/debug/kubernetes-nodes"
 }
 
 test_packages() {
@@ -104,67 +131,57 @@ count() {
 }
 
 finish() {
-    local skipped failed
+    local skipped failed failed_steps
     skipped=$(cut -f1 "$SKIPPED_TESTS" | sort -u | wc -l)
     failed=$(count 'failed|timed out')
+    failed_steps=$(grep -c 'FAILED$' "$steps")
+    [ -z "${CI:-}" ] || failed_steps=$((failed_steps + ${#skipped_steps[@]}))
     printf '\n== summary ==\n'
-    printf '%s\n' "${times[@]}"
+    cat "$steps"
     printf '%5d s  total\n' $SECONDS
     sort -u "$SKIPPED_TESTS" | sed 's/^/skipped: /; s/\t/: /'
     [ ${#skipped_steps[@]} = 0 ] || printf 'skipped: %s\n' "${skipped_steps[@]}"
+    has_conda || echo "Most test tools come from conda-forge. To get them, put micromamba, mamba or conda on the PATH."
     # The test runner counts a test that skipped itself as passed.
     echo "$(($(count passed) - skipped)) passed, $((failed > 0 ? failed : failed_steps)) failed," \
         "$((skipped + ${#skipped_steps[@]})) skipped"
     exit $((failed_steps > 0))
 }
 
-step tools install_tools || finish
-step build cargo build --workspace --all-targets --quiet || finish
+PATH=$target/tools/bin:$PATH
+start_step tools install_tools
+step build cargo build --workspace --all-targets --quiet
+finish_step
+! grep -q 'FAILED$' "$steps" || finish
+! has_conda || PATH=$(tests/tools.sh):$PATH
+step "test list" list_test_programs || finish
 if [ $mode = named ]; then
     step tests run_tests --profile long "$@"
     finish
 fi
 
+# Clippy uses the CPU time that the following steps leave.
+start_step lints nice -n 19 cargo clippy --workspace --all-targets --quiet -- -D warnings
 step format cargo fmt --all --check
-step lints cargo clippy --workspace --all-targets --quiet -- -D warnings
-if command -v cargo-deny >/dev/null; then
-    step dependencies cargo-deny --log-level error check bans licenses sources
-else
-    skip_step dependencies "cargo-deny is not installed"
-fi
-if command -v mdbook >/dev/null; then
-    step manual build_manual
-else
-    skip_step manual "mdbook is not installed"
-fi
-if command -v shellcheck >/dev/null && command -v actionlint >/dev/null; then
-    step scripts lint_scripts
-else
-    skip_step scripts "shellcheck or actionlint is not installed"
-fi
+can_run dependencies cargo-deny && step dependencies cargo-deny --log-level error check bans licenses sources
+can_run manual mdbook && step manual build_manual
+can_run scripts shellcheck actionlint && step scripts lint_scripts
 step installer tests/packages/installer.sh
 step manifests tests/manifests.sh
-if [ ! -x "${CHROMIUM:-/usr/bin/chromium}" ]; then
-    skip_step "web interface" "Chromium is not installed; CHROMIUM can name its program"
-elif [ $mode = gate ]; then
-    step "web interface" run_browser_tests --project gate
-else
-    step "web interface" run_browser_tests
+browser_tests=() profile=long
+[ $mode = all ] || browser_tests=(--project gate) profile=default
+if ! has_conda; then
+    skipped_steps+=("web interface: needs Node.js from conda-forge")
+elif can_run "web interface" "${CHROMIUM:-/usr/bin/chromium}"; then
+    step "web interface" run_browser_tests "${browser_tests[@]}"
 fi
-if [ $mode = gate ]; then
-    step tests run_tests
-    finish
-fi
+step tests run_tests --profile $profile
+finish_step
+[ $mode = all ] || finish
 
-step tests run_tests --profile long
-step simulation simulate
 step fuzzing "$target/debug/fuzz" --seed 1 --inputs 15000
 step fleets run_fleets
-if [ "$(id -u)" = 0 ]; then
-    step "real Pods" "$target/debug/kubernetes-nodes"
-    step packages test_packages
-else
-    skip_step "real Pods" "needs root"
-    skip_step packages "needs root"
-fi
+# Debian would start containerd and nginx as system services, so they are not installed here.
+is_root "real Pods" && PATH=$PATH:/usr/sbin can_run "real Pods" containerd nginx go && step "real Pods" test_pods
+is_root packages && step packages test_packages
 finish

@@ -17,7 +17,6 @@ const NOBODY: u32 = 65534;
 #[derive(Debug)]
 pub struct Postgres {
     dir: TempDir,
-    programs: PathBuf,
     port: u16,
     user: Option<u32>,
 }
@@ -26,17 +25,13 @@ impl Postgres {
     /// The password of the user `kuma`.
     pub const PASSWORD: &str = "sandbox's password";
 
-    /// Creates a server with Debian's programs, or else with those on the `PATH`.
+    /// Creates a server with the programs on the `PATH`.
     ///
     /// # Errors
     /// If PostgreSQL is not installed, or does not start.
     pub async fn start() -> Result<Self> {
-        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-        let programs =
-            versions.map(|version| version.path().join("bin")).filter(|bin| bin.join("initdb").exists()).max();
         let user = nix::unistd::geteuid().is_root().then_some(NOBODY);
-        let server =
-            Self { dir: crate::directory()?, programs: programs.unwrap_or_default(), port: free_port()?, user };
+        let server = Self { dir: crate::directory()?, port: free_port()?, user };
         std::os::unix::fs::chown(server.dir.path(), user, user)?;
         server.write("password", Self::PASSWORD)?;
         let flags = "--username=kuma --pwfile=password --auth=password --no-sync --encoding=UTF8 --no-locale";
@@ -103,13 +98,13 @@ impl Postgres {
     /// If the program is missing or fails.
     pub async fn run(&self, program: &str, arguments: &[&str]) -> Result<String> {
         let output = tokio::process::Command::from(self.command(program)).args(arguments).output().await;
-        let output = output.with_context(|| format!("could not run {program}: install the package postgresql"))?;
+        let output = output.with_context(|| format!("could not run {program} of PostgreSQL"))?;
         ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(self.programs.join(program));
+        let mut command = Command::new(program);
         command.current_dir(self.dir.path()).env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command.envs([("PGDATA", "data"), ("PGHOST", "127.0.0.1"), ("PGUSER", "kuma"), ("PGPASSWORD", Self::PASSWORD)]);
         command.env("PGPORT", self.port.to_string());
