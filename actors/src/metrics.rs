@@ -18,7 +18,7 @@ impl<T> ByType<T> {
         Self { register, series: [const { OnceLock::new() }; ResourceType::ALL.len()] }
     }
 
-    pub(crate) fn of(&self, ty: ResourceType) -> &T {
+    pub(crate) fn for_type(&self, ty: ResourceType) -> &T {
         self.series[ty as usize].get_or_init(|| (self.register)(ty.type_url()))
     }
 }
@@ -53,14 +53,15 @@ fn generation(result: &'static str) -> Histogram {
 
 /// Records a configuration that was generated since `started`, and returns whether it differs from the former one.
 pub(crate) fn record_generation(config: &ProxyConfig, former: Option<&ProxyConfig>, started: Instant) -> bool {
-    let is_same = |former: &ProxyConfig| ResourceType::ALL.iter().all(|ty| config.of(*ty).is_same(former.of(*ty)));
+    let is_same =
+        |former: &ProxyConfig| ResourceType::ALL.iter().all(|ty| config.resources(*ty).is_same(former.resources(*ty)));
     if former.is_some_and(is_same) {
         UNCHANGED.record(elapsed_ms(started));
         return false;
     }
     CHANGED.record(elapsed_ms(started));
     for ty in ResourceType::ALL {
-        RESOURCES.of(ty).record(config.of(ty).len() as f64);
+        RESOURCES.for_type(ty).record(config.resources(ty).len() as f64);
     }
     true
 }

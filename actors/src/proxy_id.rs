@@ -42,7 +42,7 @@ impl ProxyId {
         Ok(Self { mesh: mesh.into(), name: name.into() })
     }
 
-    pub fn of(dataplane: &Key) -> Self {
+    pub fn from_key(dataplane: &Key) -> Self {
         Self { mesh: Arc::clone(&dataplane.mesh), name: Arc::clone(&dataplane.name) }
     }
 

@@ -97,7 +97,7 @@ pub enum OpenError {
 
 impl OpenError {
     /// Chooses the error that tells the operator what to do. `file` is what was accessed in `path`.
-    pub(crate) fn of(path: &Path, file: &Path, error: io::Error) -> Self {
+    pub(crate) fn from_io(path: &Path, file: &Path, error: io::Error) -> Self {
         let path = path.to_owned();
         if let Some(codec) = error.get_ref().and_then(|inner| inner.downcast_ref::<CodecError>()) {
             let detail = codec.to_string();

@@ -69,7 +69,7 @@ pub struct Status {
     pub fsync: Percentiles,
 }
 
-pub(crate) fn of(
+pub(crate) fn collect(
     raft: &Raft,
     contact: &Contact,
     revision: store::Revision,

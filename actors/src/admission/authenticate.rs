@@ -46,7 +46,7 @@ pub(super) fn check_claimant(
     claimant: Claimant<'_>,
 ) -> Result<Grants, AdmissionError> {
     let proof = prove(settings, state, credential, claimant)?;
-    let grants = Grants::of(proof, settings, claimant);
+    let grants = Grants::new(proof, settings, claimant);
     grants.check(state, settings, claimant).map_err(|error| AdmissionError::Authentication(error.to_string()))?;
     Ok(grants)
 }

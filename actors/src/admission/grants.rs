@@ -123,7 +123,7 @@ pub(crate) struct Grants {
 
 impl Grants {
     /// The grants of a credential that is presented for this Dataplane.
-    pub(crate) fn of(proof: Proof, settings: &ActorSettings, claimant: Claimant<'_>) -> Self {
+    pub(crate) fn new(proof: Proof, settings: &ActorSettings, claimant: Claimant<'_>) -> Self {
         let admitted = Arc::new((claimant.labels.clone(), claimant.has_inbounds()));
         Self { proof, as_kuma: settings.trust_inline_dataplanes, admitted }
     }

@@ -62,7 +62,7 @@ fn mesh_of(shared: &SharedContext, token: &PresentedToken) -> Option<String> {
     let state = shared.store.snapshot();
     let is_valid = |mesh: &String| token.claims(&shared.settings, &state, mesh).is_ok();
     if claimed.is_empty() {
-        state.of_kind(MESH).take(MESHES_TRIED).map(|mesh| mesh.key.name.to_string()).find(is_valid)
+        state.list_kind(MESH).take(MESHES_TRIED).map(|mesh| mesh.key.name.to_string()).find(is_valid)
     } else {
         Some(claimed).filter(is_valid)
     }

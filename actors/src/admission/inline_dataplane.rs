@@ -74,31 +74,32 @@ impl InlineDataplane {
         if settings.trust_inline_dataplanes {
             return Ok(());
         }
-        let mut faults = names::check_name(&self.id.name);
+        let mut violations = names::check_name(&self.id.name);
         let mut own = self.labels.clone();
         // The control plane replaces these.
         own.retain(|key, _| key != ORIGIN && key != DISPLAY_NAME);
-        faults.append(labels::check_syntax(&own));
-        faults.append(labels::check_known(&own));
+        violations.append(labels::check_syntax(&own));
+        violations.append(labels::check_known(&own));
         let stored = self.stored_labels(settings);
-        faults.append(labels::check_size(&stored));
-        if faults.is_empty() {
+        violations.append(labels::check_size(&stored));
+        if violations.is_empty() {
             // With another value, a proxy would escape the MeshIdentities and policies that select by such a label.
             let computed = Self { labels: Labels::new(), ..self.clone() }.stored_labels(settings);
             for (label, value) in computed.iter().filter(|(label, value)| stored.get(*label) != Some(value)) {
-                faults.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
+                violations.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
             }
         }
         let remedy = "store the Dataplane with kumactl apply and start kuma-dp without --dataplane-file";
         if self.labels.get(KDS_SYNC).is_some_and(|value| value != labels::ENABLED) {
-            let fault = format!("a proxy may not hide from the global control plane; leave the label out, or {remedy}");
-            faults.add(format!("labels[{KDS_SYNC:?}]"), fault);
+            let message =
+                format!("a proxy may not hide from the global control plane; leave the label out, or {remedy}");
+            violations.add(format!("labels[{KDS_SYNC:?}]"), message);
         }
         if self.spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.inbounds().len() > INBOUNDS_MAX) {
-            let fault = format!("a proxy may register at most {INBOUNDS_MAX} inbounds; for more, {remedy}");
-            faults.add("networking.inbound", fault);
+            let message = format!("a proxy may register at most {INBOUNDS_MAX} inbounds; for more, {remedy}");
+            violations.add("networking.inbound", message);
         }
-        faults.into_result().map_err(|faults| RegistrationError::Invalid(faults.to_string()))
+        violations.into_result().map_err(|violations| RegistrationError::Invalid(violations.to_string()))
     }
 
     /// The spec as it is stored. Inbounds with health checks keep their stored state, or start as not ready.
@@ -113,7 +114,7 @@ impl InlineDataplane {
         if settings.health.is_some() {
             dataplane = health::brought(dataplane, stored.and_then(|stored| stored.spec()));
         }
-        if dataplane == *given { Ok(self.spec.clone()) } else { Spec::of(dataplane).map_err(invalid) }
+        if dataplane == *given { Ok(self.spec.clone()) } else { Spec::from_typed(dataplane).map_err(invalid) }
     }
 
     /// The labels as they are stored: sent and computed ones.

@@ -16,14 +16,14 @@ pub(crate) enum OwnDataplane {
     /// Proxies are trusted, so every Dataplane of its name is its own.
     Any,
     /// The proxy has brought this one with the token of this id. It is stored since this revision.
-    Brought { labels: Labels, spec: Spec, token_id: String, since: Revision },
+    Inline { labels: Labels, spec: Spec, token_id: String, since: Revision },
     /// The proxy has brought none. Whoever registers its name is somebody else, even with the same token.
     Stored,
 }
 
 impl OwnDataplane {
     pub(super) fn brought(grants: &Grants, labels: Labels, spec: Spec, token_id: String, since: Revision) -> Self {
-        if grants.is_limited_by_token() { Self::Brought { labels, spec, token_id, since } } else { Self::Any }
+        if grants.is_limited_by_token() { Self::Inline { labels, spec, token_id, since } } else { Self::Any }
     }
 
     pub(super) fn stored(grants: &Grants) -> Self {
@@ -34,7 +34,7 @@ impl OwnDataplane {
     pub(crate) fn is(&self, stored: &Resource) -> bool {
         registering_token(stored).is_none_or(|registered| match self {
             Self::Any => true,
-            Self::Brought { labels, spec, token_id, .. } => {
+            Self::Inline { labels, spec, token_id, .. } => {
                 token_id == registered && is_same_but_for_health(stored, labels, spec)
             }
             Self::Stored => false,
@@ -47,8 +47,8 @@ impl OwnDataplane {
     /// The stream must end. A proxy that has brought its Dataplane registers it again with the next one.
     pub(crate) fn check(&self, state: &State, id: &ProxyId) -> Result<(), AdmissionError> {
         match (self, state.get(&id.dataplane())) {
-            (Self::Brought { since, .. }, _) if state.revision() < *since => Ok(()),
-            (Self::Brought { .. }, None) => Err(AdmissionError::Deleted(id.clone())),
+            (Self::Inline { since, .. }, _) if state.revision() < *since => Ok(()),
+            (Self::Inline { .. }, None) => Err(AdmissionError::Deleted(id.clone())),
             (_, Some(stored)) if !self.is(stored) => Err(AdmissionError::OtherProxy(id.clone())),
             _ => Ok(()),
         }

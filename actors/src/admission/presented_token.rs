@@ -46,7 +46,7 @@ impl PresentedToken {
     ///
     /// # Errors
     /// When there are several.
-    pub(crate) fn of(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
+    pub(crate) fn from_headers(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
         let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
         let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
         match values.count() {
@@ -62,7 +62,7 @@ impl PresentedToken {
             return String::new();
         }
         let id = self.id.get_or_init(|| token_id(&self.text));
-        if id.is_empty() { format!("hash-{}", ContentHash::of(self.text.as_bytes())) } else { id.clone() }
+        if id.is_empty() { format!("hash-{}", ContentHash::from_content(self.text.as_bytes())) } else { id.clone() }
     }
 
     /// Makes a transaction fail unless its key and the lists of revoked tokens are those of `state`. So the leader stores nothing
@@ -74,7 +74,7 @@ impl PresentedToken {
     }
 
     /// Why the token would not be accepted again in this state, if it had not expired.
-    pub(crate) fn fault(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
+    pub(crate) fn find_error(&self, settings: &ActorSettings, state: &State, mesh: &str) -> Option<TokenError> {
         let is_revoked =
             || KeyRing::dataplane(mesh).has_revoked(&token_id(&self.text), &|key| secret_data(state.get(key)?));
         match self.claims(settings, state, mesh).err()? {
@@ -82,7 +82,7 @@ impl PresentedToken {
             TokenError::Key(_) | TokenError::KeyNotFound(_) if is_revoked() => Some(TokenError::Revoked),
             // A key that cannot be read was stored by mistake. That must not end all streams of a mesh.
             TokenError::Key(_) => None,
-            fault => Some(fault),
+            error => Some(error),
         }
     }
 

@@ -98,8 +98,8 @@ fn check_name_at_global(
     claimed_labels: &BTreeSet<String>,
 ) -> Result<(), RegistrationError> {
     if claimed_labels.contains(NAMESPACE) {
-        let fault = format!("labels[{NAMESPACE:?}]: leave the label out, or use a token that names it as a tag");
-        return Err(RegistrationError::Invalid(fault));
+        let message = format!("labels[{NAMESPACE:?}]: leave the label out, or use a token that names it as a tag");
+        return Err(RegistrationError::Invalid(message));
     }
     if grants.is_for_any_name() && id.name.len() > DISPLAY_NAME_LEN_MAX {
         return Err(RegistrationError::Invalid(format!(
@@ -136,7 +136,7 @@ fn is_as_user_stored(stored: &Resource, spec: &Spec) -> bool {
 fn presence(stored: Option<&Arc<Resource>>, spec: &Spec, agent_id: &str) -> Presence {
     let is_same_agent = |stored: &Resource| stored.status::<Registration>().map_or("", |it| &it.agent_id) == agent_id;
     match stored {
-        Some(stored) if stored.spec == *spec && is_same_agent(stored) => Presence::of(stored),
+        Some(stored) if stored.spec == *spec && is_same_agent(stored) => Presence::from_dataplane(stored),
         _ if spec.get().is_some_and(Dataplane::is_callable) => Presence::Pending,
         _ => Presence::Serving,
     }
@@ -147,7 +147,7 @@ fn status_change(stored: Option<&Resource>, registration: Registration) -> Resul
     if *former.unwrap_or(&Registration::default()) == registration {
         return Ok(StatusChange::Keep);
     }
-    Spec::of(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
+    Spec::from_typed(registration).map(StatusChange::Set).map_err(|why| RegistrationError::Invalid(why.to_string()))
 }
 
 /// Refuses a proxy that may not replace the stored Dataplane, before it can take the connection slot of that name.
@@ -182,7 +182,7 @@ pub(crate) async fn deregister_later(
     // A replica that lags behind does not know that the proxy has connected to another one.
     for _ in 0..ATTEMPTS_MAX {
         let state = shared.store.caught_up().await.unwrap_or_else(|_| shared.store.snapshot());
-        let is_final = shared.settings.kubernetes || token.fault(&shared.settings, &state, &id.mesh).is_some();
+        let is_final = shared.settings.kubernetes || token.find_error(&shared.settings, &state, &id.mesh).is_some();
         let Some(dataplane) = state.get(&id.dataplane()).and_then(|stored| stored.spec::<Dataplane>()) else { return };
         if !is_final && !departure.has_stopped(dataplane).await {
             return;
@@ -212,7 +212,9 @@ pub(super) fn deregistration(
     let txn = match registering_token(stored) {
         Some(registered) => (registered == token.id()).then(Txn::new)?,
         // Only a token that is still valid has a say about what a user has written.
-        None => token.fault(&shared.settings, state, &id.mesh).is_none().then(|| token.guard(Txn::new(), state))?,
+        None => {
+            token.find_error(&shared.settings, state, &id.mesh).is_none().then(|| token.guard(Txn::new(), state))?
+        }
     };
     let newest = state.get(&id.insight()).and_then(|insight| insight.spec::<DataplaneInsight>()?.last_subscription());
     let elsewhere = newest.is_some_and(|newest| newest.control_plane_instance_id != *shared.settings.instance_id);

@@ -64,7 +64,7 @@ impl StreamToken {
         let mut changes = shared.token_secrets.subscribe();
         let mut key_deadline = None;
         loop {
-            match self.fault(shared) {
+            match self.find_error(shared) {
                 None => {
                     key_deadline = None;
                     if changes.changed().await.is_err() {
@@ -72,13 +72,13 @@ impl StreamToken {
                         std::future::pending::<()>().await;
                     }
                 }
-                Some(fault @ TokenError::KeyNotFound(_)) => {
+                Some(error @ TokenError::KeyNotFound(_)) => {
                     let deadline = *key_deadline.get_or_insert_with(|| Instant::now() + MISSING_KEY_TIMEOUT);
                     if timeout_at(deadline, changes.changed()).await.is_err() {
-                        return fault;
+                        return error;
                     }
                 }
-                Some(fault) => return fault,
+                Some(error) => return error,
             }
         }
     }
@@ -105,8 +105,8 @@ impl StreamToken {
     }
 
     /// Why the token would not be accepted again, if it had not expired.
-    fn fault(&self, shared: &SharedContext) -> Option<TokenError> {
-        self.token.fault(&shared.settings, &shared.store.snapshot(), &self.id.mesh)
+    fn find_error(&self, shared: &SharedContext) -> Option<TokenError> {
+        self.token.find_error(&shared.settings, &shared.store.snapshot(), &self.id.mesh)
     }
 
     /// Waits until the token has been expired for the grace period. Many proxies cannot get a new token before they

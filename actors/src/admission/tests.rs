@@ -72,7 +72,7 @@ impl World {
     }
 
     fn token(&self) -> Arc<PresentedToken> {
-        PresentedToken::of(&self.headers, self.issued).unwrap()
+        PresentedToken::from_headers(&self.headers, self.issued).unwrap()
     }
 
     async fn put(&self, key: Key, labels: Labels, spec: serde_json::Value) {
@@ -224,7 +224,8 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
             // Its insight may not tell that yet, but its token does. A revoked one deletes only what it has registered.
             store.commit(Txn::new().delete(id.insight())).await.unwrap();
             let deletes = async |token_id: &str| {
-                let status = model::Spec::of(Registration { token_id: token_id.to_owned(), ..Registration::default() });
+                let status =
+                    model::Spec::from_typed(Registration { token_id: token_id.to_owned(), ..Registration::default() });
                 store.commit(Txn::new().put_status(id.dataplane(), status.unwrap())).await.unwrap();
                 deregistration().is_some()
             };
@@ -255,7 +256,9 @@ async fn streams_of_a_former_token_keep_no_proxy_out() {
         streams.push(stream);
     }
     let headers = headers_with_token(RsaPrivateKey::parse(world.signing_key.as_bytes()).unwrap(), world.issued);
-    assert!(HeaderToken::check(&world.shared, &PresentedToken::of(&headers, world.issued).unwrap()).await.is_ok());
+    assert!(
+        HeaderToken::check(&world.shared, &PresentedToken::from_headers(&headers, world.issued).unwrap()).await.is_ok()
+    );
 }
 
 #[tokio::test]

@@ -42,7 +42,7 @@ impl Encoder {
         let resources = response
             .upserts
             .iter()
-            .map(|entry| field_len(ResourceLens::of(entry, response.ty.type_url(), &response.values).resource));
+            .map(|entry| field_len(ResourceLens::measure(entry, response.ty.type_url(), &response.values).resource));
         let len = field_len(decimal_len(response.revision))
             + resources.sum::<usize>()
             + field_len(response.ty.type_url().len())
@@ -105,7 +105,7 @@ struct ResourceLens {
 }
 
 impl ResourceLens {
-    fn of(entry: &VersionedResource, type_url: &str, values: &ProxyValues) -> Self {
+    fn measure(entry: &VersionedResource, type_url: &str, values: &ProxyValues) -> Self {
         let body = entry.resource.body.len(values);
         let any = field_len(type_url.len()) + field_len(body);
         let resource = field_len(VERSION_LEN) + field_len(any) + field_len(entry.resource.name.len());
@@ -173,7 +173,7 @@ impl Chunks {
     }
 
     fn resource(&mut self, entry: &VersionedResource, type_url: &str, values: &ProxyValues) {
-        let lens = ResourceLens::of(entry, type_url, values);
+        let lens = ResourceLens::measure(entry, type_url, values);
         self.head(2, lens.resource);
         self.head(1, VERSION_LEN);
         self.buffer.put_slice(&entry.version.hex_digits());
@@ -211,7 +211,7 @@ mod tests {
 
     fn entry(name: &str, len: usize) -> VersionedResource {
         let body = Bytes::from(vec![7; len]);
-        let hash = ContentHash::of(&body);
+        let hash = ContentHash::from_content(&body);
         let resource =
             Arc::new(EncodedResource { ty: ResourceType::Cluster, name: name.into(), hash, body: body.into() });
         VersionedResource { resource, version: hash }

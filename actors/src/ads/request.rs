@@ -66,7 +66,7 @@ struct WireStatus {
 }
 
 impl WireRequest {
-    pub(crate) fn of_replica(node: Option<WireNode>, replica_report: Vec<u8>) -> Self {
+    pub(crate) fn for_replica(node: Option<WireNode>, replica_report: Vec<u8>) -> Self {
         Self { node, replica_report, ..Self::default() }
     }
 

@@ -92,7 +92,7 @@ impl Body for OutgoingBody {
                 Poll::Ready(Some(Outgoing::Response(response, since, permit))) => {
                     let ty = response.ty;
                     let encoder = Encoder::new(response, Arc::clone(&self.control_plane));
-                    crate::metrics::RESPONSES_SENT_BYTES.of(ty).record(encoder.remaining_len() as f64);
+                    crate::metrics::RESPONSES_SENT_BYTES.for_type(ty).record(encoder.remaining_len() as f64);
                     crate::metrics::HOP_SEND.record(since.elapsed().as_secs_f64());
                     self.current = Some((encoder, permit));
                 }

@@ -38,7 +38,7 @@ impl AdsService {
         Self { shared, local: None }
     }
 
-    pub(crate) fn of_replica(shared: Arc<SharedContext>, envoys: EnvoyStreams) -> Self {
+    pub(crate) fn for_replica(shared: Arc<SharedContext>, envoys: EnvoyStreams) -> Self {
         Self { shared, local: Some(envoys) }
     }
 

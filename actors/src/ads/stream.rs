@@ -71,7 +71,7 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let Opened { peer, client, headers, requests } = opened;
-    let presented = match PresentedToken::of(&headers, Timestamp::now()) {
+    let presented = match PresentedToken::from_headers(&headers, Timestamp::now()) {
         Ok(presented) => presented,
         Err(error) => return refuse(&out, "", error).await,
     };

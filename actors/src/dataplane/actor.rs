@@ -295,7 +295,7 @@ impl DataplaneActor {
             RequestKind::Nack => &crate::metrics::NACKS,
             RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
         };
-        requests.of(request.ty).increment(1);
+        requests.for_type(request.ty).increment(1);
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }

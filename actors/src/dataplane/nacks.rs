@@ -25,7 +25,7 @@ pub(super) enum Queue {
 impl Queue {
     pub(super) const ALL: [Self; 2] = [Self::Access, Self::Other];
 
-    pub(super) fn of(resource: &str) -> Self {
+    pub(super) fn for_resource(resource: &str) -> Self {
         if controls_access(resource) { Self::Access } else { Self::Other }
     }
 }
@@ -80,7 +80,7 @@ impl Nacks {
 
     /// Takes the rejection of this queue that has waited longest for the search of its causes.
     pub(super) fn next_unsearched(&mut self, queue: Queue) -> Option<Rejection> {
-        let waiting = self.unsearched.iter().filter(|((_, name), _)| Queue::of(name) == queue);
+        let waiting = self.unsearched.iter().filter(|((_, name), _)| Queue::for_resource(name) == queue);
         let name = waiting.min_by_key(|(_, place)| **place)?.0.clone();
         self.unsearched.remove(&name);
         self.resources.get(&name).map(|refused| refused.rejection.clone())

@@ -78,7 +78,7 @@ mod tests {
             body: Default::default(),
         };
         let entry = VersionedResource { resource: Arc::new(resource), version: ContentHash(1) };
-        let types = ResourceType::ALL.map(|ty| (ty, config.of(ty).clone()));
+        let types = ResourceType::ALL.map(|ty| (ty, config.resources(ty).clone()));
         let others = [(ResourceType::Cluster, [entry].into_iter().collect())];
         Arc::new(ProxyConfig::new(types.into_iter().chain(others), Vec::new()))
     }

@@ -116,7 +116,7 @@ async fn serve(
     out: &Out,
 ) -> Result<(), Status> {
     // Nothing that an anonymous client sends is decoded.
-    let token = PresentedToken::of(&headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(&headers, Timestamp::now())?;
     drop(headers);
     let call = require_token(shared, &token)?;
     let _authenticated = client.authenticated_stream();

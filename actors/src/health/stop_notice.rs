@@ -20,7 +20,7 @@ pub(crate) async fn take_from_service(
     id: &ProxyId,
     agent_id: &str,
 ) -> Result<(), AdmissionError> {
-    let token = PresentedToken::of(headers, Timestamp::now())?;
+    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
     let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
     let reporter = Reporter { stops: true, ..Reporter::new(id, &token, grants, agent_id) };
     reporter.check_now(shared)?;

@@ -90,7 +90,7 @@ pub(super) async fn update(
         if let Err(error) = reporter.check(shared, &state, stored) {
             return tracing::warn!(%error, "the report of a proxy does not count");
         }
-        if let Some(error) = reporter.token.fault(&shared.settings, &state, &id.mesh) {
+        if let Some(error) = reporter.token.find_error(&shared.settings, &state, &id.mesh) {
             return tracing::warn!(proxy = %id, %error, "the report of a proxy does not count");
         }
         // The health stream stays open: after a restart it can arrive before the registration.
@@ -98,7 +98,7 @@ pub(super) async fn update(
             return tracing::debug!(proxy = %id, "ignored a health report: another process has registered the Dataplane");
         }
         let Some(changed) = stored.spec::<Dataplane>().and_then(&mut change) else { return };
-        let written = match Spec::of(changed) {
+        let written = match Spec::from_typed(changed) {
             Ok(spec) => shared.store.commit(reporter.token.guard(write(stored, spec), &state)).await,
             Err(error) => return tracing::error!(proxy = %id, %error, "could not encode a Dataplane"),
         };

@@ -86,7 +86,7 @@ impl CertificateIssuer {
         let _permit = self.permits.acquire().await.ok()?;
         let hosts = wanted.hosts.clone();
         // Parsing an RSA key costs as much as signing with it.
-        let hash = ContentHash::of(wanted.authority.to_bundle().as_bytes());
+        let hash = ContentHash::from_content(wanted.authority.to_bundle().as_bytes());
         let known = self.authority(hash);
         let made = tokio::task::spawn_blocking(move || make(&wanted, known)).await.ok()?;
         match made {

@@ -55,7 +55,7 @@ pub(crate) enum IdentityNeed {
 }
 
 impl IdentityNeed {
-    pub(crate) fn of(state: &State, id: &ProxyId, settings: &ActorSettings, grants: &Grants) -> Self {
+    pub(crate) fn determine(state: &State, id: &ProxyId, settings: &ActorSettings, grants: &Grants) -> Self {
         let zone = &*settings.zone;
         let Some(dataplane) = state.get(&id.dataplane()) else { return Self::Nothing };
         let identities = state.in_mesh(MESH_IDENTITY, &id.mesh);
@@ -98,7 +98,7 @@ fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option
     let timeout = provider.spire.as_ref().and_then(|spire| spire.agent.as_ref()?.timeout.as_ref());
     let connect_timeout = timeout.map_or(SPIRE_TIMEOUT, |timeout| timeout.to_std());
     let source = IdentitySource::Spire { connect_timeout };
-    Ok(Some(WorkloadIdentity { mesh_identity: Kri::of(identity), spiffe_id, source }))
+    Ok(Some(WorkloadIdentity { mesh_identity: Kri::from_resource(identity), spiffe_id, source }))
 }
 
 fn wanted(
@@ -113,26 +113,26 @@ fn wanted(
     let pair = mesh_ca::load(state, identity, bundled, &settings.local_sources).map_err(|e| e.to_string())?;
     let expiry = bundled.certificate_parameters.as_ref().and_then(|parameters| parameters.expiry.as_ref());
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
-    let kri = Kri::of(identity);
-    let authority_hash = ContentHash::of(pair.to_bundle().as_bytes());
+    let kri = Kri::from_resource(identity);
+    let authority_hash = ContentHash::from_content(pair.to_bundle().as_bytes());
     let leaf_key = leaf_key(state, dataplane);
     let need = [&*kri.to_string(), spiffe_id.as_str(), &validity.as_secs().to_string(), &format!("{leaf_key:?}")]
         .iter()
-        .fold(authority_hash, |hash, part| hash.mix(ContentHash::of(part.as_bytes())));
+        .fold(authority_hash, |hash, part| hash.mix(ContentHash::from_content(part.as_bytes())));
     let mut former_issuers = Vec::new();
     if mesh_ca::is_unacknowledged(state, identity, &pair.certificate_pem) {
         let is_for_domain =
             |trust: &Resource| trust.spec::<MeshTrust>().is_some_and(|it| it.trust_domain == spiffe_id.trust_domain());
         let trusts = state.in_mesh(MESH_TRUST, &identity.key.mesh).filter(|trust| is_for_domain(trust));
         let (issuers, own) = (trusts.flat_map(|trust| authorities(trust)), key_hash(&pair));
-        former_issuers.extend(issuers.map(|(_, key)| ContentHash::of(&key)).filter(|issuer| *issuer != own));
+        former_issuers.extend(issuers.map(|(_, key)| ContentHash::from_content(&key)).filter(|issuer| *issuer != own));
     }
     Ok(CertificateRequest { need, kri, spiffe_id, leaf_key, validity, authority: pair, authority_hash, former_issuers })
 }
 
 /// The hash of the public key of a CA.
 pub(super) fn key_hash(authority: &CertificatePair) -> ContentHash {
-    ContentHash::of(&authority_key(&authority.certificate_pem).unwrap_or_default())
+    ContentHash::from_content(&authority_key(&authority.certificate_pem).unwrap_or_default())
 }
 
 /// The key type of a workload's certificate. Configured TLS ciphers may only work with the key type of the CA. A namespace
@@ -184,7 +184,7 @@ mod tests {
 
     fn need(state: &State) -> IdentityNeed {
         let id = ProxyId { mesh: "default".into(), name: "web".into() };
-        IdentityNeed::of(state, &id, &ActorSettings::default(), &Grants::everything())
+        IdentityNeed::determine(state, &id, &ActorSettings::default(), &Grants::everything())
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn a_namespace_does_not_choose_the_keys_of_others() {
         let mut state = state();
-        let mut web = Resource::clone(state.of_kind(DATAPLANE).next().unwrap());
+        let mut web = Resource::clone(state.list_kind(DATAPLANE).next().unwrap());
         web.meta.labels.insert(NAMESPACE.to_owned(), "bank".to_owned());
         let spec = json!({"rules": [{"default": {"tlsCiphers": ["ECDHE-RSA-AES128-GCM-SHA256"]}}]});
         let spec = MESH_TLS.codec.admit(spec).unwrap();
@@ -257,7 +257,7 @@ mod tests {
             let mut state = state();
             put(&mut state, kind, name, spec, status);
             let settings = ActorSettings::default();
-            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.of_kind(kind));
+            let resources = [DATAPLANE, MESH_IDENTITY, MESH_TRUST].into_iter().flat_map(|kind| state.list_kind(kind));
             let view = MeshView::build("default", resources, &crate::mesh::view::settings(&settings));
             let has_need = !matches!(need(&state), IdentityNeed::Nothing);
             assert_eq!(has_identity(&view, "web"), has_need, "{kind} {name}");

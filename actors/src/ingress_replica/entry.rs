@@ -52,7 +52,10 @@ pub(crate) struct Expected {
 
 /// A hash of a configuration. It shows whether a replica, which may be of another release, generates the same as the group.
 pub(crate) fn fingerprint(config: &ProxyConfig) -> u64 {
-    config.iter().map(|it| ContentHash::of(it.resource.name.as_bytes()).mix(it.version).0).fold(0, u64::wrapping_add)
+    config
+        .iter()
+        .map(|it| ContentHash::from_content(it.resource.name.as_bytes()).mix(it.version).0)
+        .fold(0, u64::wrapping_add)
 }
 
 /// Why an entry cannot be applied.
@@ -65,7 +68,7 @@ pub(super) struct UnreadableEntry(pub(super) String);
 pub(super) struct ReplicatedKey(String, Arc<str>);
 
 impl ReplicatedKey {
-    pub(super) fn of(key: &Key) -> Self {
+    pub(super) fn from_key(key: &Key) -> Self {
         Self(key.kind.name.to_owned(), Arc::clone(&key.name))
     }
 
@@ -86,9 +89,9 @@ pub(super) struct ReplicatedResource {
 }
 
 impl ReplicatedResource {
-    pub(super) fn of(resource: &Resource) -> Self {
+    pub(super) fn from_resource(resource: &Resource) -> Self {
         Self {
-            key: ReplicatedKey::of(&resource.key),
+            key: ReplicatedKey::from_key(&resource.key),
             labels: resource.meta.labels.clone(),
             created: resource.meta.creation_time,
             spec: resource.spec.json().to_owned(),

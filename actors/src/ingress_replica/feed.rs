@@ -151,12 +151,12 @@ fn encode(mut entry: LogEntry, ingress: &str, former: Option<&MeshView>, view: &
     for (key, resource) in view.replicated_to(ingress) {
         if !sent.remove(key).is_some_and(|sent| Arc::ptr_eq(sent, resource)) {
             match as_replicated(resource) {
-                Some(resource) => entry.put.push(ReplicatedResource::of(&resource)),
-                None => entry.deleted.push(ReplicatedKey::of(key)),
+                Some(resource) => entry.put.push(ReplicatedResource::from_resource(&resource)),
+                None => entry.deleted.push(ReplicatedKey::from_key(key)),
             }
         }
     }
-    entry.deleted.extend(sent.into_keys().map(ReplicatedKey::of));
+    entry.deleted.extend(sent.into_keys().map(ReplicatedKey::from_key));
     let failed = |error: &dyn std::fmt::Display| Status::internal(format!("could not encode an entry: {error}"));
     let message = WireEntry { json: serde_json::to_vec(&entry).map_err(|e| failed(&e))? };
     let mut bytes = vec![0];

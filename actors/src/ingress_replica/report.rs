@@ -60,7 +60,7 @@ impl ProgressReport {
             version: rejection.version.0,
             message: rejection.message.to_string(),
             spans: rejection.spans.iter().map(|span| [span.after, span.upto]).collect(),
-            causes: causes.iter().map(ReplicatedKey::of).collect(),
+            causes: causes.iter().map(ReplicatedKey::from_key).collect(),
         };
         self.rejections = rejected.iter().take(REJECTIONS_MAX).map(reported).collect();
     }

@@ -51,14 +51,14 @@ impl AppliedState {
 
     /// The JSON of one entry that leads to this state.
     pub(super) fn snapshot(&self) -> serde_json::Result<Vec<u8>> {
-        let put = self.resources.values().map(|resource| ReplicatedResource::of(resource)).collect();
+        let put = self.resources.values().map(|resource| ReplicatedResource::from_resource(resource)).collect();
         serde_json::to_vec(&LogEntry { put, ..self.last.clone() })
     }
 
     /// Offers the view to the local Envoy. Its session counts positions, because revisions go back after a restore.
     pub(super) fn publish(&self, shared: &SharedContext, position: u64) {
         let revision = Revision(position);
-        let mut changes = ViewChanges::of(revision);
+        let mut changes = ViewChanges::new(revision);
         match self.changed.clone() {
             Some(changed) => changes.steps.push(RevisionEffect { revision, touched: Touched::All, changed }),
             None => changes.anew = Some(revision),

@@ -117,7 +117,8 @@ fn version(metadata: &ProxyMetadata) -> Option<Version> {
 /// The mTLS section of an insight.
 pub(crate) fn mtls(issued: &IssuedCertificate, shared: &SharedContext, mesh: &str) -> DataplaneMtls {
     let state = shared.store.snapshot();
-    let mut trusts: Vec<String> = state.in_mesh(MESH_TRUST, mesh).map(|trust| Kri::of(trust).to_string()).collect();
+    let mut trusts: Vec<String> =
+        state.in_mesh(MESH_TRUST, mesh).map(|trust| Kri::from_resource(trust).to_string()).collect();
     trusts.sort();
     DataplaneMtls {
         certificate_expiration_time: Some(issued.expires_at.into()),

@@ -17,7 +17,7 @@ pub(super) fn change(
     insight: &DataplaneInsight,
 ) -> Option<Op> {
     let stored = state.get(&stream.id.dataplane()).filter(|_| !settings.kubernetes)?;
-    let (dataplane, former) = (stored.spec::<Dataplane>()?, Presence::of(stored));
+    let (dataplane, former) = (stored.spec::<Dataplane>()?, Presence::from_dataplane(stored));
     let presence = match former {
         _ if stream.is_configured || !dataplane.is_callable() => Presence::Serving,
         Presence::Serving | Presence::Offline(_) if stream.is_resumed => Presence::Serving,
@@ -38,13 +38,13 @@ pub(super) fn change(
     if unprobed.is_none() && presence == former {
         return None;
     }
-    let (key, status) = (stored.key.clone(), Spec::of(status).ok()?);
+    let (key, status) = (stored.key.clone(), Spec::from_typed(status).ok()?);
     let Some(unprobed) = unprobed else { return Some(Op::PutStatus { key, status }) };
     let (labels, owner) = (stored.meta.labels.clone(), stored.meta.owner.clone());
     Some(Op::Put(Put {
         key,
         labels,
-        spec: Spec::of(unprobed).ok()?,
+        spec: Spec::from_typed(unprobed).ok()?,
         status: StatusChange::Set(status),
         owner,
         times: None,

@@ -46,7 +46,7 @@ impl InsightRecorder {
 
     /// Records whether the proxy of a Dataplane can answer calls. Nothing is written if that is marked as serving.
     pub(crate) fn configured(&self, stream: u64, is_configured: bool, dataplane: &Resource) {
-        let presence = Presence::of(dataplane);
+        let presence = Presence::from_dataplane(dataplane);
         if presence == Presence::Pending {
             let workload = dataplane.label(WORKLOAD).unwrap_or_default();
             if is_configured && self.queue().add_started(stream, workload, Timestamp::now()) {

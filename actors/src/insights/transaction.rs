@@ -28,7 +28,7 @@ pub(super) fn transaction(settings: &ActorSettings, state: &State, batch: &[Stre
             txn = txn.require_as_in(state, connection.id.dataplane());
             txn.ops.push(op);
         }
-        let spec = match Spec::of(insight) {
+        let spec = match Spec::from_typed(insight) {
             Ok(spec) => spec,
             Err(error) => {
                 debug!(proxy = %connection.id, %error, "could not encode an insight");

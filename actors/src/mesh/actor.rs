@@ -94,7 +94,7 @@ impl MeshActor {
         (actor, ended)
     }
 
-    fn tell(&self, folded: Folded) {
+    fn publish(&self, folded: Folded) {
         let Some(view) = &self.view else { return };
         let rebuilt = self.verifier.as_ref().map(|shared| Arc::new(self.rebuilt(view, shared)));
         let published = Arc::new(PublishedView {
@@ -186,7 +186,7 @@ impl MeshActor {
         self.view = Some(Arc::new(view));
         let mut folded = Folded::begin(self.revision, Timestamp::now(), Instant::now(), kind);
         folded.changes.beside = touched;
-        self.tell(folded);
+        self.publish(folded);
     }
 
     /// Updates the view with the events, and publishes it.
@@ -218,7 +218,7 @@ impl MeshActor {
             }
         }
         if let Some(folded) = folded {
-            self.tell(folded);
+            self.publish(folded);
         }
         self.look_up_new(ctx);
     }
@@ -240,7 +240,7 @@ struct Folded {
 impl Folded {
     fn begin(revision: Revision, committed_at: Timestamp, began_at: Instant, kind: &'static str) -> Self {
         let commit_s = Timestamp::now().duration_since(committed_at).as_secs_f64().max(0.0);
-        Self { changes: ViewChanges::of(revision), committed_at, commit_s, began_at, kind }
+        Self { changes: ViewChanges::new(revision), committed_at, commit_s, began_at, kind }
     }
 }
 

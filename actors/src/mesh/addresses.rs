@@ -144,9 +144,9 @@ fn with_addresses(resource: &Resource, ips: &[IpAddr]) -> Option<Resource> {
     let spec = if resource.key.kind == registry::DATAPLANE {
         let mut spec = resource.spec::<Dataplane>()?.clone();
         spec.networking.as_mut()?.address = ips.first()?.to_string();
-        Spec::of(spec)
+        Spec::from_typed(spec)
     } else {
-        Spec::of(resource.spec::<MeshZoneAddress>()?.resolved(ips))
+        Spec::from_typed(resource.spec::<MeshZoneAddress>()?.resolved(ips))
     };
     Some(Resource { spec: spec.ok()?, ..resource.clone() })
 }

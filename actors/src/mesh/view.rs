@@ -56,7 +56,8 @@ pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
     let is_of_authority = secrets.any(|change| view.identities().any(|identity| keeps(identity, &change.key)));
     let is_of_admin = changes.iter().any(|change| is_admin_authority(&change.key));
     let ends_distribution = changes.iter().filter(|change| change.key.kind == MESH_TRUST).any(|change| {
-        let stage = |trust: &Option<Arc<Resource>>| TrustStage::of(trust.as_ref().filter(|trust| trust.is_local())?);
+        let stage =
+            |trust: &Option<Arc<Resource>>| TrustStage::from_trust(trust.as_ref().filter(|trust| trust.is_local())?);
         stage(&change.before) == Some(TrustStage::Distributing) && stage(&change.after) != stage(&change.before)
     });
     let touched = if is_of_authority || ends_distribution || is_of_admin { Touched::All } else { touched };

@@ -87,7 +87,7 @@ pub(crate) struct ViewChanges {
 
 impl ViewChanges {
     /// No changes yet.
-    pub(crate) fn of(revision: Revision) -> Self {
+    pub(crate) fn new(revision: Revision) -> Self {
         Self { anew: None, steps: Vec::new(), beside: Touched::None, revision }
     }
 

@@ -26,13 +26,13 @@ fn some(names: &[&str]) -> Touched {
 
 fn changes(steps: Vec<RevisionEffect>) -> ViewChanges {
     let revision = steps.last().map_or(Revision(0), |step| step.revision);
-    ViewChanges { steps, ..ViewChanges::of(revision) }
+    ViewChanges { steps, ..ViewChanges::new(revision) }
 }
 
 /// Proxies that run all up to revision 1.
 fn subscribers(names: &[&str]) -> Subscribers<()> {
     let mut subscribers = Subscribers::default();
-    let anew = ViewChanges { anew: Some(Revision(1)), ..ViewChanges::of(Revision(1)) };
+    let anew = ViewChanges { anew: Some(Revision(1)), ..ViewChanges::new(Revision(1)) };
     subscribers.publish(&anew, Instant::now(), |()| {});
     for name in names {
         assert!(subscribers.join((*name).into(), 1, (), Instant::now()));
@@ -193,7 +193,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
     let mut subscribers = subscribers(&["a", "b"]);
     touch(&mut subscribers, 5, &["a"]);
     subscribers.answered("a", 1, Some(Revision(5)), None);
-    let moved = ViewChanges { beside: some(&["a"]), ..ViewChanges::of(Revision(5)) };
+    let moved = ViewChanges { beside: some(&["a"]), ..ViewChanges::new(Revision(5)) };
     assert_eq!(subscribers.publish(&moved, Instant::now(), |()| {}), 1);
     assert_eq!(counts(&subscribers, 5), is(1, "", ""));
 }
@@ -201,7 +201,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
 #[test]
 fn mesh_that_is_read_anew_concerns_everybody() {
     let mut subscribers = subscribers(&["a"]);
-    let anew = ViewChanges { anew: Some(Revision(9)), ..ViewChanges::of(Revision(9)) };
+    let anew = ViewChanges { anew: Some(Revision(9)), ..ViewChanges::new(Revision(9)) };
     assert_eq!(subscribers.publish(&anew, Instant::now(), |()| {}), 1);
     assert_eq!(counts(&subscribers, 9), is(0, "a", ""));
     subscribers.answered("a", 1, Some(Revision(9)), None);

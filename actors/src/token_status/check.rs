@@ -25,11 +25,11 @@ pub enum TokenCheck {
 
 pub(crate) fn check_token(shared: &SharedContext, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
     let Authentication::Token { .. } = shared.settings.authentication else { return TokenCheck::Accepted };
-    let token = match PresentedToken::of(headers, Timestamp::now()) {
+    let token = match PresentedToken::from_headers(headers, Timestamp::now()) {
         Ok(token) => token,
         Err(error) => return TokenCheck::Refused(error.to_string()),
     };
-    if let Some(lockout) = token_fault(shared, &token, id) {
+    if let Some(lockout) = find_lockout(shared, &token, id) {
         return TokenCheck::Refused(lockout.to_string());
     }
     if !shared.token_lifetimes.is_connected(id) {
@@ -55,7 +55,7 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
         && !is_transient
         && let Ok(id) = ProxyId::parse(node)
     {
-        let lockout = token_fault(shared, token, &id).unwrap_or_else(|| Lockout::Authentic(error.to_string()));
+        let lockout = find_lockout(shared, token, &id).unwrap_or_else(|| Lockout::Authentic(error.to_string()));
         shared.lockouts.record(&shared.store.snapshot(), id.dataplane(), &lockout);
     }
 }
@@ -67,16 +67,16 @@ pub(crate) fn record_unread_refusal(shared: &SharedContext, token: &PresentedTok
     let Err(error) = token.claims(&shared.settings, &state, &mesh) else { return };
     let key =
         claimed_name(&token.text).map_or_else(|| Key::global(MESH, &mesh), |name| Key::new(DATAPLANE, &mesh, &name));
-    shared.lockouts.record(&state, key, &Lockout::of_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error));
+    shared.lockouts.record(&state, key, &Lockout::for_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error));
 }
 
 /// What is wrong with the token, whatever the Dataplane contains.
-fn token_fault(shared: &SharedContext, token: &PresentedToken, id: &ProxyId) -> Option<Lockout> {
+fn find_lockout(shared: &SharedContext, token: &PresentedToken, id: &ProxyId) -> Option<Lockout> {
     let state = shared.store.snapshot();
     let mesh = claimed_mesh(&token.text).filter(|mesh| !mesh.is_empty()).unwrap_or_else(|| id.mesh.to_string());
     let claims = match token.claims(&shared.settings, &state, &mesh) {
         Ok(claims) => claims?,
-        Err(error) => return Some(Lockout::of_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error)),
+        Err(error) => return Some(Lockout::for_token(&state, &KeyRing::dataplane(&mesh), &token.text, &error)),
     };
     let mut bound = [("mesh", &*claims.mesh, &*id.mesh), ("Dataplane", &*claims.name, &*id.name)].into_iter();
     let (what, allowed, actual) = bound.find(|(_, allowed, actual)| !allowed.is_empty() && allowed != actual)?;

@@ -34,7 +34,7 @@ pub enum Lockout {
 
 impl Lockout {
     /// Says in plain words why this token is invalid.
-    pub fn of_token(state: &State, ring: &KeyRing, token: &str, error: &TokenError) -> Self {
+    pub fn for_token(state: &State, ring: &KeyRing, token: &str, error: &TokenError) -> Self {
         let is_revoked = || ring.has_revoked(&token_id(token), &|key| secret_data(state.get(key)?));
         match error {
             TokenError::Revoked => Self::Revoked,
@@ -122,7 +122,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_an_authentic_token_causes_an_error_and_all_entries_are_bounded() {
         let (lockouts, mut state) = (Lockouts::default(), State::new());
-        let mesh = Txn::new().put(Key::global(MESH, "m"), Labels::new(), Spec::of(serde_json::json!({})).unwrap());
+        let mesh =
+            Txn::new().put(Key::global(MESH, "m"), Labels::new(), Spec::from_typed(serde_json::json!({})).unwrap());
         state.apply(&mesh, Timestamp::default(), 1).unwrap();
         for (mesh, lockout, errors, warnings) in [
             ("unknown", Lockout::Anonymous("no"), 0, 0),

@@ -112,7 +112,8 @@ async fn silent_names_of_one_token_keep_no_other_proxy_waiting() {
     resolver.write("web.example", "10.0.0.7");
     let world = World::with(ActorSettings { names: Arc::new(resolver), ..settings() }).await;
     let spec = |address: &str| json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
-    let status = model::Spec::of(Registration { token_id: "evil".to_owned(), ..Registration::default() }).unwrap();
+    let status =
+        model::Spec::from_typed(Registration { token_id: "evil".to_owned(), ..Registration::default() }).unwrap();
     for number in 0..200 {
         let key = model::Key::new(DATAPLANE, "default", &format!("evil-{number}"));
         let spec = DATAPLANE.codec.admit(spec(&format!("h{number}.silent"))).unwrap();

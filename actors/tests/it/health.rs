@@ -30,10 +30,10 @@ struct Reporter {
 
 impl Reporter {
     async fn open(world: &World, node: &str, token: &str) -> Self {
-        Self::of_node(world, Node { id: node.to_owned(), ..Node::default() }, token).await
+        Self::for_node(world, Node { id: node.to_owned(), ..Node::default() }, token).await
     }
 
-    async fn of_node(world: &World, node: Node, token: &str) -> Self {
+    async fn for_node(world: &World, node: Node, token: &str) -> Self {
         let (requests, receiver) = mpsc::channel(4);
         let first = RequestType::HealthCheckRequest(HealthCheckRequest { node: Some(node), capability: None });
         requests.send(message(first)).await.unwrap();
@@ -93,8 +93,9 @@ async fn dataplane_follows_the_reports_of_its_proxy() {
 
 /// Stores the Dataplane `web` as if its proxy had brought it. The id of its token is removed when a user writes it.
 async fn register(world: &World, inbound: Value, token_id: &str) {
-    let status =
-        StatusChange::Set(Spec::of(Registration { token_id: token_id.to_owned(), ..Registration::default() }).unwrap());
+    let status = StatusChange::Set(
+        Spec::from_typed(Registration { token_id: token_id.to_owned(), ..Registration::default() }).unwrap(),
+    );
     let (key, spec) = (Key::new(DATAPLANE, "default", "web"), DATAPLANE.codec.admit(spec(inbound)).unwrap());
     let owner = Some(Key::global(MESH, "default"));
     let put = Put { key, labels: Labels::new(), spec, status, owner, times: None };
@@ -138,7 +139,7 @@ async fn a_duplicate_does_not_take_the_connected_proxy_out_of_service() {
     proxy.begin().await;
     proxy.next_clusters().await;
     for (agent, status) in [("first", HealthStatus::Healthy), ("second", HealthStatus::Unhealthy)] {
-        let mut reporter = Reporter::of_node(&world, node(agent), "").await;
+        let mut reporter = Reporter::for_node(&world, node(agent), "").await;
         reporter.asked().await;
         reporter.report(status).await;
         drop(reporter.requests);

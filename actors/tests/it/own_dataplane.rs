@@ -47,7 +47,7 @@ async fn register_elsewhere(world: &World, token_id: String) {
     let mut spec = dataplane_spec();
     spec["networking"]["inbound"] = json!([{"port": 8080}, {"port": 9000, "servicePort": 5681}]);
     let labels = world.store.snapshot().get(&key()).unwrap().meta.labels.clone();
-    let status = Spec::of(Registration { token_id, ..Registration::default() }).unwrap();
+    let status = Spec::from_typed(Registration { token_id, ..Registration::default() }).unwrap();
     let txn = Txn::new().put(key(), labels, DATAPLANE.codec.admit(spec).unwrap()).put_status(key(), status);
     world.store.commit(txn).await.unwrap();
 }
@@ -110,7 +110,7 @@ async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_u
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_without_an_id_does_not_pass_for_a_user() {
     let (world, _) = world_with_tokens(settings()).await;
-    let stored = world.store.snapshot().of_kind(SECRET).find_map(|secret| secret_data(secret)).unwrap();
+    let stored = world.store.snapshot().list_kind(SECRET).find_map(|secret| secret_data(secret)).unwrap();
     let part = |json: serde_json::Value| URL_SAFE_NO_PAD.encode(json.to_string());
     let claims = json!({"Name": "web", "Mesh": "default", "exp": Timestamp::now().as_second() + 3600});
     let signed = format!("{}.{}", part(json!({"alg": "RS256", "kid": "1", "typ": "JWT"})), part(claims));

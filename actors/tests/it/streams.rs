@@ -210,7 +210,9 @@ async fn a_proxy_is_serving_from_its_first_configuration_and_while_it_is_connect
 
     let world = World::new().await;
     let key = model::Key::new(model::registry::DATAPLANE, "default", "web");
-    let until = async |expected| world.until_stored(|state| Presence::of(state.get(&key).unwrap()) == expected).await;
+    let until = async |expected| {
+        world.until_stored(|state| Presence::from_dataplane(state.get(&key).unwrap()) == expected).await
+    };
     world.dataplane("web").await;
     for _restart in 0..2 {
         let mut proxy = world.proxy("web").await;
@@ -221,7 +223,11 @@ async fn a_proxy_is_serving_from_its_first_configuration_and_while_it_is_connect
         until(Presence::Serving).await;
         // The leader has missed the heartbeats of this replica.
         let status = Registration { presence: Presence::Offline(model::Timestamp::now()), ..Registration::default() };
-        world.store.commit(store::Txn::new().put_status(key.clone(), model::Spec::of(status).unwrap())).await.unwrap();
+        world
+            .store
+            .commit(store::Txn::new().put_status(key.clone(), model::Spec::from_typed(status).unwrap()))
+            .await
+            .unwrap();
         until(Presence::Serving).await;
     }
 }

@@ -36,7 +36,7 @@ impl RaftStore {
     pub async fn read_backup(&self, path: impl Into<PathBuf>) -> Result<State, OpenError> {
         let (path, keys, dir) = (path.into(), self.keys(), self.dir().path().to_owned());
         blocking(move || {
-            let failed = |error| OpenError::of(&dir, &path, error);
+            let failed = |error| OpenError::from_io(&dir, &path, error);
             let file = SnapshotFile::open(&path).map_err(failed)?;
             Ok(snapshot::read(&file, &keys).map_err(failed)?.state)
         })

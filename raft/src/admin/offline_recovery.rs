@@ -41,7 +41,7 @@ pub async fn restore(settings: &RaftSettings, backup: &Path) -> Result<Revision,
             let detail = format!("the backup needs the key file {}", key_path.display());
             return Err(OpenError::KeyLost { path: data_dir, detail });
         }
-        let failed = |error| OpenError::of(&data_dir, &backup, error);
+        let failed = |error| OpenError::from_io(&data_dir, &backup, error);
         let file = SnapshotFile::open(&backup).map_err(failed)?;
         let keys = crate::open::read_keys(&dir, &key_path, None)?;
         let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
@@ -71,8 +71,8 @@ pub async fn import(settings: RaftSettings, state: Option<State>) -> Result<(), 
         let Some(state) = state else { return DataDir::check_unserved(&settings.data_dir) };
         let dir = DataDir::open_for_import(&settings.data_dir)?;
         if let Some(peers) = &settings.peers {
-            let pki = Pki::of_shared_secret(peers.secret.trim()).map_err(|e| OpenError::Start(e.to_string()))?;
-            pki.save(&dir.pki()).map_err(|e| OpenError::of(dir.path(), &dir.pki(), e))?;
+            let pki = Pki::from_shared_secret(peers.secret.trim()).map_err(|e| OpenError::Start(e.to_string()))?;
+            pki.save(&dir.pki()).map_err(|e| OpenError::from_io(dir.path(), &dir.pki(), e))?;
         }
         create(dir, settings.key_file.as_deref(), &state)
     })
@@ -101,7 +101,7 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
             return Err(OpenError::Settings(format!("data directory {path} contains no replica to recover")));
         }
         // The other replicas may have removed this one before they were lost.
-        dir.set_expelled(false).map_err(|e| OpenError::of(&data_dir, &data_dir, e))?;
+        dir.set_expelled(false).map_err(|e| OpenError::from_io(&data_dir, &data_dir, e))?;
         read_disk(dir, key_file.as_deref(), &GroupEntry::default(), false, None)
     })
     .await?;
@@ -122,7 +122,7 @@ pub async fn recover_alone(settings: &RaftSettings) -> Result<Revision, OpenErro
         // If one of the others comes back, it is not a member any more.
         disk.machine.removed().add(members.nodes().map(|(id, _)| *id).filter(|id| *id != disk.id));
         let file = disk.dir.removed();
-        disk.machine.removed().save(&file).map_err(|e| OpenError::of(disk.dir.path(), &file, e))?;
+        disk.machine.removed().save(&file).map_err(|e| OpenError::from_io(disk.dir.path(), &file, e))?;
         let state = disk.feed.snapshot();
         begin_alone(&mut disk, last, term, &state)?;
         disk.dir.admit()?;
@@ -143,7 +143,7 @@ fn begin_alone(disk: &mut OpenedDir, last: LogId, term: u64, state: &State) -> R
         snapshot_id: format!("{}-{id}-{}-alone", last.leader_id.term, last.index),
     };
     let snapshots = disk.dir.snapshots();
-    let failed = |error| OpenError::of(&path, &snapshots, error);
+    let failed = |error| OpenError::from_io(&path, &snapshots, error);
     disk.snapshots.write(&meta, state, &disk.keys.current()).map_err(failed)?;
     disk.log.restart_after(last, &Vote::new(term, id)).map_err(failed)
 }

@@ -52,7 +52,7 @@ pub enum RestoreError {
 }
 
 impl RaftStore {
-    /// Makes the resources equal to those in a backup. Resources that `stays` selects are only created if
+    /// Makes the resources equal to those in a backup. Resources that `is_kept_on_restore` selects are only created if
     /// they are missing, never changed or deleted; both functions get the state of the
     /// backup too. Resources that `is_of_others` selects belong to other control planes: none of them comes back, and they are deleted only
     /// together with their owner.
@@ -65,7 +65,7 @@ impl RaftStore {
     pub async fn restore_online(
         &self,
         backup: impl Into<PathBuf>,
-        stays: impl Fn(&Key, &State) -> bool + Send + Sync,
+        is_kept_on_restore: impl Fn(&Key, &State) -> bool + Send + Sync,
         is_of_others: impl Fn(&Resource, &State) -> bool + Send + Sync,
         with_secrets: bool,
         author: &str,
@@ -77,7 +77,7 @@ impl RaftStore {
             let current = self.consistent().await?;
             let whole = with_current_copies(&backup, &current, &|resource| is_of_others(resource, &backup));
             let wanted = if with_secrets { whole.clone() } else { with_current_secrets(&whole, &backup, &current) };
-            let (txn, mut restored) = difference(&current, &wanted, &stays);
+            let (txn, mut restored) = difference(&current, &wanted, &is_kept_on_restore);
             restored.kept_secrets = differing_secrets(&whole, &wanted);
             if !with_secrets {
                 restored.changed_authorities = meshes_with_changed_authorities(&whole, &current);
@@ -152,7 +152,7 @@ fn meshes_with_a_changed_provided_identity<'a>(backup: &'a State, current: &Stat
         let is_same = |new: &Arc<Resource>| new.spec == old.spec && secrets_read_for(new) == secrets_read_for(old);
         !current.get(&old.key).is_some_and(is_same)
     };
-    backup.of_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
+    backup.list_kind(registry::MESH_IDENTITY).filter(is_provided).filter(is_changed).map(|old| &*old.key.mesh).collect()
 }
 
 /// These meshes, and those whose MeshTrusts have other authorities for a domain than in the backup.
@@ -166,7 +166,7 @@ fn meshes_with_changed_authorities(backup: &State, current: &State) -> Vec<Strin
         authorities
     };
     let mut meshes = meshes_with_a_changed_provided_identity(backup, current);
-    let of_both = backup.of_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
+    let of_both = backup.list_kind(registry::MESH).filter(|mesh| current.get(&mesh.key).is_some());
     meshes.extend(of_both.map(|mesh| &*mesh.key.name).filter(|mesh| trusted(backup, mesh) != trusted(current, mesh)));
     meshes.into_iter().map(str::to_owned).collect()
 }
@@ -198,11 +198,11 @@ fn differing_secrets(a: &State, b: &State) -> Vec<Key> {
 }
 
 /// The transaction that turns the current state into the wanted one.
-fn difference(current: &State, wanted: &State, stays: &impl Fn(&Key, &State) -> bool) -> (Txn, Restored) {
+fn difference(current: &State, wanted: &State, is_kept_on_restore: &impl Fn(&Key, &State) -> bool) -> (Txn, Restored) {
     let mut txn = Txn::new();
     let mut restored = Restored::default();
     // Deletions first: they show which resources are left to be put.
-    for resource in current.iter().filter(|resource| !stays(&resource.key, wanted)) {
+    for resource in current.iter().filter(|resource| !is_kept_on_restore(&resource.key, wanted)) {
         let is_same = |other: &Resource| other.meta.owner == resource.meta.owner;
         if !wanted.get(&resource.key).is_some_and(|other| is_same(other)) {
             txn = guarded(txn, resource).delete(resource.key.clone());
@@ -215,7 +215,8 @@ fn difference(current: &State, wanted: &State, stays: &impl Fn(&Key, &State) -> 
     if !deletions.is_empty() && left.apply(&deletions, Timestamp::now(), 0).is_err() {
         left = State::new();
     }
-    let mut puts: Vec<_> = wanted.iter().filter(|resource| differs(&left, resource, stays, wanted)).collect();
+    let mut puts: Vec<_> =
+        wanted.iter().filter(|resource| differs(&left, resource, is_kept_on_restore, wanted)).collect();
     // An owner must exist before the resources that it owns.
     puts.sort_by_key(|resource| depth(wanted, resource));
     for resource in puts {
@@ -241,10 +242,15 @@ fn guarded(txn: Txn, stored: &Resource) -> Txn {
 }
 
 /// Whether a resource of the backup must be put.
-fn differs(left: &State, resource: &Resource, stays: &impl Fn(&Key, &State) -> bool, wanted: &State) -> bool {
+fn differs(
+    left: &State,
+    resource: &Resource,
+    is_kept_on_restore: &impl Fn(&Key, &State) -> bool,
+    wanted: &State,
+) -> bool {
     left.get(&resource.key).is_none_or(|stored| {
         let is_same = stored.spec == resource.spec && stored.meta.labels == resource.meta.labels;
-        !is_same && !stays(&resource.key, wanted)
+        !is_same && !is_kept_on_restore(&resource.key, wanted)
     })
 }
 

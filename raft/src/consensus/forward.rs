@@ -147,7 +147,7 @@ impl RaftStore {
                         Ok(Err(_)) => true,
                         Err(_) => break,
                     };
-                    return if stopped { Err(ReadError::Stopped(self.fault())) } else { Ok(self.snapshot()) };
+                    return if stopped { Err(ReadError::Stopped(self.stop_reason())) } else { Ok(self.snapshot()) };
                 }
                 Ok(Ok(None)) => tokio::time::sleep(RETRY_PAUSE).await,
                 Ok(Err(error)) => return Err(error),
@@ -280,7 +280,7 @@ mod tests {
     }
 
     fn written(state: &mut State, name: &str) -> Revision {
-        let spec = Spec::of(serde_json::json!({ "config": name })).unwrap();
+        let spec = Spec::from_typed(serde_json::json!({ "config": name })).unwrap();
         let txn = Txn::new().put(Key::global(registry::CONFIG, name), Labels::new(), spec);
         state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap().revision
     }

@@ -22,7 +22,7 @@ pub(crate) struct ElectionTimeouts {
 }
 
 impl ElectionTimeouts {
-    pub(crate) fn of(settings: &RaftSettings) -> Self {
+    pub(crate) fn from_settings(settings: &RaftSettings) -> Self {
         Self { min: settings.election_timeout_min, lease: settings.election_timeout_max }
     }
 

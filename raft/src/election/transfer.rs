@@ -75,7 +75,7 @@ impl RaftStore {
         let mut metrics = self.raft().metrics();
         let leads = metrics.borrow_and_update().state == ServerState::Leader;
         if !leads && self.raft().trigger().elect().await.is_err() {
-            return Reply::Refused(self.fault());
+            return Reply::Refused(self.stop_reason());
         }
         let failures = self.failed_campaigns().fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
         let won = metrics.wait_for(|now| now.state == ServerState::Leader);

@@ -37,7 +37,7 @@ pub(crate) struct KeyRecord {
 }
 
 impl KeyRecord {
-    pub(crate) fn of(key: &Key) -> Self {
+    pub(crate) fn from_key(key: &Key) -> Self {
         Self { kind: key.kind.name.to_owned(), mesh: key.mesh.to_string(), name: key.name.to_string() }
     }
 
@@ -61,7 +61,7 @@ enum Part {
 }
 
 impl SpecRecord {
-    fn of(key: &Key, spec: &Spec, keys: &Keyring) -> Result<Self, CodecError> {
+    fn from_spec(key: &Key, spec: &Spec, keys: &Keyring) -> Result<Self, CodecError> {
         let text = spec.json().as_bytes();
         if is_sealed(key.kind) {
             return Ok(Self::Sealed(keys.seal(text, &key.to_string())?));
@@ -101,11 +101,11 @@ enum GuardRecord {
 }
 
 impl GuardRecord {
-    fn of(guard: &Guard) -> Self {
+    fn from_guard(guard: &Guard) -> Self {
         match guard {
-            Guard::Absent(key) => Self::Absent(KeyRecord::of(key)),
-            Guard::Present(key) => Self::Present(KeyRecord::of(key)),
-            Guard::Version(key, version) => Self::Version(KeyRecord::of(key), *version),
+            Guard::Absent(key) => Self::Absent(KeyRecord::from_key(key)),
+            Guard::Present(key) => Self::Present(KeyRecord::from_key(key)),
+            Guard::Version(key, version) => Self::Version(KeyRecord::from_key(key), *version),
             Guard::Term(term) => Self::Term(*term),
         }
     }
@@ -139,21 +139,23 @@ enum OpRecord {
 }
 
 impl OpRecord {
-    fn of(op: &Op, keys: &Keyring) -> Result<Self, CodecError> {
+    fn from_op(op: &Op, keys: &Keyring) -> Result<Self, CodecError> {
         Ok(match op {
             Op::Put(put) => Self::Put(PutRecord {
-                key: KeyRecord::of(&put.key),
+                key: KeyRecord::from_key(&put.key),
                 labels: pairs(&put.labels),
-                spec: SpecRecord::of(&put.key, &put.spec, keys)?,
+                spec: SpecRecord::from_spec(&put.key, &put.spec, keys)?,
                 status: match &put.status {
                     StatusChange::Keep => None,
-                    StatusChange::Set(status) => Some(SpecRecord::of(&put.key, status, keys)?),
+                    StatusChange::Set(status) => Some(SpecRecord::from_spec(&put.key, status, keys)?),
                 },
-                owner: put.owner.as_ref().map(KeyRecord::of),
+                owner: put.owner.as_ref().map(KeyRecord::from_key),
                 times: put.times.map(|(created, modified)| (created.into(), modified.into())),
             }),
-            Op::PutStatus { key, status } => Self::PutStatus(KeyRecord::of(key), SpecRecord::of(key, status, keys)?),
-            Op::Delete(key) => Self::Delete(KeyRecord::of(key)),
+            Op::PutStatus { key, status } => {
+                Self::PutStatus(KeyRecord::from_key(key), SpecRecord::from_spec(key, status, keys)?)
+            }
+            Op::Delete(key) => Self::Delete(KeyRecord::from_key(key)),
         })
     }
 
@@ -200,10 +202,10 @@ pub(crate) struct TxnRecord {
 
 impl TxnRecord {
     /// Encodes a transaction; secrets are sealed.
-    pub(crate) fn of(txn: &Txn, keys: &Keyring) -> Result<Self, CodecError> {
+    pub(crate) fn from_txn(txn: &Txn, keys: &Keyring) -> Result<Self, CodecError> {
         Ok(Self {
-            guards: txn.guards.iter().map(GuardRecord::of).collect(),
-            ops: txn.ops.iter().map(|op| OpRecord::of(op, keys)).collect::<Result<_, _>>()?,
+            guards: txn.guards.iter().map(GuardRecord::from_guard).collect(),
+            ops: txn.ops.iter().map(|op| OpRecord::from_op(op, keys)).collect::<Result<_, _>>()?,
             author: txn.author.as_deref().map(str::to_owned),
         })
     }
@@ -219,7 +221,7 @@ impl TxnRecord {
 
 /// Encodes a transaction; secrets are sealed.
 pub(crate) fn encode_txn(txn: &Txn, keys: &Keyring) -> Result<Vec<u8>, CodecError> {
-    codec::encode(&TxnRecord::of(txn, keys)?)
+    codec::encode(&TxnRecord::from_txn(txn, keys)?)
 }
 
 /// Decodes a transaction.
@@ -242,18 +244,18 @@ pub(crate) struct ResourceRecord {
 
 impl ResourceRecord {
     /// Encodes a resource; a secret is sealed.
-    pub(crate) fn of(resource: &Resource, keys: &Keyring) -> Result<Self, CodecError> {
+    pub(crate) fn from_resource(resource: &Resource, keys: &Keyring) -> Result<Self, CodecError> {
         Ok(Self {
-            key: KeyRecord::of(&resource.key),
+            key: KeyRecord::from_key(&resource.key),
             labels: pairs(&resource.meta.labels),
             created: resource.meta.creation_time.into(),
             modified: resource.meta.modification_time.into(),
             version: resource.meta.version,
-            owner: resource.meta.owner.as_ref().map(KeyRecord::of),
-            spec: SpecRecord::of(&resource.key, &resource.spec, keys)?,
+            owner: resource.meta.owner.as_ref().map(KeyRecord::from_key),
+            spec: SpecRecord::from_spec(&resource.key, &resource.spec, keys)?,
             status: match &resource.status {
                 None => None,
-                Some(status) => Some(SpecRecord::of(&resource.key, status, keys)?),
+                Some(status) => Some(SpecRecord::from_spec(&resource.key, status, keys)?),
             },
         })
     }

@@ -124,7 +124,7 @@ impl RaftStore {
     /// Receives a report and answers with the own one.
     pub(crate) fn answer_report(&self, told: &[u8]) -> Reply {
         if self.status().role == Role::Stopped {
-            return Reply::Refused(self.fault());
+            return Reply::Refused(self.stop_reason());
         }
         match serde_json::from_slice::<ReplicaReport>(told) {
             Ok(report) => self.receive(report),

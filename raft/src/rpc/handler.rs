@@ -24,7 +24,7 @@ impl RaftStore {
             Request::Append { vote, previous, entries, committed } => {
                 let rpc = append_request(vote, previous, entries, committed);
                 let response = self.raft().append_entries(rpc).await.map_err(|e| stopped(&e))?;
-                Ok(Reply::Append(AppendReply::of(&response)))
+                Ok(Reply::Append(AppendReply::from_response(&response)))
             }
             Request::Vote { vote: of, last } => {
                 let rpc = VoteRequest { vote: vote(of), last_log_id: last.map(log_id) };
@@ -71,7 +71,7 @@ impl RaftStore {
                 self.log_author(author.as_deref(), batch.revision);
                 Reply::Committed(batch.revision.0)
             }
-            Ok(Err(failure)) => Reply::Guard(GuardFailureRecord::of(&failure)),
+            Ok(Err(failure)) => Reply::Guard(GuardFailureRecord::from_failure(&failure)),
             Err(error) => Reply::propose_error(error),
         }
     }

@@ -176,13 +176,15 @@ pub(crate) enum GuardFailureRecord {
 }
 
 impl GuardFailureRecord {
-    pub(crate) fn of(failure: &GuardFailure) -> Self {
+    pub(crate) fn from_failure(failure: &GuardFailure) -> Self {
         match failure {
-            GuardFailure::Exists(key) => Self::Exists(KeyRecord::of(key)),
-            GuardFailure::Missing(key) => Self::Missing(KeyRecord::of(key)),
-            GuardFailure::Version { key, expected, found } => Self::Version(KeyRecord::of(key), *expected, *found),
+            GuardFailure::Exists(key) => Self::Exists(KeyRecord::from_key(key)),
+            GuardFailure::Missing(key) => Self::Missing(KeyRecord::from_key(key)),
+            GuardFailure::Version { key, expected, found } => {
+                Self::Version(KeyRecord::from_key(key), *expected, *found)
+            }
             GuardFailure::Term { expected, found } => Self::Term(*expected, *found),
-            GuardFailure::NoTarget(key) => Self::NoTarget(KeyRecord::of(key)),
+            GuardFailure::NoTarget(key) => Self::NoTarget(KeyRecord::from_key(key)),
         }
     }
 
@@ -240,7 +242,7 @@ pub(crate) fn append_request(
 }
 
 impl AppendReply {
-    pub(crate) fn of(response: &AppendEntriesResponse<ReplicaId>) -> Self {
+    pub(crate) fn from_response(response: &AppendEntriesResponse<ReplicaId>) -> Self {
         match response {
             AppendEntriesResponse::Success => Self::Success,
             AppendEntriesResponse::PartialSuccess(upto) => Self::Partial(upto.as_ref().map(log_id_record)),

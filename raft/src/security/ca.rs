@@ -77,7 +77,7 @@ impl CaCertificate {
     }
 
     /// Parses the output of [`Self::to_token`].
-    pub(crate) fn of_token(text: &str) -> Option<Self> {
+    pub(crate) fn from_token(text: &str) -> Option<Self> {
         let body = STANDARD.encode(URL_SAFE_NO_PAD.decode(text).ok()?);
         Self::parse(&format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n"))
     }
@@ -180,7 +180,7 @@ mod tests {
     fn a_ca_survives_encoding() {
         for authority in [CertificateAuthority::generate().unwrap(), CertificateAuthority::successor().unwrap()] {
             assert!(CertificateAuthority::parse(authority.root().pem(), authority.key()).unwrap() == authority);
-            let pinned = CaCertificate::of_token(&authority.root().to_token()).unwrap();
+            let pinned = CaCertificate::from_token(&authority.root().to_token()).unwrap();
             assert_eq!(pinned.fingerprint(), authority.fingerprint());
             assert!(CertificateAuthority::parse(authority.root().pem(), "no key").is_none());
         }

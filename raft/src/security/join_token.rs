@@ -28,7 +28,7 @@ impl JoinToken {
         if prefix != TOKEN_PREFIX || parts.next().is_some() {
             return None;
         }
-        Some(Self { authority: CaCertificate::of_token(authority)?, secret: BASE64.decode(secret).ok()? })
+        Some(Self { authority: CaCertificate::from_token(authority)?, secret: BASE64.decode(secret).ok()? })
     }
 
     /// TLS for the first call of a new replica. It trusts only the CA in the token.

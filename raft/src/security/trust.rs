@@ -82,7 +82,7 @@ impl Pki {
     ///
     /// Whoever sees the CA certificate can guess texts until one gives its key. Hashing slowly makes every guess
     /// expensive; this call takes as long and must not run on an async thread.
-    pub(crate) fn of_shared_secret(text: &str) -> Result<Self, rcgen::Error> {
+    pub(crate) fn from_shared_secret(text: &str) -> Result<Self, rcgen::Error> {
         let mut key = [0; 32];
         pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, SECRET_ROUNDS, SECRET_SALT, text.as_bytes(), &mut key);
         let derived = |purpose: &[u8]| Sha256::new().chain_update(purpose).chain_update(key).finalize();

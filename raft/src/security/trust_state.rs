@@ -42,7 +42,7 @@ pub(super) struct JoinSecret {
 impl JoinSecret {
     /// Derives the secret of a generation from the key of the CA. So all replicas get the same secret, even
     /// if another leader continues the rotation.
-    fn of(authority: &CertificateAuthority, generation: u64) -> Self {
+    fn derive(authority: &CertificateAuthority, generation: u64) -> Self {
         let digest = Sha256::digest(format!("kuma-cp join secret {generation}\n{}", authority.key()));
         Self { generation, bytes: digest.into() }
     }
@@ -105,7 +105,7 @@ impl PkiState {
                     _ => return Err("the new certificate authority is not known".to_owned()),
                 };
                 let newer = *generation > self.secret.generation;
-                let secret = if newer { JoinSecret::of(&shows.current, *generation) } else { self.secret };
+                let secret = if newer { JoinSecret::derive(&shows.current, *generation) } else { self.secret };
                 Ok(Self { secret, ..shows })
             }
             CaRotationStep::DropOld { authority } if *authority == shown => {

@@ -135,7 +135,7 @@ pub(crate) async fn open(
         let answer = move |raft| async move { would_vote(&raft, lease, last).await };
         async move { network.ask(id, other, answer).await.unwrap_or(false) }
     };
-    tokio::spawn(campaign_on_silence(raft.clone(), ElectionTimeouts::of(&settings), ask));
+    tokio::spawn(campaign_on_silence(raft.clone(), ElectionTimeouts::from_settings(&settings), ask));
     tokio::spawn(reelection::campaign_when_deposed(raft.clone(), granted, lease, || false));
     let watches = leadership::start(&raft, &settings, notifier);
     Ok((raft, feed, watches))

@@ -154,7 +154,7 @@ fn value_of(resource: &Resource) -> Option<u64> {
 fn digest(state: &State) -> u64 {
     let mut hash = Xxh3::new();
     for resource in state.iter() {
-        let record = ResourceRecord::of(resource, &Keyring::default()).expect("no secret");
+        let record = ResourceRecord::from_resource(resource, &Keyring::default()).expect("no secret");
         hash.update(&codec::encode(&record).expect("small"));
     }
     hash.digest()

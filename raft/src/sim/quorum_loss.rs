@@ -54,7 +54,7 @@ fn running(group: &Group, wanted: ReplicaId) -> Running {
 }
 
 async fn write(running: &Running) -> Result<Outcome, ProposeError> {
-    let spec = Spec::of(serde_json::json!({ "config": "1" })).expect("JSON");
+    let spec = Spec::from_typed(serde_json::json!({ "config": "1" })).expect("JSON");
     let txn = Txn::new().put(Key::global(registry::CONFIG, "c"), Labels::new(), spec);
     let (reply, outcome) = oneshot::channel();
     let bytes = encode_txn(&txn, &Keyring::generate()).expect("small");

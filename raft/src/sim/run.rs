@@ -112,7 +112,7 @@ async fn client(group: Group, seed: u64, stop: Arc<AtomicBool>, values: Arc<Atom
 async fn write(group: &Group, at: usize, name: u8, guarded: bool, values: &AtomicU64) -> bool {
     let value = values.fetch_add(1, Ordering::Relaxed);
     let key = Key::global(registry::CONFIG, &format!("c{name}"));
-    let spec = Spec::of(serde_json::json!({ "config": format!("{value:08}") })).expect("JSON");
+    let spec = Spec::from_typed(serde_json::json!({ "config": format!("{value:08}") })).expect("JSON");
     let txn = |state: &store::State| {
         let txn = Txn::new().put(key.clone(), Labels::new(), spec);
         match state.get(&key) {

@@ -82,7 +82,7 @@ impl DataDir {
             path.parent().map(sync_dir);
             [path.join("replica"), dir.pki(), dir.log(), dir.snapshots()].iter().try_for_each(|entry| dir.remove(entry))
         };
-        clear().map_err(|error| OpenError::of(path, path, error))?;
+        clear().map_err(|error| OpenError::from_io(path, path, error))?;
         Ok(Self { identity: None, ..dir })
     }
 
@@ -95,7 +95,7 @@ impl DataDir {
 
     /// Stores that a replica starts here, so that no import replaces its data.
     pub(crate) fn into_served(self) -> Result<Self, OpenError> {
-        self.remove(&self.imported()).map_err(|error| OpenError::of(&self.path, &self.imported(), error))?;
+        self.remove(&self.imported()).map_err(|error| OpenError::from_io(&self.path, &self.imported(), error))?;
         Ok(self)
     }
 
@@ -114,7 +114,7 @@ impl DataDir {
     fn lock(path: &Path) -> Result<Self, OpenError> {
         let fail = |file: &Path| {
             let file = file.to_owned();
-            move |error| OpenError::of(path, &file, error)
+            move |error| OpenError::from_io(path, &file, error)
         };
         // It contains keys and secrets.
         private_files::create_dir(path).map_err(fail(path))?;
@@ -166,7 +166,7 @@ impl DataDir {
     fn save(&self, identity: &Identity) -> Result<(), OpenError> {
         let path = self.path.join("replica");
         let written = codec::encode(identity).map_err(invalid).and_then(|bytes| write_private(&path, &bytes));
-        written.map_err(|e| OpenError::of(&self.path, &path, e))
+        written.map_err(|e| OpenError::from_io(&self.path, &path, e))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -251,7 +251,7 @@ fn lock_file(lock: &File, path: &Path, lock_path: &Path) -> Result<(), OpenError
                 std::thread::sleep(Duration::from_millis(10));
             }
             Err(TryLockError::WouldBlock) => return Err(OpenError::Locked { path: path.to_owned() }),
-            Err(TryLockError::Error(error)) => return Err(OpenError::of(path, lock_path, error)),
+            Err(TryLockError::Error(error)) => return Err(OpenError::from_io(path, lock_path, error)),
         }
     }
 }

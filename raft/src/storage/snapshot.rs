@@ -161,7 +161,7 @@ fn write_contents(to: impl Write, meta: &SnapshotMeta, state: &State, keys: &Key
     };
     write_frame(&mut out, &header)?;
     for resource in state.iter() {
-        write_frame(&mut out, &ResourceRecord::of(resource, keys).map_err(invalid)?)?;
+        write_frame(&mut out, &ResourceRecord::from_resource(resource, keys).map_err(invalid)?)?;
     }
     let digest = out.hash.digest().to_le_bytes();
     out.inner.write_all(&digest)?;
@@ -270,7 +270,7 @@ mod tests {
         let mut state = State::new();
         for n in 0..count {
             let key = Key::new(registry::SECRET, "default", &format!("s{n}"));
-            let spec = Spec::of(serde_json::json!({"data": "aHVzaA=="})).unwrap();
+            let spec = Spec::from_typed(serde_json::json!({"data": "aHVzaA=="})).unwrap();
             state.apply(&Txn::new().put(key, Labels::new(), spec), Timestamp::UNIX_EPOCH, 1).unwrap();
         }
         let last_log_id = Some(log_id(LogIdRecord { term: 1, replica: 2, index: count }));

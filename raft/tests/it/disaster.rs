@@ -48,7 +48,7 @@ async fn a_backup_restores_everything_into_a_new_group() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_last_replica_of_a_group_recovers_and_others_join() {
-    let mut group = Group::of(3).await;
+    let mut group = Group::with_replicas(3).await;
     for n in 0..20 {
         commit(&group.replicas[1].0, put(config(&n.to_string()), number(n))).await;
     }

@@ -34,7 +34,7 @@ impl Store for Follower {
 }
 
 async fn open() -> (Follower, Group) {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let follower = group.follower().await.clone();
     (Follower(follower), group)
 }
@@ -51,7 +51,7 @@ fn random_histories_agree_with_the_model() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_replica_has_the_same_state() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let mut last = store::Revision(0);
     for n in 0..30 {
         let (store, _) = &group.replicas[n % 3];
@@ -93,7 +93,7 @@ async fn a_new_leader_serves_when_the_old_one_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_whole_group_comes_back_after_a_restart() {
-    let mut group = Group::of(3).await;
+    let mut group = Group::with_replicas(3).await;
     let committed = commit(&group.replicas[1].0, put(config("c"), number(7))).await;
     let addresses: Vec<_> = group.replicas.iter().map(|(store, _)| store.address().parse().unwrap()).collect();
     let mut dirs = Vec::new();
@@ -133,7 +133,7 @@ async fn a_replica_that_joins_late_catches_up_from_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sixth_replica_reads_and_writes_but_does_not_vote() {
-    let mut group = Group::of(5).await;
+    let mut group = Group::with_replicas(5).await;
     let id = group.join().await;
     let (sixth, _) = &group.replicas[5];
     commit(sixth, put(config("c"), number(1))).await;
@@ -144,8 +144,8 @@ async fn the_sixth_replica_reads_and_writes_but_does_not_vote() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_anonymous_client_gets_nothing() {
-    let group = Group::of(1).await;
-    let other = Group::of(1).await;
+    let group = Group::with_replicas(1).await;
+    let other = Group::with_replicas(1).await;
     let dir = tempfile::tempdir().unwrap();
     // The right CA with the wrong secret.
     let (token, foreign) = (group.invitation().token, other.invitation().token);
@@ -166,7 +166,7 @@ async fn an_anonymous_client_gets_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_does_not_wait_for_an_election_timeout() {
     // With these settings no replica starts an election by itself.
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     commit(&group.replicas[0].0, put(config("c"), number(1))).await;
     let target = group.follower().await;
     let start = Instant::now();
@@ -180,7 +180,7 @@ async fn leadership_transfer_does_not_wait_for_an_election_timeout() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_cannot_be_removed_but_a_follower_can() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let leader = group.leader().await;
     let follower = group.follower().await;
     let error = follower.remove(leader.status().id).await.unwrap_err();
@@ -195,7 +195,7 @@ async fn a_leader_cannot_be_removed_but_a_follower_can() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_key_seals_on_every_replica() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     commit(&group.replicas[0].0, put(secret("m", "old"), number(1))).await;
     group.follower().await.rotate_key().await.unwrap();
     for (n, (store, dir)) in group.replicas.iter().enumerate() {
@@ -225,7 +225,7 @@ async fn a_minority_serves_only_local_reads() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guard_holds_across_replicas() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let (first, _) = &group.replicas[0];
     let version = commit(first, put(config("c"), number(1))).await.revision;
     commit(&group.replicas[1].0, put(config("c"), number(2)).require_version(config("c"), version.0)).await;
@@ -236,7 +236,7 @@ async fn a_guard_holds_across_replicas() {
 /// The new leader needs all entries, so writes wait during the transfer. Every writer gets a clear answer.
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_works_during_writes() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let stop = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false));
     let writers: Vec<_> = (0..6)
         .map(|n| {

@@ -50,7 +50,7 @@ fn impatient(dir: &Path) -> RaftSettings {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_committed_write_is_acknowledged_before_it_is_applied_here() {
-    let mut group = Group::of(2).await;
+    let mut group = Group::with_replicas(2).await;
     let listen = free_addresses(1)[0];
     let (address, gate) = gate(listen).await;
     let dir = tempfile::tempdir().unwrap();

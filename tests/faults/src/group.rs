@@ -62,7 +62,7 @@ pub(crate) struct Group {
 
 impl Group {
     /// A founder and two that joined it, on these wires; their clocks can be set by this library.
-    pub(crate) async fn of_three(wires: Wires, library: Result<PathBuf, String>) -> Result<Self> {
+    pub(crate) async fn start_three(wires: Wires, library: Result<PathBuf, String>) -> Result<Self> {
         let mut group = Self {
             sandbox: Arc::new(Sandbox::new().await?),
             replicas: Replicas::default(),

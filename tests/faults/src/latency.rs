@@ -55,7 +55,7 @@ pub struct Felt {
 
 impl Felt {
     /// The operations that began within a span of the history, in nanoseconds since it began.
-    pub(crate) fn of(fault: String, history: &[Operation], (from, to): (u64, u64)) -> Self {
+    pub(crate) fn from_history(fault: String, history: &[Operation], (from, to): (u64, u64)) -> Self {
         let (mut writes, mut reads) = (Waits::default(), Waits::default());
         for operation in history.iter().filter(|operation| (from..to).contains(&operation.begin)) {
             match operation.asked {
@@ -117,7 +117,7 @@ mod tests {
         };
         let read = Operation { asked: Asked::Read { consistent: true }, ..write(20, 21, Told::Read(None)) };
         let history = [write(1, 5, Told::Unknown), write(10, 5000, Told::Refused), write(11, 41, Told::Unknown), read];
-        let felt = Felt::of("Fault".to_owned(), &history, (ms(10), ms(30)));
+        let felt = Felt::from_history("Fault".to_owned(), &history, (ms(10), ms(30)));
         let histogram = [0, 1, 0, 0, 0, 0, 1, 0];
         let longest = Duration::from_millis(4990);
         assert_eq!(felt.writes, Waits { histogram, longest, refused: 1, unknown: 1 });

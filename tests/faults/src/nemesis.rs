@@ -36,7 +36,7 @@ pub async fn run(plan: Plan) -> Result<Report> {
         true => clock::library(),
         false => Err("no clock is set in this run".to_owned()),
     };
-    let mut group = Group::of_three(wires, library).await?;
+    let mut group = Group::start_three(wires, library).await?;
     let traffic = Traffic::start(&mut group).await?;
     let clients = Clients::start(&group.addresses, plan.seed)?;
     let mut nemesis = Nemesis { rng: StdRng::seed_from_u64(plan.seed), writes: plan.writes };
@@ -58,7 +58,7 @@ pub async fn run(plan: Plan) -> Result<Report> {
     }
     let history = clients.finish().await?.operations();
     let (calls, failed_calls) = traffic.finish().await?;
-    let felt = spans.into_iter().map(|(fault, span)| Felt::of(fault, &history, span)).collect();
+    let felt = spans.into_iter().map(|(fault, span)| Felt::from_history(fault, &history, span)).collect();
     Ok(report(&history, Report { felt, calls, failed_calls, skipped, ..Report::default() }))
 }
 

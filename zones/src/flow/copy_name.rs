@@ -76,7 +76,7 @@ pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyN
 /// If a resource there has this name in zones, or one of the global control plane would get it.
 pub fn check_other_meshes(key: &Key, labels: &Labels, state: &State) -> Result<(), BadCopyName> {
     let display_name = labels.get(DISPLAY_NAME).map_or(&*key.name, String::as_str);
-    let mut others = state.of_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);
+    let mut others = state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);
     let needs_name = |mesh: &&str| {
         *key.name == synced_name(mesh, display_name, &[]) || state.get(&Key::new(key.kind, mesh, &key.name)).is_some()
     };

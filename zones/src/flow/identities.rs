@@ -17,19 +17,21 @@ const UNNAMED_ZONE: &str = "default";
 /// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of one that has not
 /// joined yet. `exists` tells whether there is a Mesh or a Zone of a name.
 pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(Kind, &str) -> bool) -> Violations {
-    let mut faults = Violations::new();
-    let Some(service) = spec.get::<MeshService>() else { return faults };
+    let mut violations = Violations::new();
+    let Some(service) = spec.get::<MeshService>() else { return violations };
     let len: usize = service.identities.iter().map(|identity| IDENTITY_LEN + identity.value.len()).sum();
     if len * service.ports.len().max(1) > LEN_MAX {
-        faults.add("spec.identities", format!("must not be longer than {LEN_MAX} bytes, counted once for each port"));
+        violations
+            .add("spec.identities", format!("must not be longer than {LEN_MAX} bytes, counted once for each port"));
     }
     let is_foreign = |other: &&str| *other != zone && (*other != UNNAMED_ZONE || exists(ZONE, other));
     for id in service.identities.iter().filter_map(|identity| SpiffeId::parse(&identity.value).ok()) {
         if let Some(other) = zone_of_domain(id.trust_domain(), mesh, &exists).filter(is_foreign) {
-            faults.add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {other:?}"));
+            violations
+                .add("spec.identities", format!("must not contain {id}: its trust domain is that of zone {other:?}"));
         }
     }
-    faults
+    violations
 }
 
 /// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`. Those of other meshes count too, because meshes can trust

@@ -20,7 +20,7 @@ pub use direction::{Direction, flows, kinds};
 pub use identities::check_identities;
 pub(crate) use origin::is_of_global;
 pub use origin::zone_of;
-pub use private::stays;
+pub use private::is_private;
 pub use receive::{Refused, from_global, from_zone, is_governed_by_global, is_governed_by_zone, looks_like_zone};
 pub use resource_copy::ResourceCopy;
 pub use secrets::SecretReferences;

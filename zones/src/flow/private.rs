@@ -12,7 +12,7 @@ const USER_TOKENS: &str = "user-token-";
 const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
 
 /// Whether the resource never leaves its control plane, although its kind flows.
-pub fn stays(key: &Key) -> bool {
+pub fn is_private(key: &Key) -> bool {
     if key.kind == registry::CONFIG {
         return !SHARED_CONFIGS.contains(&&*key.name);
     }

@@ -6,7 +6,7 @@ use model::{Document, KdsFlags, Kind, Labels, Resource, Scope, Violations, names
 
 use super::copy_name::{BadCopyName, check_copy_name};
 use super::direction::{Direction, flows};
-use super::private::stays;
+use super::private::is_private;
 use super::resource_copy::ResourceCopy;
 
 /// Why a copy is not taken. The receiver keeps what it has.
@@ -41,7 +41,7 @@ pub enum Refused {
 /// Whether a resource of a zone is governed by the global control plane, so that it goes when it is gone there.
 pub fn is_governed_by_global(resource: &Resource) -> bool {
     let kind = resource.key.kind;
-    if !flows(kind, Direction::ToZone) || stays(&resource.key) {
+    if !flows(kind, Direction::ToZone) || is_private(&resource.key) {
         return false;
     }
     // A zone cannot write these, or could not once it was federated.
@@ -62,7 +62,7 @@ pub fn is_governed_by_zone(resource: &Resource, zone: &str) -> bool {
 /// [`Refused`]; the zone keeps what it has.
 pub fn from_global(copy: &ResourceCopy, stored: Option<&Resource>) -> Result<(), Refused> {
     let kind = copy.key.kind;
-    if !flows(kind, Direction::ToZone) || stays(&copy.key) {
+    if !flows(kind, Direction::ToZone) || is_private(&copy.key) {
         return Err(Refused::Foreign(kind));
     }
     // The zone had an identifier of its own before it was federated.
@@ -110,25 +110,26 @@ fn taken_by(stored: &Resource) -> Refused {
 /// into paths of Kubernetes' API.
 fn check_texts(copy: &ResourceCopy) -> Violations {
     let ResourceCopy { key, labels: given, .. } = copy;
-    let mut faults = names::check_name(&key.name);
+    let mut violations = names::check_name(&key.name);
     if key.kind.scope == Scope::Mesh {
-        faults.append(names::check_mesh(&key.mesh));
+        violations.append(names::check_mesh(&key.mesh));
     } else if !key.mesh.is_empty() {
-        faults.add("mesh", "must be empty");
+        violations.add("mesh", "must be empty");
     }
     let namespace = given.get(NAMESPACE).filter(|namespace| !namespace.is_empty());
     for message in namespace.map(|namespace| names::dns_1123_label(namespace)).unwrap_or_default() {
-        faults.add(format!("labels[{NAMESPACE:?}]"), message);
+        violations.add(format!("labels[{NAMESPACE:?}]"), message);
     }
     // On Kubernetes these are annotations, which may be longer.
     let is_label = |key: &String| key != NAMESPACE && !KEPT_AS_ANNOTATIONS.contains(&key.as_str());
     let own: Labels = given.iter().filter(|(key, _)| is_label(key)).map(|(k, v)| (k.clone(), v.clone())).collect();
-    faults.append(labels::check_syntax(&own));
-    faults.append(labels::check_size(&own));
+    violations.append(labels::check_syntax(&own));
+    violations.append(labels::check_size(&own));
     for (key, _) in given.iter().filter(|(key, value)| !is_label(key) && value.len() > names::DNS_NAME_LEN_MAX) {
-        faults.add(format!("labels[{key:?}]"), format!("must be no more than {} characters", names::DNS_NAME_LEN_MAX));
+        violations
+            .add(format!("labels[{key:?}]"), format!("must be no more than {} characters", names::DNS_NAME_LEN_MAX));
     }
-    faults
+    violations
 }
 
 /// Another of the `zones` whose resources could have the name of this copy: the hash in it does not tell where the name of

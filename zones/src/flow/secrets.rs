@@ -20,7 +20,7 @@ pub struct SecretReferences(OrdMap<Key, i64>);
 
 impl SecretReferences {
     /// Those of these resources.
-    pub fn of<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
+    pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut references = Self::default();
         resources.into_iter().for_each(|resource| references.count(Some(resource), 1));
         references

@@ -40,10 +40,10 @@ fn credentials_of_one_control_plane_stay() {
 }
 
 #[test]
-fn of_keys_that_sign_tokens_zones_get_the_public_half() {
+fn zones_get_the_public_half_of_signing_keys() {
     let key = identity::RsaPrivateKey::generate().unwrap();
     let secret = |kind, name| {
-        let spec = Spec::of(model::kinds::secret::Secret::new(key.to_pem().unwrap())).unwrap();
+        let spec = Spec::from_typed(model::kinds::secret::Secret::new(key.to_pem().unwrap())).unwrap();
         Resource { spec, ..resource(kind, name, &[], json!({})) }
     };
     let received = |resource: &Resource, zone: &ZonePeer| {
@@ -79,7 +79,7 @@ fn a_zone_gets_the_secrets_that_it_needs() {
         external("mail", &[(ORIGIN, "zone"), (ZONE, "west")], "of-west"),
         external("kept", &[(KDS_SYNC, "disabled")], "of-nobody"),
     ];
-    let zone = ZonePeer { secrets: SecretReferences::of(&resources), ..ZonePeer::new("east") };
+    let zone = ZonePeer { secrets: SecretReferences::from_resources(&resources), ..ZonePeer::new("east") };
     let goes = |kind, name, labels| to_zone(&resource(kind, name, labels, json!({})), &zone).is_some();
     for (name, expected) in [
         ("of-global", true),
@@ -125,7 +125,7 @@ fn producer(kind: Kind, to: Value) -> Resource {
 }
 
 #[test]
-fn of_the_policies_of_a_zone_those_of_producers_reach_the_others() {
+fn producer_policies_of_a_zone_reach_other_zones() {
     let conf = json!({"default": {"connectionTimeout": "9s"}});
     let policy = producer(registry::MESH_TIMEOUT, conf.clone());
     assert!(sent(&policy, "west") && !sent(&policy, "east"));
@@ -211,7 +211,7 @@ fn copies_have_the_names_and_labels_of_kuma() {
 
 #[test]
 fn the_status_of_a_dataplane_stays_in_its_zone() {
-    let status = Spec::of(model::kinds::dataplane::Registration::default()).ok();
+    let status = Spec::from_typed(model::kinds::dataplane::Registration::default()).ok();
     let dataplane = Resource { status, ..resource(registry::DATAPLANE, "web", &[], json!({})) };
     assert_eq!(to_global(&dataplane, &ZoneIdentity::new("east")).unwrap().status, None);
 }
@@ -298,7 +298,7 @@ fn a_zone_sends_names_and_labels_as_users_may_write_them() {
         let name = copy.key.clone();
         let found = match from_zone(copy, "us", None) {
             Ok(_) => None,
-            Err(Refused::Invalid(faults)) => Some(faults.0[0].field.clone()),
+            Err(Refused::Invalid(violations)) => Some(violations.0[0].field.clone()),
             Err(other) => panic!("{name:?}: {other}"),
         };
         assert_eq!(found.as_deref(), field, "{name:?}");
@@ -370,7 +370,7 @@ proptest! {
     /// Following changes gives what a look at everything gives, and undoing them gives what was before.
     #[test]
     fn references_follow_changes(states in proptest::collection::vec([any_external(), any_external()], 2..9)) {
-        let of = |state: &[Option<Resource>; 2]| SecretReferences::of(state.iter().flatten());
+        let of = |state: &[Option<Resource>; 2]| SecretReferences::from_resources(state.iter().flatten());
         let changes: Vec<_> = states.windows(2).flat_map(|pair| (0..2).map(move |place| Change {
             key: Key::new(registry::MESH_EXTERNAL_SERVICE, "default", "x"),
             before: pair[0][place].clone().map(Arc::new),
@@ -391,7 +391,7 @@ proptest! {
         if let Some(copy) = to_zone(&resource, &ZonePeer::new("east")) {
             let needed = if is_foreign { KdsFlags::SYNCED_ACROSS_ZONES } else { KdsFlags::GLOBAL_TO_ZONE };
             prop_assert!(kind.kds.has(needed));
-            prop_assert!(!stays(&resource.key) && resource.label(KDS_SYNC) != Some("disabled"));
+            prop_assert!(!is_private(&resource.key) && resource.label(KDS_SYNC) != Some("disabled"));
             prop_assert!(!is_foreign || zone_of(&resource) != "east");
             prop_assert_eq!(copy.labels[ORIGIN].as_str(), "global");
             let is_secret = [registry::SECRET, registry::GLOBAL_SECRET].contains(&kind);

@@ -45,7 +45,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
     let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
         // They change often, and other zones call the ingress.
-        Some(status) => Spec::of(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),
+        Some(status) => Spec::from_typed(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),
         None => resource.status.clone().filter(|_| kind.has_status),
     };
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
@@ -73,5 +73,5 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
 fn without_heartbeats(insight: &Resource) -> Option<Spec> {
     let mut insight = insight.spec::<DataplaneInsight>()?.clone();
     insight.subscriptions.iter_mut().for_each(|subscription| subscription.generation = 0);
-    Spec::of(insight).ok()
+    Spec::from_typed(insight).ok()
 }

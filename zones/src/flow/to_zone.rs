@@ -12,7 +12,7 @@ use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC, copy_name};
 use super::origin::{is_kept_back, is_of_global, zone_of};
-use super::private::stays;
+use super::private::is_private;
 use super::producer_policy::for_other_zones;
 use super::resource_copy::ResourceCopy;
 use super::secrets::{SecretReferences, is_secret};
@@ -90,7 +90,7 @@ impl ZonePeer {
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
         let is_for_zone_tokens = kind == registry::GLOBAL_SECRET && resource.key.name.starts_with(ZONE_TOKENS);
-        if is_kept_back(resource) || stays(&resource.key) || is_for_zone_tokens {
+        if is_kept_back(resource) || is_private(&resource.key) || is_for_zone_tokens {
             return false;
         }
         if is_of_global(resource) {
@@ -145,8 +145,8 @@ fn is_signing_key(key: &Key, keys_of_dataplanes: SigningKeys) -> bool {
 
 /// A secret with the public half of its key. `None` when it holds no key: then it stays, whatever it is.
 fn public_half(spec: &Spec) -> Option<Spec> {
-    let public = RsaPublicKey::of_private(spec.get::<Secret>()?.bytes()).ok()?;
-    Spec::of(Secret::new(public.to_pem())).ok()
+    let public = RsaPublicKey::from_private(spec.get::<Secret>()?.bytes()).ok()?;
+    Spec::from_typed(Secret::new(public.to_pem())).ok()
 }
 
 fn selects_multi_zone_services(resource: &Resource) -> bool {

@@ -177,7 +177,7 @@ impl ConnectedZones {
             && !self.is_linked(zone)
         {
             let streams = self.admin_streams.lock().unwrap_or_else(PoisonError::into_inner);
-            let stream = streams.get(&(zone.into(), AdminStream::of(page)));
+            let stream = streams.get(&(zone.into(), AdminStream::for_page(page)));
             if let Some(questions) = stream.filter(|questions| !questions.is_closed()) {
                 return Some(questions.clone());
             }

@@ -15,7 +15,7 @@ use store::{CommitError, KindFilter, State, Store, Txn};
 
 use super::subscription::Subscription;
 pub use gone_instances::{GlobalInstances, GoneInstances, LiveInstances};
-pub(super) use holder::{Holder, has_link, is_held_elsewhere, of_connection, of_resources};
+pub(super) use holder::{Holder, connection_holder, has_link, is_held_elsewhere, resource_holder};
 pub(super) use open_entry::OpenEntry;
 
 /// How often a write is tried again when somebody else wrote the insight meanwhile.
@@ -157,7 +157,7 @@ fn transaction(
     if state.get(&owner).is_some() {
         txn = txn.require_present(owner.clone());
     } else if missing == Missing::Create {
-        let spec = Spec::of(Zone { enabled: Some(true) })?;
+        let spec = Spec::from_typed(Zone { enabled: Some(true) })?;
         txn = txn.require_absent(owner.clone()).put(owner.clone(), Labels::new(), spec);
     } else {
         return Ok(None);
@@ -166,7 +166,7 @@ fn transaction(
     txn = txn.require_as_in(state, key.clone());
     let mut insight = state.spec::<ZoneInsight>(&key).cloned().unwrap_or_default();
     change(&mut insight);
-    Ok(Some(txn.put_owned(key, Labels::new(), Spec::of(insight)?, owner)))
+    Ok(Some(txn.put_owned(key, Labels::new(), Spec::from_typed(insight)?, owner)))
 }
 
 #[cfg(test)]

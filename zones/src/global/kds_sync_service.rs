@@ -113,7 +113,7 @@ impl KdsSyncService for SyncService {
     ) -> Result<Response<Self::ZoneToGlobalSyncStream>, Status> {
         let credential = zone_of_kuma(&self.context, &request)?;
         let sender = self.context.let_send(&credential.zone)?;
-        self.context.refuse_second(&credential.zone, insight::of_resources).await?;
+        self.context.refuse_second(&credential.zone, insight::resource_holder).await?;
         let entry = note_stream(&self.context, &credential, |streams| &mut streams.zone_to_global).await?;
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let taken = take_resources(Arc::clone(&self.context), credential, request.into_inner(), requests);
@@ -211,7 +211,7 @@ async fn take_resources(
     requests: mpsc::Sender<Result<DeltaDiscoveryRequest, Status>>,
 ) {
     let zone = credential.zone.as_str();
-    let inbox = Inbox::of_zone(Arc::clone(&context.store), zone, context.settings.zone_quota);
+    let inbox = Inbox::for_zone(Arc::clone(&context.store), zone, context.settings.zone_quota);
     let subscriber = Subscriber::new(zone, Direction::ToGlobal);
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));

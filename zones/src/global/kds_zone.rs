@@ -38,7 +38,7 @@ impl KdsZone {
     ) -> Result<Self, Status> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
         credential.confirm(&*context.store).await?;
-        context.refuse_second(zone, insight::of_connection).await?;
+        context.refuse_second(zone, insight::connection_holder).await?;
         let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version = server::limits::short_reason(&about.version.version));
         let token = credential.token.as_deref().and_then(|token| token_expiry(zone, token));
@@ -130,5 +130,5 @@ impl KdsZone {
 /// Replaces what is known to be refused of a kind.
 pub(super) fn replace_refused(refused: &mut Vec<RefusedResource>, kind: Kind, reason: Option<String>) {
     refused.retain(|refused| refused.kind != kind.name);
-    refused.extend(reason.map(|reason| RefusedResource::of_kind(kind, &reason)));
+    refused.extend(reason.map(|reason| RefusedResource::for_kind(kind, &reason)));
 }

@@ -54,7 +54,7 @@ impl ZoneLink for LinkService {
         credential.confirm(&*context.store).await?;
         // Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
-            context.refuse_second(&zone, insight::of_connection).await?;
+            context.refuse_second(&zone, insight::connection_holder).await?;
         }
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
@@ -103,7 +103,7 @@ impl LinkService {
         let entry =
             insight::connected(store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
         let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
-        let mut inbox = Inbox::of_zone(Arc::clone(store), zone, settings.zone_quota);
+        let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);
         let caller = Caller::new(&of_zone.store, credential.token.as_deref());
         inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
         let received = inbox.resumes_at().filter(|position| position.store == of_zone.store);

@@ -36,8 +36,8 @@ pub(crate) struct CountedAnswer {
 
 impl CountedAnswer {
     /// `None` if there is no memory for the piece.
-    fn append(&mut self, piece: &[u8], of_connection: &Arc<Semaphore>) -> Option<()> {
-        for (held, budget) in self.permits.iter_mut().zip([of_connection, &OF_ALL_ZONES]) {
+    fn append(&mut self, piece: &[u8], connection_budget: &Arc<Semaphore>) -> Option<()> {
+        for (held, budget) in self.permits.iter_mut().zip([connection_budget, &OF_ALL_ZONES]) {
             let permit = Arc::clone(budget).try_acquire_many_owned(piece.len().try_into().ok()?).ok()?;
             match held {
                 Some(held) => held.merge(permit),

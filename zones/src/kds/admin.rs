@@ -23,7 +23,7 @@ pub(crate) enum AdminStream {
 
 impl AdminStream {
     /// The stream for a page.
-    pub(crate) fn of(page: &Page) -> Self {
+    pub(crate) fn for_page(page: &Page) -> Self {
         match page {
             Page::ConfigDump(_) => Self::ConfigDumps,
             Page::Stats(_) => Self::Stats,

@@ -318,7 +318,7 @@ fn timeout(connect: &str) -> Value {
 }
 
 fn names(store: &Arc<dyn Store>, kind: Kind) -> Vec<String> {
-    store.snapshot().of_kind(kind).map(|resource| resource.key.name.to_string()).collect()
+    store.snapshot().list_kind(kind).map(|resource| resource.key.name.to_string()).collect()
 }
 
 fn response(kind: Kind, resources: usize, removed: usize) -> Response {

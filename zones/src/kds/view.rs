@@ -50,14 +50,14 @@ impl View {
     pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
         let revision = self.state.revision();
         if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
-            let sent = self.state.of_kind(kind).filter(|resource| self.receiver.may_get(resource));
+            let sent = self.state.list_kind(kind).filter(|resource| self.receiver.may_get(resource));
             self.state = State::restore(revision, sent.map(|kept| (**kept).clone())).into();
         }
     }
 
     /// Everything of a kind, as it is stored and as it is sent.
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&Resource, ResourceCopy)> {
-        self.state.of_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
+        self.state.list_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
     }
 
     /// The default MeshPassthrough is not sent. Kuma would merge it with the policies of users, and open what they close. Nor is the
@@ -88,7 +88,7 @@ impl View {
 
     /// The resources of a kind that may look different to the receiver.
     fn touched_since(&self, earlier: &Self, kind: Kind) -> BTreeSet<Key> {
-        let all = |state: &State| state.of_kind(kind).map(|resource| resource.key.clone()).collect::<Vec<_>>();
+        let all = |state: &State| state.list_kind(kind).map(|resource| resource.key.clone()).collect::<Vec<_>>();
         let batches = self.state.since(earlier.state.revision()).filter(|_| self.receiver.is_alike(&earlier.receiver));
         // A zone was enabled or disabled, or the changes are forgotten.
         let Some(batches) = batches else { return all(&earlier.state).into_iter().chain(all(&self.state)).collect() };

@@ -123,7 +123,7 @@ impl Inbox {
     }
 
     /// The inbox for a zone, with its quota.
-    pub(crate) fn of_zone(store: Arc<dyn Store>, zone: &str, max: Quota) -> Self {
+    pub(crate) fn for_zone(store: Arc<dyn Store>, zone: &str, max: Quota) -> Self {
         Self::new(store, Sender::Zone { name: zone.into() }).limited_to(max)
     }
 
@@ -242,7 +242,7 @@ impl Inbox {
         let state = self.store.snapshot();
         let key = |stored: &Arc<Resource>| self.sender.governs(stored).then(|| stored.key.clone());
         match kind {
-            Some(kind) => state.of_kind(kind).filter_map(key).collect(),
+            Some(kind) => state.list_kind(kind).filter_map(key).collect(),
             None => state.iter().filter_map(key).collect(),
         }
     }

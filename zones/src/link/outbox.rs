@@ -46,11 +46,11 @@ struct FullSync {
 }
 
 impl FullSync {
-    fn of(snapshot: &Snapshot, receiver: &Receiver) -> Self {
+    fn new(snapshot: &Snapshot, receiver: &Receiver) -> Self {
         // What refers to Secrets must not come before them.
         let others = snapshot.iter().filter(|resource| resource.key.kind != SECRET);
         let resources: Vec<_> =
-            snapshot.of_kind(SECRET).chain(others).filter(|resource| receiver.may_get(resource)).cloned().collect();
+            snapshot.list_kind(SECRET).chain(others).filter(|resource| receiver.may_get(resource)).cloned().collect();
         Self { revision: snapshot.revision(), resources: resources.into_iter() }
     }
 }
@@ -122,7 +122,7 @@ impl Outbox {
 
     fn send_all(&mut self, snapshot: &Snapshot) {
         self.receiver.look_at(snapshot);
-        self.full = Some(FullSync::of(snapshot, &self.receiver));
+        self.full = Some(FullSync::new(snapshot, &self.receiver));
     }
 
     fn next_of_full(&mut self) -> Option<proto::Changes> {

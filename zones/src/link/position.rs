@@ -131,7 +131,7 @@ impl ExchangeState {
         Ok(Put {
             key: Position::key(zone),
             labels: Labels::new(),
-            spec: Spec::of(Config { config: serde_json::to_string(self)? })?,
+            spec: Spec::from_typed(Config { config: serde_json::to_string(self)? })?,
             status: StatusChange::Keep,
             owner: zone.map(|zone| Key::global(ZONE, zone)),
             times: None,
@@ -169,7 +169,7 @@ pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
             let id = format!("{} {RULES}", config.config);
             return Ok(store.epoch().map_or_else(|| id.clone(), |epoch| format!("{id} {epoch}")));
         }
-        let spec = Spec::of(Config { config: Uuid::new_v4().to_string() })?;
+        let spec = Spec::from_typed(Config { config: Uuid::new_v4().to_string() })?;
         let txn = Txn::new().require_absent(key.clone()).put(key.clone(), Labels::new(), spec);
         match store.commit(txn).await {
             // Somebody else was faster, and it is applied here by now.

@@ -23,21 +23,21 @@ impl ZoneUsage {
     /// Counts these resources, and no others.
     pub(super) fn count<'a>(&mut self, stored: impl Iterator<Item = &'a Resource>) {
         if !self.quota.is_off() {
-            self.used = stored.map(QuotaUsage::of_stored).fold(QuotaUsage::default(), QuotaUsage::plus);
+            self.used = stored.map(QuotaUsage::for_resource).fold(QuotaUsage::default(), QuotaUsage::plus);
         }
     }
 
     /// Counts a deletion.
     pub(super) fn release(&mut self, stored: &Resource) {
-        self.used = self.used.minus(QuotaUsage::of_stored(stored));
+        self.used = self.used.minus(QuotaUsage::for_resource(stored));
     }
 
     /// Counts a copy in place of `stored`, if it fits.
     pub(super) fn replace(&mut self, stored: Option<&Resource>, copy: &ResourceCopy) -> Result<(), QuotaExceeded> {
         // A copy without a status keeps the stored one.
         let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
-        let after = QuotaUsage::of(&copy.labels, &copy.spec, status);
-        let before = stored.map(QuotaUsage::of_stored).unwrap_or_default();
+        let after = QuotaUsage::for_content(&copy.labels, &copy.spec, status);
+        let before = stored.map(QuotaUsage::for_resource).unwrap_or_default();
         let growth = after.minus(before);
         if let Err(exceeded) = self.quota.check(&self.zone, self.used, growth) {
             exceeded.record();

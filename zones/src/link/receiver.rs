@@ -45,12 +45,12 @@ impl Receiver {
     /// Learns what a state says of the receiver: which zones are disabled, which Secrets it needs, and which names are taken.
     pub(crate) fn look_at(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
-        let disabled = state.of_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
+        let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
-        let referring = REFERRING_KINDS.into_iter().flat_map(|kind| state.of_kind(kind));
-        peer.secrets = SecretReferences::of(referring.map(Arc::as_ref));
+        let referring = REFERRING_KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
+        peer.secrets = SecretReferences::from_resources(referring.map(Arc::as_ref));
         let kinds = registry::KINDS.iter().copied().filter(|kind| kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES));
-        let resources = kinds.flat_map(|kind| state.of_kind(kind));
+        let resources = kinds.flat_map(|kind| state.list_kind(kind));
         peer.names_of_global = resources.filter_map(|resource| peer.name_of_global(resource)).collect();
     }
 

@@ -41,7 +41,7 @@ impl RefusedResource {
     }
 
     /// Resources of a kind that were not taken, with one reason for all: KDS says no more.
-    pub(crate) fn of_kind(kind: Kind, reason: &str) -> Self {
+    pub(crate) fn for_kind(kind: Kind, reason: &str) -> Self {
         Self { kind: kind.name.to_owned(), reason: shortened(reason).to_owned(), ..Self::default() }
     }
 

@@ -47,7 +47,7 @@ impl Sender {
                 if stored.is_none() {
                     flow::check_other_meshes(&copy.key, &copy.labels, state)?;
                 }
-                let zones = || state.of_kind(ZONE).map(|zone| &*zone.key.name);
+                let zones = || state.list_kind(ZONE).map(|zone| &*zone.key.name);
                 let exists = |kind, name: &str| state.get(&Key::global(kind, name)).is_some();
                 flow::check_identities(&copy.key.mesh, &copy.spec, name, exists)
                     .into_result()

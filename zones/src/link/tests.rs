@@ -86,7 +86,7 @@ fn external(secret: &str) -> Value {
 }
 
 fn names(store: &Arc<dyn Store>, kind: Kind) -> Vec<String> {
-    store.snapshot().of_kind(kind).map(|resource| resource.key.name.to_string()).collect()
+    store.snapshot().list_kind(kind).map(|resource| resource.key.name.to_string()).collect()
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn what_a_zone_wrote_stays_its_own() {
 async fn an_invalid_resource_keeps_no_other_back() {
     let world = World::new().await;
     write(&world.global, MESH, "", "default", &[], json!({})).await;
-    let invalid = Spec::of(json!({"selector": 5})).unwrap();
+    let invalid = Spec::from_typed(json!({"selector": 5})).unwrap();
     let labels: Labels = [(ORIGIN.to_owned(), "global".to_owned())].into();
     let txn = Txn::new().put(Key::global(model::registry::HOSTNAME_GENERATOR, "bad"), labels, invalid);
     world.global.commit(txn).await.unwrap();
@@ -358,7 +358,7 @@ async fn only_one_connection_of_a_zone_stores_its_changes() {
     write(&world.zone, MESH_SERVICE, "default", "api", &[], json!({})).await;
     let mut outbox = Outbox::new(Arc::clone(&world.zone), id, receiver(), None);
     let message = outbox.next().await.unwrap();
-    assert!(world.global.snapshot().of_kind(CONFIG).next().is_none());
+    assert!(world.global.snapshot().list_kind(CONFIG).next().is_none());
     let mut inbox = Inbox::new(Arc::clone(&world.global), sender());
     inbox.receive(message).await.unwrap();
     let late = Inbox::new(Arc::clone(&world.global), sender());

@@ -10,7 +10,7 @@ use store::{State, Txn};
 pub(super) fn require_same_tokens(txn: Txn, state: &State, zone: &str) -> Txn {
     let member = JoinedMember::key("", zone);
     let txn = if state.get(&member).is_some() { txn.require_present(member) } else { txn };
-    let keys = state.of_kind(GLOBAL_SECRET).map(|secret| &secret.key).filter(|key| KeyRing::Zone.has(key));
+    let keys = state.list_kind(GLOBAL_SECRET).map(|secret| &secret.key).filter(|key| KeyRing::Zone.has(key));
     keys.cloned().chain(KeyRing::Zone.revocations()).fold(txn, |txn, key| txn.require_as_in(state, key))
 }
 

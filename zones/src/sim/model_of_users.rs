@@ -24,7 +24,7 @@ pub(super) struct Model {
 
 impl Model {
     /// What the store of the global control plane must hold.
-    pub(super) fn of_global(&self) -> BTreeMap<Written, String> {
+    pub(super) fn expected_in_global(&self) -> BTreeMap<Written, String> {
         self.written.clone()
     }
 
@@ -37,7 +37,7 @@ impl Model {
     }
 
     /// What the store of a zone must hold.
-    pub(super) fn of_zone(&self, zone: usize) -> BTreeMap<Written, String> {
+    pub(super) fn expected_in_zone(&self, zone: usize) -> BTreeMap<Written, String> {
         let is_there = |(author, kind, name): &Written| match author {
             None => *kind != SECRET || self.refers(name),
             Some(author) if *author == zone => true,
@@ -55,6 +55,6 @@ pub(super) fn seen(state: &State, zones: &[&str], own: Option<usize>) -> BTreeMa
         None => None,
     };
     let name = |resource: &Resource| resource.label(DISPLAY_NAME).unwrap_or(&resource.key.name).to_owned();
-    let of_kinds = KINDS.into_iter().flat_map(|kind| state.of_kind(kind));
+    let of_kinds = KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
     of_kinds.map(|r| ((author(r), r.key.kind, name(r)), r.spec.json().to_owned())).collect()
 }

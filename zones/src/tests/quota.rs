@@ -20,6 +20,7 @@ async fn what_was_refused_comes_when_there_is_room() {
         until(&global, "the first one comes", |state| state.count(MESH_SERVICE) == 1).await;
     }
     zone.commit(Txn::new().delete(Key::new(MESH_SERVICE, "default", "first"))).await.unwrap();
-    let has_second = |state: &State| state.of_kind(MESH_SERVICE).any(|service| service.key.name.starts_with("second"));
+    let has_second =
+        |state: &State| state.list_kind(MESH_SERVICE).any(|service| service.key.name.starts_with("second"));
     until(&global, "the second one comes", has_second).await;
 }

@@ -61,7 +61,7 @@ async fn a_zone_whose_global_instance_died_connects_to_another_one() {
         };
         write(&global, MESH, "", "default", json!({})).await;
         write(&global, ZONE, "", "east", json!({})).await;
-        let txn = Txn::new().put(ZoneInsight::key("east"), Labels::new(), Spec::of(insight).unwrap());
+        let txn = Txn::new().put(ZoneInsight::key("east"), Labels::new(), Spec::from_typed(insight).unwrap());
         global.commit(txn).await.unwrap();
         let address = serve(&global, &ConnectedZones::default(), protocol, ZoneAuthentication::None).await;
         let mut status = connect("east", &store(), &address, None);

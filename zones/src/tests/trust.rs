@@ -89,7 +89,7 @@ async fn with_a_zone_token_comes_only_the_public_half_of_keys() {
         connect("east", &zone, &address, Some(global.token("keys", SignedDuration::from_hours(1))));
         until(&zone, "the key comes", |state| state.count(SECRET) == 1).await;
         let secrets = zone.snapshot();
-        let received = secrets.of_kind(SECRET).next().unwrap();
+        let received = secrets.list_kind(SECRET).next().unwrap();
         assert_eq!(&*received.key.name, expected);
         let bytes = identity::token::secret_data(received).unwrap();
         assert_eq!(RsaPrivateKey::parse(&bytes).is_ok(), authentication == ZoneAuthentication::None);

@@ -108,7 +108,7 @@ pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW);
-    endpoint.connect_with_connector(connect).boxed().await.map_err(|error| ConnectFailure::of(&error))
+    endpoint.connect_with_connector(connect).boxed().await.map_err(|error| ConnectFailure::from_error(&error))
 }
 
 async fn tls(store: &dyn Store, trust: &GlobalTrust) -> Result<ClientConfig, DialError> {

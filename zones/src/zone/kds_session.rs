@@ -158,7 +158,9 @@ impl<'a> Session<'a> {
             let Exchanged::Answered(Answered { kind, refused }) = exchanged else { return };
             status.send_modify(|status| {
                 status.refused.retain(|known| known.kind != kind.name);
-                status.refused.extend(refused.iter().map(|reason| crate::link::RefusedResource::of_kind(kind, reason)));
+                status
+                    .refused
+                    .extend(refused.iter().map(|reason| crate::link::RefusedResource::for_kind(kind, reason)));
             });
             if let Some(reason) = refused {
                 tracing::warn!(%kind, reason, "the global control plane did not take all resources");

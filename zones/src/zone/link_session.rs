@@ -23,7 +23,7 @@ use super::answers::ZoneAnswers;
 use super::dial::{DialError, dial};
 use super::global_connection::GlobalStatus;
 use super::replies;
-use super::reports::{self, Brought};
+use super::reports::{self, ReceivedRevisions};
 use super::settings::{ZoneSettings, ZoneToken};
 use crate::flow::{ZoneIdentity, is_governed_by_global};
 use crate::link::{
@@ -107,13 +107,13 @@ pub(super) async fn run(
     let Session { inbox, outbox, messages, outgoing, received } = session;
     // Says what was refused before, which may be long ago.
     outgoing.received.send_replace(Some(inbox.answer(received)));
-    let brought = watch::Sender::new(Brought::after(received));
-    let reader = Reader { inbox, answers, outgoing: &outgoing, brought: &brought, status, synced_at: None };
+    let revisions = watch::Sender::new(ReceivedRevisions::after(received));
+    let reader = Reader { inbox, answers, outgoing: &outgoing, revisions: &revisions, status, synced_at: None };
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
         ended = reader.read(messages, &**store, changes) => ended,
         () = ship(outbox, &outgoing.changes) => LinkError::Ended("the connection was closed".to_owned()),
-        () = reports::send(&**answers, &outgoing.report, brought.subscribe()) => {
+        () = reports::send(&**answers, &outgoing.report, revisions.subscribe()) => {
             LinkError::Ended("the connection was closed".to_owned())
         }
     }
@@ -256,7 +256,7 @@ struct Reader<'a> {
     inbox: Inbox,
     answers: &'a Arc<dyn ZoneAnswers>,
     outgoing: &'a Outgoing,
-    brought: &'a watch::Sender<Brought>,
+    revisions: &'a watch::Sender<ReceivedRevisions>,
     status: &'a watch::Sender<GlobalStatus>,
     /// When all that the global control plane had at the start was stored.
     synced_at: Option<Instant>,
@@ -303,13 +303,13 @@ impl Reader<'_> {
                 if let Some(received) = self.inbox.receive(changes).await? {
                     self.synced_at.get_or_insert_with(Instant::now);
                     let own = self.inbox.revision().unwrap_or_default();
-                    self.brought.send_modify(|brought| brought.note(received.revision, own));
+                    self.revisions.send_modify(|revisions| revisions.note(received.revision, own));
                     self.outgoing.received.send_replace(Some(received));
                 }
             }
             global_message::Message::Request(question) => {
                 let changes = self.outgoing.changes.clone();
-                tokio::spawn(replies::reply(Arc::clone(self.answers), question, self.brought.subscribe(), changes));
+                tokio::spawn(replies::reply(Arc::clone(self.answers), question, self.revisions.subscribe(), changes));
             }
             global_message::Message::Received(Received { refused, .. }) => {
                 self.status.send_modify(|it| it.refused = RefusedResource::read_all(&refused, "global", &it.refused));

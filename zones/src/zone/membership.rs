@@ -42,7 +42,7 @@ impl ZoneMembership {
     /// # Errors
     /// If it cannot be encoded.
     pub fn put(&self, txn: Txn, state: &State) -> Result<Txn, serde_json::Error> {
-        let spec = Spec::of(Secret::new(serde_json::to_vec(self)?))?;
+        let spec = Spec::from_typed(Secret::new(serde_json::to_vec(self)?))?;
         Ok(txn.require_as_in(state, key()).put(key(), Labels::new(), spec))
     }
 }

@@ -10,7 +10,7 @@ use wire::zone_link::request::Question;
 use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneMessage, answer, zone_message};
 
 use super::answers::ZoneAnswers;
-use super::reports::Brought;
+use super::reports::ReceivedRevisions;
 
 /// An answer is sent in pieces of this length, so that changes do not wait for it.
 const PIECE_LEN: usize = 64 * 1024;
@@ -36,7 +36,7 @@ pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, String> 
 pub(super) async fn reply(
     answers: Arc<dyn ZoneAnswers>,
     Request { id, question }: Request,
-    brought: watch::Receiver<Brought>,
+    revisions: watch::Receiver<ReceivedRevisions>,
     outgoing: mpsc::Sender<ZoneMessage>,
 ) {
     let say = async |outcome| {
@@ -52,7 +52,7 @@ pub(super) async fn reply(
             Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };
-        let body = POOL.run_future(key, async move { find(&*answers, question, brought).await }).await;
+        let body = POOL.run_future(key, async move { find(&*answers, question, revisions).await }).await;
         Ok::<_, String>((body.map_err(|error| error.to_string())??, turn))
     };
     let (body, _turn) = match found.await {
@@ -71,7 +71,7 @@ pub(super) async fn reply(
 async fn find(
     answers: &dyn ZoneAnswers,
     question: Option<Question>,
-    mut brought: watch::Receiver<Brought>,
+    mut revisions: watch::Receiver<ReceivedRevisions>,
 ) -> Result<Vec<u8>, String> {
     match question {
         Some(Question::Admin(AdminQuestion { mesh, dataplane, page: Some(page) })) => {
@@ -81,11 +81,11 @@ async fn find(
             let begun = Instant::now();
             let wait = Duration::from_millis(wait_ms);
             // Changes are sent in their own order: the question may be faster than what it asks about.
-            let arrived = brought.wait_for(|brought| brought.newest() >= revision);
+            let arrived = revisions.wait_for(|revisions| revisions.newest() >= revision);
             if tokio::time::timeout(wait.max(ARRIVAL_MIN), arrived).await.is_err() {
                 return Err(format!("revision {revision} has not arrived in the zone"));
             }
-            let own = if newest { None } else { brought.borrow().own(revision) };
+            let own = if newest { None } else { revisions.borrow().own(revision) };
             let left = wait.saturating_sub(begun.elapsed());
             answers.propagation(own, u64::try_from(left.as_millis()).unwrap_or(u64::MAX)).await
         }

@@ -10,27 +10,27 @@ use wire::zone_link::ZoneReport;
 use super::answers::{ZoneAnswers, ZoneFacts};
 
 /// How many revisions are remembered.
-const BROUGHT_MAX: usize = 1024;
+const REVISIONS_MAX: usize = 1024;
 /// How often the zone looks whether its replicas or proxies became more or fewer.
 const FACTS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Revisions of the global control plane that were received, each with the revision of the zone's store that holds
 /// it. Oldest first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Brought {
+pub(super) struct ReceivedRevisions {
     /// The newest revision that was received before this connection.
     before: u64,
     revisions: VecDeque<(u64, Revision)>,
 }
 
-impl Brought {
+impl ReceivedRevisions {
     /// Of a connection that goes on after a revision.
     pub(super) fn after(before: u64) -> Self {
         Self { before, revisions: VecDeque::new() }
     }
 
     pub(super) fn note(&mut self, global: u64, own: Revision) {
-        if self.revisions.len() == BROUGHT_MAX {
+        if self.revisions.len() == REVISIONS_MAX {
             self.revisions.pop_front();
         }
         self.revisions.push_back((global, own));
@@ -53,16 +53,16 @@ impl Brought {
 pub(super) async fn send(
     answers: &dyn ZoneAnswers,
     told: &watch::Sender<Option<ZoneReport>>,
-    mut brought: watch::Receiver<Brought>,
+    mut revisions: watch::Receiver<ReceivedRevisions>,
 ) {
     let mut ticks = tokio::time::interval(FACTS_INTERVAL);
     let mut acknowledged = 0;
     loop {
-        let newest = brought.borrow_and_update().newest();
+        let newest = revisions.borrow_and_update().newest();
         tokio::select! {
             // Proxies that do not answer do not keep newer changes from being looked at.
             () = answers.settled(), if newest != acknowledged => acknowledged = newest,
-            changed = brought.changed() => if changed.is_err() { return },
+            changed = revisions.changed() => if changed.is_err() { return },
             _ = ticks.tick() => {}
         }
         let ZoneFacts { replicas, proxies } = answers.facts();

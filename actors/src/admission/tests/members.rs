@@ -25,7 +25,7 @@ async fn a_name_that_the_machine_has_chosen_gives_it_no_identity() {
     let is_admitted = |id: &str| {
         let token = issue_with_id(&claims, id.to_owned(), SignedDuration::from_hours(1), &key, world.issued).unwrap();
         let headers = HeaderMap::from_iter([(AUTHORIZATION, token.parse().unwrap())]);
-        let token = PresentedToken::of(&headers, world.issued).unwrap();
+        let token = PresentedToken::from_headers(&headers, world.issued).unwrap();
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
         let credential = Credential { token: &token, account: None };
         check_claimant(settings, &world.shared.store.snapshot(), &credential, claimant).is_ok()

@@ -60,7 +60,7 @@ impl DataplaneActor {
 
     /// Checks whether the proxy has the right certificate, and requests one if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
-        let need = IdentityNeed::of(state, &self.slot.id, &self.shared.settings, &self.grants);
+        let need = IdentityNeed::determine(state, &self.slot.id, &self.shared.settings, &self.grants);
         let action = self.identity.step(need, Timestamp::now());
         if !self.identity.may_generate() && self.identity.problem().is_some() {
             self.report_unapplied(&[]);

@@ -52,7 +52,7 @@ impl DataplaneActor {
 
     /// The queue in which the policies to leave out are searched again. It is the urgent one only if a permission may depend on it.
     fn queue_for_exclusions(&self) -> Queue {
-        let mut queues = self.session.rejections().map(|rejection| Queue::of(&rejection.name));
+        let mut queues = self.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
         queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
     }
 

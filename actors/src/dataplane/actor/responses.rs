@@ -37,7 +37,7 @@ impl DataplaneActor {
             match self.out.try_send(Box::new(Outgoing::Response(response, Instant::now(), permit.clone()))) {
                 Ok(()) => {
                     self.log.sent(ty, Timestamp::now());
-                    crate::metrics::RESPONSES_SENT.of(ty).increment(1);
+                    crate::metrics::RESPONSES_SENT.for_type(ty).increment(1);
                 }
                 Err(mpsc::error::TrySendError::Full(_)) => {
                     let status = Status::resource_exhausted("the proxy does not read its responses");

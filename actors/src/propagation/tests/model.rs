@@ -19,7 +19,7 @@ type World = BTreeMap<&'static str, (u64, bool)>;
 fn config(world: &World) -> Arc<ProxyConfig> {
     let clusters = world.iter().map(|(name, (revision, is_bad))| {
         let body = Bytes::from(format!("{revision} {}", if *is_bad { "bad" } else { "good" }));
-        let version = ContentHash::of(&body);
+        let version = ContentHash::from_content(&body);
         let resource =
             EncodedResource { ty: ResourceType::Cluster, name: (*name).into(), hash: version, body: body.into() };
         VersionedResource { resource: Arc::new(resource), version }
@@ -94,8 +94,8 @@ impl Net {
         self.streams += 1;
         assert!(self.subscribers.join(name.into(), self.streams, (), Instant::now()));
         let mut session = Session::new();
-        session.request(&DeltaRequest::of(ResourceType::Cluster)).unwrap();
-        session.request(&DeltaRequest::of(ResourceType::Listener)).unwrap();
+        session.request(&DeltaRequest::for_type(ResourceType::Cluster)).unwrap();
+        session.request(&DeltaRequest::for_type(ResourceType::Listener)).unwrap();
         let proxy = Proxy {
             stream: self.streams,
             session,
@@ -140,7 +140,7 @@ impl Net {
             proxy.refused.insert((revision, bad.resource.name.to_string()));
         }
         let error = bad.map(|entry| format!("{} is bad", entry.resource.name));
-        let answer = DeltaRequest { nonce: Some(response.nonce), error, ..DeltaRequest::of(response.ty) };
+        let answer = DeltaRequest { nonce: Some(response.nonce), error, ..DeltaRequest::for_type(response.ty) };
         proxy.session.request(&answer).unwrap();
         self.pump(name);
     }

@@ -7,7 +7,7 @@ use store::Op;
 use super::*;
 
 fn spec(text: &str) -> Spec {
-    Spec::of(json!({ "config": text })).unwrap()
+    Spec::from_typed(json!({ "config": text })).unwrap()
 }
 
 fn key(name: &str) -> Key {

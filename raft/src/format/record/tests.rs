@@ -38,7 +38,7 @@ fn every_kind_of_op() -> Txn {
 fn a_transaction_survives_encoding() {
     let keys = Keyring::generate();
     let txn = every_kind_of_op();
-    let bytes = encode(&TxnRecord::of(&txn, &keys).unwrap()).unwrap();
+    let bytes = encode(&TxnRecord::from_txn(&txn, &keys).unwrap()).unwrap();
     let again = decode::<TxnRecord>(&bytes).unwrap().txn(&keys).unwrap();
     // A kind without a status type keeps the JSON, so the texts are equal.
     assert_eq!(again, txn);
@@ -53,7 +53,7 @@ fn every_kind_that_takes_an_inline_key_is_sealed() {
     assert!(!kinds.is_empty());
     for kind in kinds {
         let record =
-            SpecRecord::of(&Key::new(kind, "default", "a"), &spec(serde_json::json!({})), &Keyring::generate());
+            SpecRecord::from_spec(&Key::new(kind, "default", "a"), &spec(serde_json::json!({})), &Keyring::generate());
         assert!(matches!(record, Ok(SpecRecord::Sealed(_))), "{kind}");
     }
 }
@@ -61,7 +61,7 @@ fn every_kind_that_takes_an_inline_key_is_sealed() {
 #[test]
 fn a_record_does_not_reveal_secrets() {
     let keys = Keyring::generate();
-    let bytes = encode(&TxnRecord::of(&every_kind_of_op(), &keys).unwrap()).unwrap();
+    let bytes = encode(&TxnRecord::from_txn(&every_kind_of_op(), &keys).unwrap()).unwrap();
     assert!(!bytes.windows(8).any(|window| window == b"c2VjcmV0"));
 }
 
@@ -81,14 +81,14 @@ fn a_spec_that_cannot_be_parsed_stops_no_replica() {
     let deep = format!("{}{}", "[".repeat(1000), "]".repeat(1000));
     let txn = Txn::new().put(Key::global(registry::MESH, "m"), Labels::new(), Spec::unreadable(&deep));
     let keys = Keyring::default();
-    assert_eq!(TxnRecord::of(&txn, &keys).unwrap().txn(&keys).unwrap(), txn);
+    assert_eq!(TxnRecord::from_txn(&txn, &keys).unwrap().txn(&keys).unwrap(), txn);
 }
 
 /// The disk format: these bytes were written with format 1 and must always be readable.
 #[test]
 fn golden_bytes_of_a_delete() {
     let txn = Txn::new().require_version(Key::global(registry::MESH, "m"), 9).delete(Key::global(registry::MESH, "m"));
-    let bytes = encode(&TxnRecord::of(&txn, &Keyring::default()).unwrap()).unwrap();
+    let bytes = encode(&TxnRecord::from_txn(&txn, &Keyring::default()).unwrap()).unwrap();
     let key =
         [[4, 0, 0, 0, 0, 0, 0, 0].as_slice(), b"Mesh", &[0, 0, 0, 0, 0, 0, 0, 0], &[1, 0, 0, 0, 0, 0, 0, 0], b"m"]
             .concat();

@@ -65,7 +65,7 @@ fn a_newer_join_secret_replaces_the_older_one() {
 
 #[test]
 fn replicas_with_the_same_secret_have_the_same_ca() {
-    let [one, same, other] = ["s3cret", "s3cret", "another"].map(|text| Pki::of_shared_secret(text).unwrap());
+    let [one, same, other] = ["s3cret", "s3cret", "another"].map(|text| Pki::from_shared_secret(text).unwrap());
     assert_eq!(one.token(), same.token());
     assert_ne!(one.token(), other.token());
     assert!(

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use answers::preview::Excerpt;
+use identity::AccessTarget;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::{DISPLAY_NAME, NAMESPACE, Site, WORKLOAD, ZONE};
 use model::{Key, Kind, Resource, UnappliedReason};
@@ -11,7 +12,7 @@ use policy::{Policy, PolicyRole};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::manifest::readable_kind;
+use super::manifest::editable_kind;
 use super::policy_state::{PolicyState, SelectionCheck};
 use crate::control_plane::{NamedResource, UnappliedStatus};
 use crate::request::call::Call;
@@ -22,57 +23,17 @@ use crate::response::{json, paging};
 
 const TITLE: &str = "Could not list policies";
 
-/// A page of policies.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct PolicyStateList {
-    /// The number of items on all pages.
-    total: usize,
-    items: Vec<PolicyStateItem>,
-    /// The URL of the next page.
-    next: Option<String>,
-    /// The number of policies in each state, without the filter `state`.
-    #[schemars(with = "BTreeMap<String, usize>")]
-    counts: BTreeMap<PolicyState, usize>,
-    /// The replicas and zones that did not answer. Their faults are missing.
-    unknown: Vec<Silent>,
-}
-
-/// A policy and its state.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct PolicyStateItem {
-    #[serde(flatten)]
-    resource: NamedResource,
-    state: PolicyState,
-    /// The proxies that it selects, in words; empty if it is not a valid policy.
-    target: String,
-    /// The targets of `spec.to`, in words.
-    to: Excerpt<String>,
-    modification_time: String,
-    /// Its faults, errors first.
-    faults: Excerpt<PolicyFaultGroup>,
-}
-
-/// A fault. Of those that proxies of one zone have for the same reason, only the first is shown.
-#[derive(Serialize, JsonSchema)]
-struct PolicyFaultGroup {
-    first: UnappliedStatus,
-    /// The number of such faults.
-    count: usize,
-    /// Whether it may be intended.
-    warning: bool,
-}
-
 pub(super) async fn list(call: Call) -> Answer {
     let param = |name| call.query.non_empty(name);
     let (offset, size) = (paging::offset(&call, TITLE)?, paging::size(&call, TITLE)?);
     let wanted = param("state").map(|name| serde_json::from_value::<PolicyState>(name.into())).transpose();
     let wanted = wanted.map_err(|error| Problem::invalid_field(TITLE, "state", error.to_string()))?;
     let kinds: Vec<Kind> = match param("type") {
-        Some(name) => vec![readable_kind(&call, name)?],
+        Some(name) => vec![editable_kind(name)?],
         None => crate::meta::served().filter(|kind| kind.is_policy).collect(),
     };
-    kinds.iter().try_for_each(|kind| call.may_access(*kind))?;
+    let mesh = param("mesh").unwrap_or_default();
+    kinds.iter().try_for_each(|&kind| call.may_read(AccessTarget { kind, mesh, name: "" }))?;
     let state = call.state().await?;
     if let Some(mesh) = param("mesh").filter(|mesh| state.get(&Key::global(model::registry::MESH, mesh)).is_none())
         && param("exact").is_none()
@@ -95,9 +56,9 @@ pub(super) async fn list(call: Call) -> Answer {
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
     let mut selection = SelectionCheck::new(&state, call.api.view_settings.trusts_producers);
     let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
-    for resource in kinds.iter().flat_map(|kind| state.of_kind(*kind)).filter(|resource| matches(&resource.key)) {
+    for resource in kinds.iter().flat_map(|kind| state.list_kind(*kind)).filter(|resource| matches(&resource.key)) {
         let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
-        let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::of_fault(fault.reason));
+        let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::from_fault(fault.reason));
         let is_known = unapplied.is_complete() && !in_doubt.contains(&*resource.key.mesh);
         let best = if is_known { PolicyState::InEffect } else { PolicyState::Unknown };
         let worst = of_faults.chain(own).fold(best, Ord::min);
@@ -137,9 +98,9 @@ fn item(call: &Call, resource: &Arc<Resource>, state: PolicyState, faults: &[&Un
         resource: (&resource.key).into(),
         state,
         target: policy.as_ref().map(|policy| selected_proxies(call, policy)).unwrap_or_default(),
-        to: Excerpt::of(to.iter().map(|item| in_words(&item.target_ref, "all services"))),
+        to: Excerpt::new(to.iter().map(|item| in_words(&item.target_ref, "all services"))),
         modification_time: resource.meta.modification_time.to_string(),
-        faults: Excerpt::of(groups.into_values()),
+        faults: Excerpt::new(groups.into_values()),
     }
 }
 

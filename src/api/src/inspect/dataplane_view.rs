@@ -56,7 +56,7 @@ impl DataplaneView {
     }
 
     pub(super) fn kri(&self) -> Kri {
-        Kri::of(&self.entry.resource)
+        Kri::from_resource(&self.entry.resource)
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) async fn hostnames(call: Call) -> Answer {
 /// The generators that are tried. Zones can send very many, so those of other zones than that of the service come last.
 fn generators<'a>(state: &'a State, service: &Resource) -> Vec<&'a HostnameGenerator> {
     const GENERATORS_MAX: usize = 1024;
-    let mut all: Vec<_> = state.of_kind(registry::HOSTNAME_GENERATOR).collect();
+    let mut all: Vec<_> = state.list_kind(registry::HOSTNAME_GENERATOR).collect();
     all.sort_by_key(|generator| generator.label(ZONE).is_some_and(|zone| Some(zone) != service.label(ZONE)));
     all.into_iter().take(GENERATORS_MAX).filter_map(|generator| generator.spec::<HostnameGenerator>()).collect()
 }

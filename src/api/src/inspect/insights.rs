@@ -85,7 +85,7 @@ pub(crate) async fn mesh_insights(call: Call) -> Answer {
     let offset = paging::offset(&call, title)?;
     let state = call.state().await?;
     let all: Vec<_> = state
-        .of_kind(registry::MESH)
+        .list_kind(registry::MESH)
         .filter_map(|mesh| of_mesh(&state, mesh))
         .filter(|insight| filters.admit(insight))
         .collect();
@@ -109,7 +109,7 @@ fn of_mesh(state: &State, mesh: &Resource) -> Option<Arc<Resource>> {
     if let Some(stored) = state.get(&key) {
         return Some(Arc::clone(stored));
     }
-    let spec = Spec::of(count(state, &mesh.key.name)).ok()?;
+    let spec = Spec::from_typed(count(state, &mesh.key.name)).ok()?;
     let meta = Meta { labels: model::Labels::new(), owner: None, ..mesh.meta.clone() };
     Some(Arc::new(Resource { key, meta, spec, status: None }))
 }
@@ -208,13 +208,13 @@ pub(crate) async fn global_insights(call: Call) -> Answer {
 /// `GET /global-insight`.
 pub(crate) async fn global_insight(call: Call) -> Answer {
     let state = call.state().await?;
-    let insights: Vec<_> = state.of_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
+    let insights: Vec<_> = state.list_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
     let dataplanes = insights.iter().filter_map(|insight| insight.dataplanes).fold(DataplaneStat::default(), add);
     let resources = resources(&state, &insights);
     let policies: usize = meta::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind)).sum();
     let zones = state.count(registry::ZONE);
     let online =
-        state.of_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
+        state.list_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
     Ok(json::response(&GlobalInsight {
         created_at: Timestamp::now().to_string(),
         dataplanes: full(dataplanes),
@@ -262,7 +262,7 @@ fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total>
 /// Counts of services by the state of their proxies.
 fn services(state: &State) -> DataplaneStat {
     let mut stat = DataplaneStat::default();
-    for service in state.of_kind(registry::MESH_SERVICE) {
+    for service in state.list_kind(registry::MESH_SERVICE) {
         let proxies = service.status::<MeshServiceStatus>().map(|status| status.dataplane_proxies).unwrap_or_default();
         let usable = proxies.connected.min(proxies.healthy);
         let health = match usable {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use store::State;
 use xds::view::Destination;
 
-use super::page::StatusPage;
+use super::page::status_page;
 use super::selection;
 use crate::control_plane::UnappliedStatus;
 use crate::request::call::Call;
@@ -23,49 +23,6 @@ use crate::status::list::UnappliedList;
 use crate::status::outages::{has_instances, is_unavailable};
 use crate::status::routes::collect;
 
-/// The health of a service, the worst first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-enum ServiceHealth {
-    /// None of its instances is ready.
-    Unavailable,
-    /// Some instances are offline or not ready, or the service has a fault.
-    Degraded,
-    /// Its zone cannot be asked.
-    Unknown,
-    /// It has no instances.
-    Empty,
-    /// All instances are connected and ready.
-    Available,
-    /// It is outside the mesh, and the control plane does not check it.
-    External,
-}
-
-/// A service and its health.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ServiceSummary {
-    r#type: &'static str,
-    /// The name under which this control plane stores it.
-    name: String,
-    /// The name that its author gave it.
-    display_name: String,
-    namespace: String,
-    zone: String,
-    kri: String,
-    status: ServiceHealth,
-    /// The reason for the status, in words.
-    message: String,
-    ports: Vec<ServicePortSummary>,
-    /// Its hostnames and virtual addresses. A global control plane knows only those in the zone of a MeshService.
-    addresses: Vec<String>,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct ServicePortSummary {
-    port: u16,
-    protocol: String,
-}
-
 pub(super) async fn list(call: Call) -> Answer {
     let state = call.state().await?;
     let mut services = selection::services(&call, &state)?;
@@ -74,7 +31,7 @@ pub(super) async fn list(call: Call) -> Answer {
     let unapplied = collect(&call, None).await?;
     let facts = ServiceFacts::new(&state, &unapplied);
     let rows = services.into_iter().map(|it| (facts.health(it).0, it.label(ZONE).unwrap_or_default(), it));
-    Ok(json::response(&StatusPage::new(&call, rows.collect(), &unapplied.unknown, |it| facts.summary(it))?))
+    Ok(json::response(&status_page(&call, rows.collect(), &unapplied.unknown, |it| facts.summary(it))?))
 }
 
 pub(super) async fn one(call: Call) -> Answer {
@@ -101,13 +58,13 @@ impl<'a> ServiceFacts<'a> {
     }
 
     fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
-        let (kri, (status, message)) = (Kri::of(service), self.health(service));
+        let (kri, (status, message)) = (Kri::from_resource(service), self.health(service));
         let (ports, addresses) =
             Destination::read(service).map(|it| (it.ports, [it.hostnames, it.vips].concat())).unwrap_or_default();
         let ports =
             ports.iter().map(|it| ServicePortSummary { port: it.number, protocol: it.protocol.as_str().to_owned() });
         ServiceSummary {
-            r#type: kri.kind.name,
+            r#type: kri.kind.name.to_owned(),
             name: service.key.name.to_string(),
             display_name: kri.name.to_string(),
             namespace: kri.namespace.to_string(),

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use answers::preview::{Excerpt, field_changes};
-use identity::Action;
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, Timestamp, registry};
 use serde_json::{Value, json};
@@ -47,7 +46,7 @@ impl<'a> DraftWrites<'a> {
         let key = match self.key(&document, &named) {
             Ok(Some(key)) => key,
             Ok(None) => return WriteOutcome::new(named, WriteAction::Skipped),
-            Err(problem) => return WriteOutcome::refused(named, problem),
+            Err(problem) => return refused_outcome(named, problem),
         };
         let before = self.draft.state().get(&key).cloned();
         let written = self.check(verb, &key, document).await.and_then(|Checked { txn, title, warnings, .. }| {
@@ -61,7 +60,7 @@ impl<'a> DraftWrites<'a> {
                 warnings,
                 ..outcome(&Change { before, after: self.draft.state().get(&key).cloned(), key })
             },
-            Err(problem) => WriteOutcome::refused((&key).into(), problem),
+            Err(problem) => refused_outcome((&key).into(), problem),
         }
     }
 
@@ -75,7 +74,7 @@ impl<'a> DraftWrites<'a> {
 
     async fn check(&self, verb: Verb, key: &Key, document: Value) -> Result<Checked, Problem> {
         let (settings, state) = (self.call.settings(), self.draft.state());
-        self.call.may(Action::Write(key.kind))?;
+        self.call.may_write(key)?;
         check_not_internal(key)?;
         let is_for_kubectl = is_object(&document) || verb == Verb::Delete && settings.read_only;
         if let Some(objects) = self.call.api.preview.objects.as_deref().filter(|_| is_for_kubectl) {
@@ -135,6 +134,15 @@ pub(super) fn is_object(document: &Value) -> bool {
     document.get("kind").is_some()
 }
 
+fn refused_outcome(resource: NamedResource, Problem { title, detail, violations, .. }: Problem) -> WriteOutcome {
+    let mut errors: Vec<_> =
+        violations.into_iter().map(|it| WriteViolation { field: it.field, message: it.message }).collect();
+    if errors.is_empty() {
+        errors.push(WriteViolation { field: String::new(), message: format!("{title}: {}", detail.trim_end()) });
+    }
+    WriteOutcome { errors, ..WriteOutcome::new(resource, WriteAction::Refused) }
+}
+
 fn refused(why: &ObjectRefusal) -> Problem {
     match why.downcast_ref::<model::Violations>() {
         Some(violations) => Problem::invalid(admission::TITLE, violations.clone()),
@@ -154,5 +162,5 @@ pub(super) fn outcome(Change { key, before, after }: &Change) -> WriteOutcome {
     });
     let action = if old == new { WriteAction::Unchanged } else { WriteAction::Updated };
     let fields = if key.kind.admin_only { Vec::new() } else { field_changes(&old, &new, &[]) };
-    WriteOutcome { fields: Excerpt::of(fields), ..WriteOutcome::new(key.into(), action) }
+    WriteOutcome { fields: Excerpt::new(fields), ..WriteOutcome::new(key.into(), action) }
 }

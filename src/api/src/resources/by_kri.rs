@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use identity::AccessTarget;
 use model::kri::Kri;
 use model::{Key, Resource, Scope};
 use store::State;
@@ -15,7 +16,8 @@ use crate::response::errors::Problem;
 pub(crate) async fn by_kri(call: Call) -> Answer {
     let kri: Kri = call.param("kri").parse().map_err(Problem::bad_request)?;
     let state = call.state_for(kri.kind).await?;
-    call.may_access(kri.kind)?;
+    // The stored name of a copy from another zone is not the one in its identifier.
+    call.may_read(AccessTarget { kind: kri.kind, mesh: &kri.mesh, name: "" })?;
     let resource = find(&call, &state, &kri).ok_or_else(|| Problem::not_found(read::TITLE))?;
     let format = "Could not format a resource";
     read::answer(&call, &resource, format, Some(&kri.namespace))
@@ -27,7 +29,7 @@ fn find(call: &Call, state: &State, kri: &Kri) -> Option<Arc<Resource>> {
     let here = kri.zone.is_empty() || call.settings().zone() == Some(&*kri.zone);
     let key = Key::new(kri.kind, &kri.mesh, &kri.name);
     let whole = kri.with_section("");
-    let is_named = |resource: &Resource| Kri::of(resource) == whole;
+    let is_named = |resource: &Resource| Kri::from_resource(resource) == whole;
     let plain = state.get(&key).filter(|resource| here || is_named(resource));
     let mesh = if kri.kind.scope == Scope::Global { "" } else { &kri.mesh };
     let elsewhere = || state.in_mesh(kri.kind, mesh).find(|resource| is_named(resource));

@@ -174,7 +174,7 @@ async fn a_zone_of_a_global_control_plane_signs_dataplane_tokens_with_a_key_of_i
     let site = Site::Zone { name: "east".to_owned(), federated: true, kubernetes: false };
     let server = Server::with(Settings { site, ..Settings::default() });
     let mesh = Key::global(registry::MESH, "default");
-    let spec = Spec::of(model::kinds::mesh::Mesh::default()).unwrap();
+    let spec = Spec::from_typed(model::kinds::mesh::Mesh::default()).unwrap();
     server.store.commit(Txn::new().put(mesh, Labels::new(), spec)).await.unwrap();
     let wanted = |mesh: &str| Some(json!({ "mesh": mesh, "name": "dp" }));
     for _ in 0..2 {

@@ -75,7 +75,7 @@ fn timeout(name: &str, target: &Value, to: &Value, value: &str) -> Value {
 /// A resource that depends only on the seed. Some are invalid.
 fn random_resource(seed: &str) -> Value {
     let pick = |what: &str, count: u64| {
-        usize::try_from(ContentHash::of(format!("{seed}{what}").as_bytes()).0 % count).unwrap()
+        usize::try_from(ContentHash::from_content(format!("{seed}{what}").as_bytes()).0 % count).unwrap()
     };
     let (own, other, name) = (WORKLOADS[pick("own", 3)], WORKLOADS[pick("other", 3)], ["a", "b"][pick("name", 2)]);
     let (labels, mesh) = (json!({"kuma.io/workload": own}), json!({"kind": "Mesh"}));

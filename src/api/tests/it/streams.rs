@@ -43,7 +43,8 @@ impl Events {
 }
 
 async fn write_others(server: &Server, count: usize) {
-    let txn = Txn::new().put(Key::global(registry::CONFIG, "c"), Labels::new(), Spec::of(Labels::new()).unwrap());
+    let txn =
+        Txn::new().put(Key::global(registry::CONFIG, "c"), Labels::new(), Spec::from_typed(Labels::new()).unwrap());
     for _ in 0..count {
         server.store.commit(txn.clone()).await.unwrap();
     }

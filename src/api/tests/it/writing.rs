@@ -243,7 +243,11 @@ async fn the_registration_of_a_dataplane_is_not_shown_and_loses_its_token_when_a
         agent_id: token.to_owned(),
         ..Registration::default()
     };
-    server.store.commit(Txn::new().put_status(key.clone(), Spec::of(registration("4711")).unwrap())).await.unwrap();
+    server
+        .store
+        .commit(Txn::new().put_status(key.clone(), Spec::from_typed(registration("4711")).unwrap()))
+        .await
+        .unwrap();
     assert!(!server.local("GET /meshes/default/dataplanes/web", None).await.text.contains("tokenId"));
 
     assert_eq!(server.local("PUT /meshes/default/dataplanes/web", Some(dataplane("default", "web"))).await.status, 200);

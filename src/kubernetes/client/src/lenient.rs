@@ -30,7 +30,7 @@ impl<T> Lenient<T> {
 impl<T: DeserializeOwned> Lenient<T> {
     /// Reads an object by itself, unless `admits` refuses its text. Kubernetes stores JSON that the parser can skip but not read, such
     /// as half a surrogate pair.
-    pub(crate) fn of(text: &str, admits: fn(&str) -> bool) -> Self {
+    pub(crate) fn parse(text: &str, admits: fn(&str) -> bool) -> Self {
         let without_depths = || T::deserialize(serde_json::from_str::<SmallObject>(text).ok()?.0).ok();
         let object = admits(text).then(|| serde_json::from_str(text).ok().or_else(without_depths));
         object.flatten().map(Self::Read).unwrap_or_else(|| {
@@ -150,7 +150,10 @@ mod tests {
     }
 
     fn ports(list: &str) -> Vec<u16> {
-        parts(list).filter_map(|item| Lenient::<Object>::of(item, |_| true).read()).map(|object| object.port).collect()
+        parts(list)
+            .filter_map(|item| Lenient::<Object>::parse(item, |_| true).read())
+            .map(|object| object.port)
+            .collect()
     }
 
     #[test]
@@ -165,7 +168,7 @@ mod tests {
             let object = format!(r#"{{"metadata": {{"name": "a"}}, "port": 1, "spec": {odd}}}"#);
             assert_eq!(ports(&format!(r#"[{object}, {{"port": 2, "spec": 1}}]"#)), [2]);
             assert!(
-                matches!(Lenient::<Object>::of(&object, |_| true), Lenient::Unreadable(stub) if stub["metadata"]["name"] == "a")
+                matches!(Lenient::<Object>::parse(&object, |_| true), Lenient::Unreadable(stub) if stub["metadata"]["name"] == "a")
             );
         }
     }

@@ -41,14 +41,14 @@ impl Wanted {
         };
         object.labels = labels::compute(&object.labels, &subject, &settings.site).map_err(|error| error.to_string())?;
         // The webhooks do not see what the control plane writes. Routes are checked where their author is told.
-        let mut faults = labels::check_size(&object.labels);
+        let mut violations = labels::check_size(&object.labels);
         if let Some(networking) = spec.get::<Dataplane>().and_then(|dataplane| dataplane.networking.as_ref()) {
-            faults.nest("networking", networking.size_violations());
+            violations.nest("networking", networking.size_violations());
         } else if !kind.is_policy {
             let document = Document { mesh: &object.mesh, name: &object.name, labels: &object.labels, spec: &spec };
-            faults.append((kind.codec.validate)(&document));
+            violations.append((kind.codec.validate)(&document));
         }
-        faults.into_result().map_err(|faults| faults.to_string())?;
+        violations.into_result().map_err(|violations| violations.to_string())?;
         object.spec = own.into();
         if !kind.is_policy && stored_len(&object.document()) > STORED_LEN_MAX {
             return Err(format!("it must not be larger than {STORED_LEN_MAX} bytes"));

@@ -48,7 +48,7 @@ pub(crate) struct Report {
 impl Report {
     /// The annotations of a Pod that have no effect, and the fields that the injector has warned about. Users do not
     /// see admission warnings for Pods that a controller creates.
-    pub(crate) fn of_new_pod(pod: &ObjectMeta) -> Vec<Self> {
+    pub(crate) fn for_new_pod(pod: &ObjectMeta) -> Vec<Self> {
         let ignored = kubernetes_convert::ignored_annotations::warnings(pod);
         let notes = [
             ("IgnoredKumaAnnotation", "Ignore", (!ignored.is_empty()).then(|| ignored.join("; "))),

@@ -189,7 +189,7 @@ impl Planner<'_> {
     }
 
     fn meshes(&self) -> BTreeSet<String> {
-        self.state.of_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect()
+        self.state.list_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect()
     }
 
     fn pod(&self, namespace: &str, name: &str) -> Plan {
@@ -226,7 +226,7 @@ impl Planner<'_> {
         let is_outdated =
             stored.iter().filter_map(|own| own.spec::<Dataplane>()).any(|own| !pod.status.has_address(own.address()));
         if pod.status.has_address(&pod.status.pod_ip)
-            && let Some(plan) = self.of_former_pod(&Work::pod(namespace, name), stored, is_outdated)
+            && let Some(plan) = self.plan_former_pod(&Work::pod(namespace, name), stored, is_outdated)
         {
             return plan;
         }
@@ -256,7 +256,7 @@ impl Planner<'_> {
     }
 
     /// Deletes the MeshServices with former addresses of a Pod. Its Dataplane waits for that, because it would give them listeners.
-    fn of_former_pod(&self, pod: &Work, stored: &[&Arc<Resource>], is_outdated: bool) -> Option<Plan> {
+    fn plan_former_pod(&self, pod: &Work, stored: &[&Arc<Resource>], is_outdated: bool) -> Option<Plan> {
         let outdated = self.view.addresses.outdated(pod).map(|(key, _)| key);
         let services: BTreeSet<_> = outdated.filter(|key| key.kind == MESH_SERVICE).collect();
         if services.is_empty() {
@@ -278,7 +278,7 @@ impl Planner<'_> {
                 && is_managed(resource)
                 && resource.key.name.rsplit_once('.').is_some_and(|(_, space)| space == namespace)
         };
-        let services: Vec<_> = self.state.of_kind(MESH_SERVICE).filter(is_of_service).collect();
+        let services: Vec<_> = self.state.list_kind(MESH_SERVICE).filter(is_of_service).collect();
         let addresses: Vec<_> =
             self.named(MESH_ZONE_ADDRESS, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
         let found = self.namespace(namespace).and_then(|(space, metadata)| {
@@ -294,7 +294,7 @@ impl Planner<'_> {
             stored_endpoints: services
                 .iter()
                 .find(|it| short_name(&it.key) == name)
-                .and_then(|it| ServiceEndpoints::of(it)),
+                .and_then(|it| ServiceEndpoints::from_service(it)),
             namespace: metadata,
             meshes: &self.meshes(),
             endpoint_slices: &space.slices,
@@ -345,7 +345,7 @@ impl Planner<'_> {
             dataplane.label(WORKLOAD_LABEL) == Some(name)
                 && dataplane.key.name.rsplit_once('.').is_some_and(|(_, space)| space == namespace)
         };
-        let dataplanes = self.state.of_kind(DATAPLANE).filter(is_in_it);
+        let dataplanes = self.state.list_kind(DATAPLANE).filter(is_in_it);
         let meshes: BTreeSet<_> = dataplanes.map(|dataplane| dataplane.key.mesh.to_string()).collect();
         let stored: Vec<_> = self.named(WORKLOAD, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
         match workload(namespace, name, &meshes) {
@@ -384,7 +384,7 @@ impl Planner<'_> {
     /// The resources with a name, of which there is one at most.
     fn named(&self, kind: Kind, name: &str) -> impl Iterator<Item = &Arc<Resource>> + use<'_> {
         let name = name.to_owned();
-        let meshes = self.state.of_kind(MESH).map(|mesh| &mesh.key.name);
+        let meshes = self.state.list_kind(MESH).map(|mesh| &mesh.key.name);
         meshes.filter_map(move |mesh| self.state.get(&Key::new(kind, mesh, &name)))
     }
 

@@ -46,8 +46,8 @@ pub(crate) async fn measured(controller: &'static str, task: impl Future<Output 
 
 impl TaskContext {
     pub(crate) async fn perform(self, plan: Plan) -> Outcome {
-        if let Some(fault) = &plan.fault {
-            self.report(fault).await;
+        if let Some(error) = &plan.fault {
+            self.report(error).await;
         }
         let mut outcome = Outcome::Done;
         for change in &plan.changes {
@@ -66,14 +66,14 @@ impl TaskContext {
                     tracing::debug!(%kind, %name, ?written, "written");
                     None
                 }
-                Err(WriteError::NotOwned(fault)) => {
-                    tracing::warn!(%kind, %name, reason = %fault, "a resource of this name exists and was not made by a controller");
-                    report("FailedToGenerateMeshService", true, fault.to_string())
+                Err(WriteError::NotOwned(error)) => {
+                    tracing::warn!(%kind, %name, reason = %error, "a resource of this name exists and was not made by a controller");
+                    report("FailedToGenerateMeshService", true, error.to_string())
                 }
-                Err(fault) => {
-                    tracing::warn!(%kind, %name, reason = %fault, "could not write a resource, will retry");
+                Err(error) => {
+                    tracing::warn!(%kind, %name, reason = %error, "could not write a resource, will retry");
                     outcome =
-                        Outcome::Failed(if let WriteError::Api(error) = &fault { error.retry_after() } else { None });
+                        Outcome::Failed(if let WriteError::Api(error) = &error { error.retry_after() } else { None });
                     None
                 }
             };
@@ -82,9 +82,9 @@ impl TaskContext {
             }
         }
         for action in &plan.actions {
-            if let Err(fault) = self.do_action(action).await {
-                tracing::warn!(%action, reason = %fault, "could not do what an object needs, will retry");
-                outcome = Outcome::Failed(fault.retry_after());
+            if let Err(error) = self.do_action(action).await {
+                tracing::warn!(%action, reason = %error, "could not do what an object needs, will retry");
+                outcome = Outcome::Failed(error.retry_after());
             }
         }
         if let Some((kind, object)) = &plan.source {
@@ -98,7 +98,7 @@ impl TaskContext {
         if let (Some(("Pod", pod)), Outcome::Done) = (&plan.source, &outcome)
             && plan.changes.iter().any(|change| matches!(change, Change::Create(_)))
         {
-            for warning in Report::of_new_pod(pod) {
+            for warning in Report::for_new_pod(pod) {
                 self.report(&warning).await;
             }
         }

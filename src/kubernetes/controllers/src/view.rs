@@ -88,7 +88,7 @@ impl ClusterView {
         {
             if let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == name) {
                 work.extend(is_scraped(&pod.metadata).then(|| Work::pod(namespace, name)));
-                work::of_pod_address(&mut space.unsearched, pod, work);
+                work::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
             let versions = || change.before.iter().chain(&change.after);
             let selects = |service: &&ServiceView| versions().any(|it| service.selects(&it.meta.labels, &[]));
@@ -123,10 +123,10 @@ impl ClusterView {
                 let mut rivals = BTreeSet::new();
                 let (cni_pods, mut is_cni_changed) = (self.cni_pods.take(), false);
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::of_pod(space, old, new, work);
+                    work::queue_for_pod(space, old, new, work);
                     rivals.extend(addresses.take_pod(old, new));
                     if let Some(cni_pods) = &cni_pods {
-                        work::of_cni_pod(cni_pods, old, new, work);
+                        work::queue_for_cni_pod(cni_pods, old, new, work);
                         is_cni_changed |= [old, new].into_iter().flatten().any(|pod| cni_pods.contain(pod));
                     }
                 };
@@ -139,7 +139,7 @@ impl ClusterView {
             }
             ClusterNews::Services(event) => {
                 let concerns = |space: &mut NamespaceView, old: Option<&_>, new: Option<&_>, work: &mut _| {
-                    work::of_service(space, old, new, work);
+                    work::queue_for_service(space, old, new, work);
                     addresses.take_service(old, new);
                 };
                 self.take_objects(event, |space| &mut space.services, concerns, work);
@@ -149,8 +149,8 @@ impl ClusterView {
                 let concerns =
                     |space: &mut NamespaceView, old: Option<&EndpointSliceView>, new: Option<&_>, work: &mut _| {
                         match new.or(old).filter(|_| is_list) {
-                            Some(slice) => work::of_listed_slice(space, slice, work),
-                            None => work::of_slice(space, old, new, work),
+                            Some(slice) => work::queue_for_listed_slice(space, slice, work),
+                            None => work::queue_for_slice(space, old, new, work),
                         }
                     };
                 self.take_objects(event, |space| &mut space.slices, concerns, work);
@@ -172,7 +172,7 @@ impl ClusterView {
                 && let Some(space) = self.namespaces.get_mut(namespace)
                 && let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == *name)
             {
-                work::of_pod_address(&mut space.unsearched, pod, work);
+                work::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
             work.insert(rival);
         }

@@ -83,7 +83,12 @@ pub(crate) fn source_of(resource: &Resource) -> Option<Work> {
 }
 
 /// Notes the Node of a Pod that puts the CNI plugin there.
-pub(crate) fn of_cni_pod(cni_pods: &CniPods, old: Option<&PodView>, new: Option<&PodView>, work: &mut BTreeSet<Work>) {
+pub(crate) fn queue_for_cni_pod(
+    cni_pods: &CniPods,
+    old: Option<&PodView>,
+    new: Option<&PodView>,
+    work: &mut BTreeSet<Work>,
+) {
     let pods = [old, new].into_iter().flatten().filter(|pod| cni_pods.contain(pod) && !pod.spec.node_name.is_empty());
     work.extend(pods.map(|pod| Work::Node { name: pod.spec.node_name.clone() }));
 }
@@ -102,7 +107,7 @@ pub(crate) struct Unsearched {
 }
 
 /// Notes the change of a Pod.
-pub(crate) fn of_pod(
+pub(crate) fn queue_for_pod(
     view: &mut NamespaceView,
     old: Option<&PodView>,
     new: Option<&PodView>,
@@ -113,12 +118,12 @@ pub(crate) fn of_pod(
     work.insert(Work::pod(namespace, name));
     let addresses = |pod: &PodView| (pod.status.pod_ips.clone(), pod.status.has_ended());
     if old.map(addresses) != new.map(addresses) {
-        [old, new].into_iter().flatten().for_each(|pod| of_pod_address(&mut view.unsearched, pod, work));
+        [old, new].into_iter().flatten().for_each(|pod| queue_for_pod_address(&mut view.unsearched, pod, work));
     }
 }
 
 /// Notes that a Pod has got or lost its addresses, which concerns its Services.
-pub(crate) fn of_pod_address(unsearched: &mut Unsearched, pod: &PodView, work: &mut BTreeSet<Work>) {
+pub(crate) fn queue_for_pod_address(unsearched: &mut Unsearched, pod: &PodView, work: &mut BTreeSet<Work>) {
     if unsearched.pods.len() < UNSEARCHED_MAX {
         unsearched.pods.extend(pod.status.addresses().chain([&*pod.metadata.name]).map(str::to_owned));
     } else {
@@ -128,7 +133,7 @@ pub(crate) fn of_pod_address(unsearched: &mut Unsearched, pod: &PodView, work: &
 }
 
 /// Notes the change of a Service. It concerns the Pods that it leads to now, and those before.
-pub(crate) fn of_service(
+pub(crate) fn queue_for_service(
     view: &mut NamespaceView,
     old: Option<&ServiceView>,
     new: Option<&ServiceView>,
@@ -147,7 +152,7 @@ pub(crate) fn of_service(
 }
 
 /// Notes the change of endpoints. Their author can write any names: a Pod or Service that comes later brings its own work.
-pub(crate) fn of_slice(
+pub(crate) fn queue_for_slice(
     view: &NamespaceView,
     old: Option<&EndpointSliceView>,
     new: Option<&EndpointSliceView>,
@@ -163,8 +168,8 @@ pub(crate) fn of_slice(
     }
 }
 
-/// The same for one of a whole list, for each of which [`of_slice`] would pass over the objects of the namespace.
-pub(crate) fn of_listed_slice(view: &mut NamespaceView, slice: &EndpointSliceView, work: &mut BTreeSet<Work>) {
+/// The same for one of a whole list, for each of which [`queue_for_slice`] would pass over the objects of the namespace.
+pub(crate) fn queue_for_listed_slice(view: &mut NamespaceView, slice: &EndpointSliceView, work: &mut BTreeSet<Work>) {
     view.unsearched.all = true;
     work.insert(Work::Search { namespace: slice.metadata.namespace.clone() });
 }
@@ -250,7 +255,7 @@ mod tests {
         ] {
             let (mut view, mut work) = (namespace(), BTreeSet::new());
             for pair in versions.windows(2) {
-                of_service(&mut view, pair[0].map(service).as_ref(), pair[1].map(service).as_ref(), &mut work);
+                queue_for_service(&mut view, pair[0].map(service).as_ref(), pair[1].map(service).as_ref(), &mut work);
             }
             assert_eq!((pods(&work).as_str(), work.len()), ("", 2));
             search("shop", &mut view, &[], &mut work);
@@ -262,11 +267,11 @@ mod tests {
     fn names_in_endpoints_bring_work_only_for_objects_that_exist() {
         let (mut view, mut work) = (namespace(), BTreeSet::new());
         let slice = view.slices[0].clone();
-        of_slice(&view, None, Some(&slice), &mut work);
+        queue_for_slice(&view, None, Some(&slice), &mut work);
         assert_eq!(std::mem::take(&mut work), [Work::pod("shop", "a")].into());
         view.services.push(service(&json!({})));
         let pod = view.pods[0].clone();
-        of_pod(&mut view, Some(&pod), None, &mut work);
+        queue_for_pod(&mut view, Some(&pod), None, &mut work);
         search("shop", &mut view, &[], &mut work);
         assert!(work.contains(&Work::service("shop", "web")));
     }

@@ -65,7 +65,7 @@ pub fn warnings(pod: &ObjectMeta) -> Vec<String> {
         let hint = match key.as_str() {
             MESH | SIDECAR_INJECTION if pod.labels.get(key) == Some(value) => return None,
             MESH | SIDECAR_INJECTION => ": set it as a label".to_owned(),
-            _ => hint(key, REMOVED.of(key), KNOWN.iter().copied()),
+            _ => hint(key, REMOVED.find(key), KNOWN.iter().copied()),
         };
         Some(format!("annotation {key:.320} has no effect{hint}"))
     });

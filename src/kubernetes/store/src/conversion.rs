@@ -57,7 +57,7 @@ impl ObjectConversion {
     /// # Errors
     /// If no object can have that name.
     pub fn location(&self, key: &Key) -> Result<(String, String), ObjectConversionError> {
-        self.0.split(&ObjectId::of(key)).map(|(namespace, name)| (namespace.into(), name.into())).map_err(failed)
+        self.0.split(&ObjectId::from_key(key)).map(|(namespace, name)| (namespace.into(), name.into())).map_err(failed)
     }
 
     /// The resource for an object with this key.
@@ -65,7 +65,10 @@ impl ObjectConversion {
     /// # Errors
     /// If the store would ignore the object.
     pub fn resource(&self, key: &Key, object: &Value) -> Result<Resource, ObjectConversionError> {
-        StoredObject::deserialize(object).map_err(failed)?.into_resource(&ObjectId::of(key), &self.0).map_err(failed)
+        StoredObject::deserialize(object)
+            .map_err(failed)?
+            .into_resource(&ObjectId::from_key(key), &self.0)
+            .map_err(failed)
     }
 
     /// The object for a resource, without its owners.

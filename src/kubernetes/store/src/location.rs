@@ -35,7 +35,7 @@ pub(crate) struct ObjectId {
 }
 
 impl ObjectId {
-    pub(crate) fn of(key: &Key) -> Self {
+    pub(crate) fn from_key(key: &Key) -> Self {
         Self { kind: key.kind, name: Arc::clone(&key.name) }
     }
 }

@@ -131,7 +131,7 @@ impl Mirror {
 
     /// The resource with the name of this one in another mesh. Only one of them can exist.
     pub(crate) fn namesake(&self, key: &Key) -> Option<Key> {
-        self.object(&ObjectId::of(key)).map(|known| known.key).filter(|known| known != key)
+        self.object(&ObjectId::from_key(key)).map(|known| known.key).filter(|known| known != key)
     }
 
     fn known(&self) -> MutexGuard<'_, KnownObjects> {
@@ -169,7 +169,7 @@ impl Writing<'_> {
     pub(crate) fn plan(&mut self, txn: &Txn, term: u64) -> Result<Arc<ChangeBatch>, PlanError> {
         let mut known = self.mirror.known();
         let is_busy = |key: &Key| {
-            let id = ObjectId::of(key);
+            let id = ObjectId::from_key(key);
             known.is_being_written(&id) && !self.objects.contains(&id)
         };
         if txn.guards.iter().filter_map(Guard::key).chain(txn.ops.iter().map(Op::key)).any(is_busy) {
@@ -183,7 +183,7 @@ impl Writing<'_> {
             return Err(PlanError::Busy);
         }
         self.at = at;
-        self.objects.extend(batch.changes.iter().map(|change| ObjectId::of(&change.key)));
+        self.objects.extend(batch.changes.iter().map(|change| ObjectId::from_key(&change.key)));
         known.begin_writing(self.objects.iter().cloned());
         Ok(batch)
     }
@@ -197,7 +197,8 @@ impl Writing<'_> {
 
 /// Leaves it to Kubernetes to delete what a Mesh owns in the namespaces of users. They decide how long that takes.
 fn without_garbage(batch: &ChangeBatch, txn: &Txn, locations: &Locations) -> Arc<ChangeBatch> {
-    let namespace = |key: &Key| locations.split(&ObjectId::of(key)).ok().map(|(namespace, _)| namespace.to_owned());
+    let namespace =
+        |key: &Key| locations.split(&ObjectId::from_key(key)).ok().map(|(namespace, _)| namespace.to_owned());
     let mut own: BTreeSet<_> = txn.ops.iter().map(|op| namespace(op.key())).collect();
     own.extend([String::new(), locations.system_namespace.to_string()].map(Some));
     let changes = batch.changes.iter().filter(|change| own.contains(&namespace(&change.key))).cloned().collect();

@@ -32,7 +32,7 @@ impl Facts {
     }
 
     /// For the owner of a resource.
-    pub(crate) async fn of_owner(
+    pub(crate) async fn read_for_owner(
         cluster: &dyn ClusterReader,
         request: &AdmissionRequest,
     ) -> Result<Self, ClusterReadError> {
@@ -42,7 +42,7 @@ impl Facts {
     }
 
     /// For checks of a resource.
-    pub(crate) async fn of_resource(
+    pub(crate) async fn read_for_resource(
         cluster: &dyn ClusterReader,
         request: &AdmissionRequest,
         settings: &AdmissionSettings,
@@ -65,7 +65,7 @@ impl Facts {
     }
 
     /// For checks of a Pod.
-    pub(crate) async fn of_pod(
+    pub(crate) async fn read_for_pod(
         cluster: &dyn ClusterReader,
         request: &AdmissionRequest,
     ) -> Result<Self, ClusterReadError> {

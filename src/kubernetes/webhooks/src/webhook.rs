@@ -111,14 +111,15 @@ impl Webhooks {
         match webhook {
             Webhook::Defaulter => admission::add_defaults(request, settings),
             Webhook::OwnerReference => {
-                let facts = Facts::of_owner(cluster, request).await.map_err(unreadable)?;
+                let facts = Facts::read_for_owner(cluster, request).await.map_err(unreadable)?;
                 admission::add_owner(request, settings, &facts.state())
             }
             Webhook::Validator => {
                 if !settings.is_privileged(&request.user_info.username) {
                     check_room(request)?;
                 }
-                let facts = Facts::of_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
+                let facts =
+                    Facts::read_for_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
                 allowance.warnings.extend(self.policy_warnings(request));
@@ -155,7 +156,7 @@ impl Webhooks {
     async fn check_pod(&self, request: &AdmissionRequest) -> Result<Allowance, Refusal> {
         let settings = &self.settings.admission;
         let facts = if settings.one_mesh_a_namespace {
-            Facts::of_pod(self.cluster.as_ref(), request).await.map_err(unreadable)?
+            Facts::read_for_pod(self.cluster.as_ref(), request).await.map_err(unreadable)?
         } else {
             Facts::default()
         };

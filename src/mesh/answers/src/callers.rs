@@ -22,7 +22,7 @@ pub(crate) fn is_zone_proxy(entry: &DataplaneEntry) -> bool {
 }
 
 pub(crate) fn matches<const N: usize>(views: [&MeshView; N]) -> impl Iterator<Item = &Match> {
-    let permissions = views.into_iter().flat_map(|view| view.of_kind(MESH_TRAFFIC_PERMISSION));
+    let permissions = views.into_iter().flat_map(|view| view.list_kind(MESH_TRAFFIC_PERMISSION));
     let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
     rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
 }

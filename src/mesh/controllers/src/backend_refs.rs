@@ -29,7 +29,7 @@ pub fn reconcile(pass: &mut Pass) {
             for reference in &references {
                 match find(&backends, reference) {
                     Some(backend) => *referred.entry(backend.key.clone()).or_default() += 1,
-                    None => _ = missing.insert(shown(reference)),
+                    None => _ = missing.insert(format_reference(reference)),
                 }
             }
             set(pass, policy, resolved(references.len(), &missing));
@@ -63,7 +63,7 @@ fn find<'a>(backends: &'a [Arc<Resource>], reference: &OtelBackendRef) -> Option
     found.min_by_key(|backend| (backend.meta.creation_time, backend.key.clone()))
 }
 
-fn shown(reference: &OtelBackendRef) -> String {
+fn format_reference(reference: &OtelBackendRef) -> String {
     let labels = reference.labels.iter().flatten().map(|(key, value)| format!("{key}={value}"));
     format!("labels:{}", labels.collect::<Vec<_>>().join(","))
 }

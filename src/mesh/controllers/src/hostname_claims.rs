@@ -33,8 +33,8 @@ struct Generator {
 }
 
 impl Generators {
-    pub fn of(state: &State, settings: &ControllerSettings) -> Self {
-        let mut all: Vec<_> = state.of_kind(HOSTNAME_GENERATOR).collect();
+    pub fn from_state(state: &State, settings: &ControllerSettings) -> Self {
+        let mut all: Vec<_> = state.list_kind(HOSTNAME_GENERATOR).collect();
         all.sort_by_key(|r| (r.label(ORIGIN) != Some("zone"), r.meta.creation_time, Arc::clone(&r.key.name)));
         let read = |resource: &Arc<Resource>| {
             let spec = resource.spec::<HostnameGenerator>()?.clone();
@@ -87,11 +87,11 @@ fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Re
     let hostname = template
         .render(&Data { fields: &fields, label: &label })
         .map_err(|error| format!("pre evaluation of template with parameters failed with error=\"{error}\""))?;
-    let faults = model::names::dns_1123_subdomain(&hostname);
-    if faults.is_empty() {
+    let violations = model::names::dns_1123_subdomain(&hostname);
+    if violations.is_empty() {
         Ok(hostname)
     } else {
-        Err(format!("generated hostname \"{hostname:.320}\" is not a valid DNS name: {}", faults.join(", ")))
+        Err(format!("generated hostname \"{hostname:.320}\" is not a valid DNS name: {}", violations.join(", ")))
     }
 }
 
@@ -154,7 +154,7 @@ impl HostnameClaims {
     }
 
     /// The results of the generators for a destination.
-    pub(crate) fn of(&self, destination: &Key) -> &[Rendered] {
+    pub(crate) fn for_destination(&self, destination: &Key) -> &[Rendered] {
         self.rendered.get(destination).map_or(&[], |rendered| rendered)
     }
 

@@ -181,8 +181,8 @@ fn roll_out(pass: &mut Pass, identity: &Resource, certificate_pem: &str) -> Opti
         return Some(Condition::holds(ROTATION_FAILED, ROTATION_FAILED, error.to_string()));
     }
     let trust = mesh_ca::trust_of(pass.state(), identity)?;
-    let waits =
-        TrustStage::of(trust) == Some(TrustStage::Distributing) && trust.spec::<MeshTrust>()?.ca_bundles.len() == 1;
+    let waits = TrustStage::from_trust(trust) == Some(TrustStage::Distributing)
+        && trust.spec::<MeshTrust>()?.ca_bundles.len() == 1;
     let message = "it replaces other identities when all proxies trust its CA";
     waits.then(|| Condition::holds(WAITING_FOR_TRUST, "NewCA", message))
 }
@@ -279,12 +279,12 @@ fn publish(
         if origin.is_new && trust.ca_bundles.len() == 1 && requested > 0 {
             labels.insert(ROTATION.to_owned(), requested.to_string());
         }
-        match Spec::of(trust) {
+        match Spec::from_typed(trust) {
             Ok(spec) => pass.put(key.clone(), labels, spec, Some(Key::global(MESH, &identity.key.mesh))),
             Err(error) => return failed(error.to_string()),
         }
     }
-    let kri = Some(Kri::of(identity).to_string());
+    let kri = Some(Kri::from_resource(identity).to_string());
     pass.put_status(&key, MeshTrustStatus { origin: Some(TrustOrigin { kri }) });
     Condition::holds("MeshTrustCreated", "MeshTrustCreated", "MeshTrust has been successfully created")
 }

@@ -58,8 +58,8 @@ struct MeshIndex {
 
 impl Index {
     /// Indexes a state. Everything in it is added to the work set.
-    pub fn of(state: &State, settings: &ControllerSettings, work_set: &mut WorkSet) -> Self {
-        let generators = Arc::new(Generators::of(state, settings));
+    pub fn from_state(state: &State, settings: &ControllerSettings, work_set: &mut WorkSet) -> Self {
+        let generators = Arc::new(Generators::from_state(state, settings));
         let mut index = Self {
             generators,
             meshes: OrdMap::new(),
@@ -93,7 +93,7 @@ impl Index {
             let services = self.meshes.get(&key.mesh).map(|own| own.services.select(&Labels::new()));
             work_set.services.extend(services.into_iter().flatten());
         } else if kind == ZONE {
-            work_set.identities.extend(state.of_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)));
+            work_set.identities.extend(state.list_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)));
         } else if kind == SECRET {
             work_set.identities.insert(Arc::clone(&key.mesh));
         } else if (kind == MESH_OPEN_TELEMETRY_BACKEND || REFERRING.contains(&kind)) && !is_status_alone(change) {
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn nothing_stays_of_a_mesh_without_resources() {
         let (mut state, mut work_set) = (State::new(), WorkSet::default());
-        let mut index = Index::of(&state, &ControllerSettings::default(), &mut work_set);
+        let mut index = Index::from_state(&state, &ControllerSettings::default(), &mut work_set);
         let mut meshes_after = |txn: Txn| {
             let batch = state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
             batch.changes.iter().for_each(|change| index.follow(change, &state, &mut work_set));

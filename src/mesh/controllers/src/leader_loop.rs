@@ -15,8 +15,7 @@ use model::registry::{
     MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Kind};
-use store::{CommitError, Event, KindFilter, Leadership, Revision, State, Store, Txn, Watch};
-use tokio_util::sync::CancellationToken;
+use store::{CommitError, Event, KindFilter, Revision, State, Store, Txn, Watch};
 
 use self::commit::RefusedResources;
 use super::index::Index;
@@ -58,24 +57,9 @@ fn pause_after(computed: Duration) -> Option<Duration> {
     (computed > SHORT_PASS).then(|| (3 * computed).min(PAUSE_MAX))
 }
 
-/// Runs the controllers until `stop`, whenever this replica is the leader.
-pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, stop: CancellationToken) {
-    let mut leadership = store.leadership();
-    loop {
-        let Leadership { term, leads } = *leadership.borrow_and_update();
-        let lead = async {
-            if leads {
-                Leader::new(Arc::clone(&store), settings.clone(), term).run().await;
-            } else {
-                std::future::pending::<()>().await;
-            }
-        };
-        tokio::select! {
-            () = lead => return,
-            changed = leadership.changed() => if changed.is_err() { return },
-            () = stop.cancelled() => return,
-        }
-    }
+/// Runs the controllers during one term of the leader. Returns when the store stops.
+pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, term: u64) {
+    Leader::new(store, settings, term).run().await;
 }
 
 /// The controllers during one term.
@@ -101,7 +85,7 @@ impl IndexedState {
     /// Indexes a whole state.
     pub(crate) fn anew(state: &State, settings: &ControllerSettings) -> Self {
         let mut work_set = WorkSet::default();
-        let index = Index::of(state, settings, &mut work_set);
+        let index = Index::from_state(state, settings, &mut work_set);
         Self { revision: state.revision(), index, work_set }
     }
 
@@ -252,9 +236,9 @@ impl Leader {
         };
         let pause = pause_after(started.elapsed());
         self.reconcile_state = reconcile_state;
-        let (txn, deadline, faults) = pass.finish(self.term);
-        for fault in faults {
-            tracing::warn!(fault, "a controller could not update a resource");
+        let (txn, deadline, errors) = pass.finish(self.term);
+        for error in errors {
+            tracing::warn!(fault = error, "a controller could not update a resource");
         }
         let outcome = self.commit(txn, now).await;
         let done = matches!(outcome, PassOutcome::Done);

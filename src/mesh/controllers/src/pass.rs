@@ -24,15 +24,15 @@ pub struct Pass {
     /// When the next pass is due even without a change.
     deadline: Option<Timestamp>,
     /// Errors, for the log.
-    faults: Vec<String>,
+    errors: Vec<String>,
 }
 
 impl Pass {
     /// A pass over `work_set`, on the state `base` with its `index`, at the time `now`.
     pub fn new(base: Snapshot, index: Index, work_set: WorkSet, now: Timestamp) -> Self {
         let scratch = (*base).clone();
-        let (guards, ops, faults) = (BTreeMap::new(), Vec::new(), Vec::new());
-        Self { base, scratch, index, work_set, guards, ops, now, deadline: None, faults }
+        let (guards, ops, errors) = (BTreeMap::new(), Vec::new(), Vec::new());
+        Self { base, scratch, index, work_set, guards, ops, now, deadline: None, errors }
     }
 
     pub fn index(&self) -> &Index {
@@ -77,13 +77,13 @@ impl Pass {
 
     /// Replaces the status of a resource if it differs.
     pub fn put_status<T: Serialize + Send + Sync + 'static>(&mut self, key: &Key, status: T) {
-        match Spec::of(status) {
+        match Spec::from_typed(status) {
             Ok(status) if self.scratch.get(key).is_some_and(|r| r.status.as_ref() != Some(&status)) => {
                 self.guard(key);
                 self.write(Op::PutStatus { key: key.clone(), status });
             }
             Ok(_) => {}
-            Err(error) => self.fault(format!("{key}: status: {error}")),
+            Err(error) => self.report_error(format!("{key}: status: {error}")),
         }
     }
 
@@ -99,8 +99,8 @@ impl Pass {
     }
 
     /// Records an error; the pass continues.
-    pub fn fault(&mut self, fault: String) {
-        self.faults.push(fault);
+    pub fn report_error(&mut self, message: String) {
+        self.errors.push(message);
     }
 
     /// The transaction for a leader in `term`, the deadline of the next pass, and the errors.
@@ -108,7 +108,7 @@ impl Pass {
         let mut txn = Txn::new().require_term(term);
         txn.guards.extend(self.guards.into_values());
         txn.ops = self.ops;
-        (txn, self.deadline, self.faults)
+        (txn, self.deadline, self.errors)
     }
 
     /// Makes the transaction fail if the resource has changed since the pass read it.
@@ -128,7 +128,7 @@ impl Pass {
                 batch.changes.iter().for_each(|c| self.index.follow(c, &self.scratch, &mut self.work_set));
                 self.ops.push(op);
             }
-            Err(failure) => self.fault(failure.to_string()),
+            Err(failure) => self.report_error(failure.to_string()),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::stale_insights::after;
 
 /// Waits for the deregistration delay after a list has changed, so that proxies can register again with a new token.
 pub(crate) fn deregister(pass: &mut Pass, settings: &ControllerSettings) {
-    let meshes: Vec<_> = pass.state().of_kind(MESH).map(|mesh| mesh.key.name.clone()).collect();
+    let meshes: Vec<_> = pass.state().list_kind(MESH).map(|mesh| mesh.key.name.clone()).collect();
     for mesh in meshes {
         for key in KeyRing::dataplane(&mesh).revocations() {
             let Some(list) = pass.state().get(&key).cloned() else { continue };

@@ -43,7 +43,7 @@ impl Heartbeats {
 /// Closes the subscriptions of control planes without a heartbeat during the idle timeout. A running
 /// control plane updates some subscriptions three times in that time, and closes ended ones itself.
 pub fn close_dead(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut Heartbeats) {
-    let insights: Vec<_> = pass.state().of_kind(DATAPLANE_INSIGHT).cloned().collect();
+    let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).cloned().collect();
     for resource in &insights {
         let open = resource.spec::<DataplaneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
         open.iter().filter(|s| s.is_online()).for_each(|open| heartbeats.look(resource, open, pass.now()));
@@ -91,23 +91,23 @@ pub(crate) fn left_at(insight: &Resource) -> Option<Timestamp> {
 }
 
 fn write(pass: &mut Pass, resource: &Resource, insight: DataplaneInsight) {
-    match Spec::of(insight) {
+    match Spec::from_typed(insight) {
         Ok(spec) => pass.put(resource.key.clone(), resource.meta.labels.clone(), spec, None),
-        Err(error) => pass.fault(format!("{}: {error}", resource.key)),
+        Err(error) => pass.report_error(format!("{}: {error}", resource.key)),
     }
 }
 
 /// Deletes dataplanes that have been disconnected for longer than the cleanup age. A dataplane that was
 /// never connected was created by a user and is kept.
 pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings) {
-    let insights: Vec<_> = pass.state().of_kind(DATAPLANE_INSIGHT).cloned().collect();
+    let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).cloned().collect();
     for resource in insights {
         let Some(left) = left_at(&resource) else { continue };
         let end = after(left, settings.dataplane_cleanup_age);
         if end <= pass.now() {
             // There may have been no control plane all that time. The proxy can reconnect until it is marked as offline.
             let key = Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name);
-            if pass.state().get(&key).is_none_or(|dataplane| Presence::of(dataplane) != Presence::Serving) {
+            if pass.state().get(&key).is_none_or(|dataplane| Presence::from_dataplane(dataplane) != Presence::Serving) {
                 pass.delete(&key);
             }
         } else {

@@ -26,13 +26,13 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, high: &mut Last
         let Some(block) = settings.cidr(kind) else { continue };
         let without = pass.index().allocated().without(kind);
         let taken = pass.index().allocated().taken.get(&kind).cloned().unwrap_or_default();
-        let mut next = free_addresses(block, taken, *high.of(kind));
+        let mut next = free_addresses(block, taken, *high.get_mut(kind));
         for key in without {
             let Some(resource) = pass.state().get(&key).cloned() else { continue };
             let ip = next.next();
             match ip {
-                Some(ip) => *high.of(kind) = Some(ip),
-                None => pass.fault(format!("{key}: no free address is left in {block}")),
+                Some(ip) => *high.get_mut(kind) = Some(ip),
+                None => pass.report_error(format!("{key}: no free address is left in {block}")),
             }
             // An address in a former block does not stay either.
             if ip.is_some() || !vips(&resource).is_empty() {
@@ -108,7 +108,7 @@ pub struct LastAllocated {
 }
 
 impl LastAllocated {
-    fn of(&mut self, kind: Kind) -> &mut Option<IpAddr> {
+    fn get_mut(&mut self, kind: Kind) -> &mut Option<IpAddr> {
         if kind == MESH_SERVICE {
             &mut self.service
         } else if kind == MESH_EXTERNAL_SERVICE {
@@ -196,7 +196,7 @@ mod tests {
             };
             let state = State::restore(Revision::default(), before.iter().map(service));
             let mut work_set = WorkSet::default();
-            let index = Index::of(&state, &settings, &mut work_set);
+            let index = Index::from_state(&state, &settings, &mut work_set);
             let mut pass = Pass::new(Arc::new(state), index, work_set, now);
             reconcile(&mut pass, &settings, &mut LastAllocated::default());
             assert_eq!(pass.state().iter().flat_map(|service| vips(service)).collect::<Vec<_>>(), after);

@@ -36,12 +36,12 @@ fn create(pass: &mut Pass, key: Key, settings: &ControllerSettings) {
         [(MESH_LABEL, &*key.mesh), (MANAGED_BY, GENERATOR), (ENV, "universal"), (ZONE, settings.zone.as_str())]
             .map(|(label, value)| (label.to_owned(), value.to_owned()))
             .into();
-    match Spec::of(Workload {}) {
+    match Spec::from_typed(Workload {}) {
         Ok(spec) => {
             let owner = Key::global(MESH, &key.mesh);
             pass.put(key, labels, spec, Some(owner));
         }
-        Err(error) => pass.fault(format!("{key}: {error}")),
+        Err(error) => pass.report_error(format!("{key}: {error}")),
     }
 }
 
@@ -66,7 +66,7 @@ pub fn reconcile_status(pass: &mut Pass) {
             let ready = dataplane.spec::<Dataplane>().is_some_and(|d| d.inbounds().iter().any(|i| i.is_ready()));
             counts.total += 1;
             counts.connected += u32::from(is_online(pass.state(), dataplane));
-            counts.healthy += u32::from(ready && Presence::of(dataplane) == Presence::Serving);
+            counts.healthy += u32::from(ready && Presence::from_dataplane(dataplane) == Presence::Serving);
         }
         pass.put_status(&workload.key, WorkloadStatus { dataplane_proxies: counts });
     }

@@ -121,7 +121,7 @@ impl RsaPublicKey {
     ///
     /// # Errors
     /// If the bytes are not an RSA private key.
-    pub fn of_private(bytes: &[u8]) -> Result<Self, KeyError> {
+    pub fn from_private(bytes: &[u8]) -> Result<Self, KeyError> {
         let contents = pem_block(bytes);
         let pkcs1 = match &contents {
             None => der::public_of_pkcs1(bytes),
@@ -170,7 +170,7 @@ mod tests {
         let raw = pem::parse(&text).unwrap().into_contents();
         for form in [text.as_bytes(), &raw] {
             assert_eq!(RsaPrivateKey::parse(form).unwrap().public_key(), public);
-            assert_eq!(RsaPublicKey::of_private(form).unwrap(), public);
+            assert_eq!(RsaPublicKey::from_private(form).unwrap(), public);
         }
         assert_eq!(RsaPublicKey::parse(public.to_pem().as_bytes()).unwrap(), public);
         let spki: aws_lc_rs::encoding::PublicKeyX509Der<'_> =
@@ -183,7 +183,7 @@ mod tests {
     fn what_is_no_key_is_refused() {
         assert_eq!(RsaPrivateKey::parse(b"hello").unwrap_err(), KeyError::NotPem);
         assert_eq!(RsaPublicKey::parse(b"hello").unwrap_err(), KeyError::NotPem);
-        assert_eq!(RsaPublicKey::of_private(b"hello").unwrap_err(), KeyError::NotPem);
+        assert_eq!(RsaPublicKey::from_private(b"hello").unwrap_err(), KeyError::NotPem);
         let certificate = encode_pem("CERTIFICATE", b"x");
         assert_eq!(
             RsaPublicKey::parse(certificate.as_bytes()).unwrap_err().to_string(),

@@ -59,7 +59,7 @@ pub(super) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMemb
 /// Adds the write of a record, which must not have changed since `state`.
 pub(super) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
     let config = serde_json::to_string(record).map_err(unavailable)?;
-    let spec = Spec::of(Config { config }).map_err(unavailable)?;
+    let spec = Spec::from_typed(Config { config }).map_err(unavailable)?;
     Ok(txn.require_as_in(state, key.clone()).put(key, Labels::new(), spec))
 }
 
@@ -111,5 +111,5 @@ pub(super) fn expired(state: &State, now: Timestamp) -> Vec<Txn> {
         };
         Some(txn.require_as_in(state, record.key.clone()))
     };
-    state.of_kind(CONFIG).filter_map(deletion).collect()
+    state.list_kind(CONFIG).filter_map(deletion).collect()
 }

@@ -111,8 +111,8 @@ mod tests {
     }
 
     fn token(state: &mut State, grant: JoinGrant, uses: u32) -> JoinToken {
-        store(state, Key::global(MESH, "default"), Spec::of(json!({})).unwrap());
-        let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::of(""), NOW + HOUR);
+        store(state, Key::global(MESH, "default"), Spec::from_typed(json!({})).unwrap());
+        let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::from_pem(""), NOW + HOUR);
         let record = JoinTokenRecord { uses, used: 0, expires: NOW + HOUR, lifetime_s: 7200, follows_replicas: true };
         let txn = records::put(Txn::new(), state, JoinTokenRecord::key(&token.id()), &record).unwrap();
         state.apply(&txn, NOW, 1).unwrap();
@@ -155,7 +155,7 @@ mod tests {
         let mut web = token(state, workload("web"), 9);
         join(state, &request(&web, "a")).unwrap();
         assert!(matches!(join(state, &request(&web, "a")), Err(JoinRefusal::NameTaken { .. })));
-        store(state, Key::new(DATAPLANE, "default", "db-1"), Spec::of(json!({})).unwrap());
+        store(state, Key::new(DATAPLANE, "default", "db-1"), Spec::from_typed(json!({})).unwrap());
         assert!(matches!(join(state, &request(&web, "db-1")), Err(JoinRefusal::DataplaneExists { .. })));
         assert!(matches!(join(state, &request(&web, "")), Err(JoinRefusal::Invalid(_))));
         web.grant = workload("db");
@@ -168,7 +168,7 @@ mod tests {
         store(
             state,
             ZoneInsight::key("west"),
-            Spec::of(serde_json::from_value::<ZoneInsight>(online).unwrap()).unwrap(),
+            Spec::from_typed(serde_json::from_value::<ZoneInsight>(online).unwrap()).unwrap(),
         );
         assert_eq!(join(state, &request(&west, "")), Err(JoinRefusal::ZoneOnline("west".into())));
     }

@@ -27,7 +27,7 @@ impl Spec {
     ///
     /// # Errors
     /// When the value cannot be expressed in JSON (a map with keys that are no strings).
-    pub fn of<T: serde::Serialize + Send + Sync + 'static>(value: T) -> Result<Self, serde_json::Error> {
+    pub fn from_typed<T: serde::Serialize + Send + Sync + 'static>(value: T) -> Result<Self, serde_json::Error> {
         let json = serde_json::to_string(&value)?;
         Ok(Self { json: json.into(), typed: Arc::new(value) })
     }

@@ -74,7 +74,7 @@ impl JsonType {
     }
 }
 
-fn of(kind: JsonType) -> Schema {
+fn with_type(kind: JsonType) -> Schema {
     Schema { kind: Some(kind), ..Schema::default() }
 }
 
@@ -82,23 +82,23 @@ fn of(kind: JsonType) -> Schema {
 pub fn object(properties: impl IntoIterator<Item = (&'static str, Schema)>) -> Schema {
     Schema {
         properties: properties.into_iter().map(|(name, schema)| (name.to_owned(), schema)).collect(),
-        ..of(JsonType::Object)
+        ..with_type(JsonType::Object)
     }
 }
 
 /// A list.
 pub fn array(items: Schema) -> Schema {
-    Schema { items: Some(Box::new(items)), ..of(JsonType::Array) }
+    Schema { items: Some(Box::new(items)), ..with_type(JsonType::Array) }
 }
 
 /// An object with any fields, whose values have this schema.
 pub fn map(values: Schema) -> Schema {
-    Schema { values: Some(Box::new(values)), ..of(JsonType::Object) }
+    Schema { values: Some(Box::new(values)), ..with_type(JsonType::Object) }
 }
 
 /// A text.
 pub fn string() -> Schema {
-    of(JsonType::String)
+    with_type(JsonType::String)
 }
 
 /// A text that is one of a few.

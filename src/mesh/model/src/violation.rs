@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_violations_the_first_are_told_and_that_there_are_more() {
+    fn many_violations_are_truncated_with_a_note() {
         assert!(!many(VIOLATIONS_MAX).is_full());
         let mut nested = Violations::new();
         nested.nest("spec.to", many(1000));

@@ -115,7 +115,7 @@ fn age(destination: &PolicyTarget) -> impl Ord {
 }
 
 /// The backends and mirrors in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.
-pub fn of_route(conf: &Value) -> impl Iterator<Item = BackendRef> {
+pub fn list_in_route(conf: &Value) -> impl Iterator<Item = BackendRef> {
     fn items(list: &Value) -> impl Iterator<Item = &Value> {
         list.as_array().into_iter().flatten()
     }

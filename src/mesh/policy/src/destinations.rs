@@ -78,7 +78,7 @@ impl PolicyTarget {
         let ports = ports.filter_map(port).collect();
         let mut labels = resource.meta.labels.clone();
         labels.insert("kuma.io/display-name".to_owned(), display_name(&resource).to_owned());
-        Self { kri: Kri::of(&resource), ports, labels, resource }
+        Self { kri: Kri::from_resource(&resource), ports, labels, resource }
     }
 
     /// The port that a policy refers to: by name, or by number if the port has no name.
@@ -193,7 +193,7 @@ impl PolicyTargets {
     }
 
     /// All destinations of a kind, ordered by key.
-    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<PolicyTarget>> {
+    pub fn list_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<PolicyTarget>> {
         let start = Key { kind, mesh: "".into(), name: "".into() };
         self.by_key.range(start..).map(|(_, destination)| destination).take_while(move |d| d.kri.kind == kind)
     }
@@ -212,7 +212,7 @@ impl PolicyTargets {
                 found.sort_by(|a, b| a.resource.key.cmp(&b.resource.key));
                 found
             }
-            None => self.of_kind(kind).filter(has).cloned().collect(),
+            None => self.list_kind(kind).filter(has).cloned().collect(),
         }
     }
 

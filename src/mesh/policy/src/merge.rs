@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_equal_rules_in_one_list_the_first_wins() {
+    fn the_first_of_two_equal_rules_in_one_list_wins() {
         let conf = json!({"rules": [rule("/a", json!({"filters": [1]})), rule("/b", json!({})), rule("/a", json!({"filters": [2]}))]});
         assert_eq!(
             merged(registry::MESH_HTTP_ROUTE, &[conf]),

@@ -44,7 +44,7 @@ impl ResourceRule {
         let is_his = |item: &RuleOrigin| item.policy.producer().is_some_and(|(_, own)| own == namespace);
         self.origin.iter().find(|item| is_his(item))?;
         let others = self.ranks.iter().copied().zip(self.origin.iter().cloned()).filter(|(_, item)| !is_his(item));
-        Some(self.of_items(others))
+        Some(self.with_items(others))
     }
 
     /// This rule and another one of the same policies as one: every item of both, in their order.
@@ -54,11 +54,11 @@ impl ResourceRule {
         all.extend(items(other));
         all.sort_by_key(|(rank, _)| *rank);
         all.dedup_by_key(|(rank, _)| *rank);
-        self.of_items(all.into_iter())
+        self.with_items(all.into_iter())
     }
 
     /// A rule for the same destination.
-    fn of_items(&self, items: impl Iterator<Item = (Rank, RuleOrigin)>) -> Self {
+    fn with_items(&self, items: impl Iterator<Item = (Rank, RuleOrigin)>) -> Self {
         let (ranks, origin) = items.unzip();
         let merged = MergedItems::new(Strategy::Patch, origin);
         Self { resource: Arc::clone(&self.resource), section: Arc::clone(&self.section), merged, ranks }

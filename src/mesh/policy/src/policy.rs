@@ -23,7 +23,7 @@ pub enum PolicyOrigin {
 
 impl PolicyOrigin {
     /// Reads the label of a resource.
-    pub fn of(resource: &Resource) -> Self {
+    pub fn from_resource(resource: &Resource) -> Self {
         match resource.label("kuma.io/origin") {
             Some("global") => Self::Global,
             Some("zone") => Self::Zone,
@@ -47,7 +47,7 @@ pub enum PolicyRole {
 
 impl PolicyRole {
     /// Reads the label of a resource. An unknown role counts as the lowest one, [`PolicyRole::System`].
-    pub fn of(resource: &Resource) -> Self {
+    pub fn from_resource(resource: &Resource) -> Self {
         match resource.label("kuma.io/policy-role") {
             Some("producer") => Self::Producer,
             Some("consumer") => Self::Consumer,
@@ -112,11 +112,11 @@ impl Policy {
     }
 
     fn with_spec(resource: &Arc<Resource>, spec: PolicySpec) -> Self {
-        let role = PolicyRole::of(resource);
+        let role = PolicyRole::from_resource(resource);
         Self {
             spec,
-            kri: Kri::of(resource),
-            origin: PolicyOrigin::of(resource),
+            kri: Kri::from_resource(resource),
+            origin: PolicyOrigin::from_resource(resource),
             role,
             is_confined: role == PolicyRole::Producer && producer::is_confined(resource),
             shadow: resource.label("kuma.io/effect") == Some("shadow"),

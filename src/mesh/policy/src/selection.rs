@@ -83,7 +83,7 @@ impl ProxySubject {
         Ok(Self {
             label_hashes: labels.iter().map(|(key, value)| label_hash((key, value))).collect(),
             labels,
-            zone_origin: PolicyOrigin::of(dataplane) == PolicyOrigin::Zone,
+            zone_origin: PolicyOrigin::from_resource(dataplane) == PolicyOrigin::Zone,
             inbounds: inbounds.collect(),
             trusts_producers: false,
         })

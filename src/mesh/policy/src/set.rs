@@ -61,7 +61,7 @@ impl PolicySet {
             add(resource, &mut policies, &mut invalid);
         }
         policies.sort_by(|a, b| a.precedence(b));
-        Self::of_sorted(kind, policies, invalid)
+        Self::from_sorted(kind, policies, invalid)
     }
 
     /// A copy of the set after changes of policies; `None` removes one. Only the changed policies are decoded.
@@ -75,10 +75,10 @@ impl PolicySet {
         for policy in added.policies {
             policies.insert(policies.partition_point(|other| other.precedence(&policy).is_lt()), policy);
         }
-        Self { merges: Arc::clone(&self.merges), ..Self::of_sorted(self.kind, policies, invalid) }
+        Self { merges: Arc::clone(&self.merges), ..Self::from_sorted(self.kind, policies, invalid) }
     }
 
-    fn of_sorted(kind: Kind, policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
+    fn from_sorted(kind: Kind, policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
         let mut to = Vec::new();
         for (index, policy) in policies.iter().enumerate() {
             for item in 0..policy.spec.to.len() {

@@ -21,13 +21,13 @@ pub(crate) struct RowChanges {
 
 impl RowChanges {
     /// The last change of each row.
-    pub(crate) fn of(batches: &[Arc<ChangeBatch>]) -> Self {
+    pub(crate) fn from_batches(batches: &[Arc<ChangeBatch>]) -> Self {
         let changes = batches.iter().flat_map(|batch| &batch.changes);
         let last: BTreeMap<_, _> = changes.map(|Change { key, after, .. }| (key, after)).collect();
         let mut rows = Self { at: batches.last().map(|batch| batch.at).unwrap_or_default(), ..Self::default() };
         for (key, after) in last {
             match after {
-                Some(resource) => rows.written.push(ResourceRow::of(resource)),
+                Some(resource) => rows.written.push(ResourceRow::from_resource(resource)),
                 None => rows.deleted.push(row_key(key)),
             }
         }

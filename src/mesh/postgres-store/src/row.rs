@@ -114,7 +114,7 @@ impl ResourceRow {
         })
     }
 
-    pub(crate) fn of(Resource { key, meta, spec, status }: &Resource) -> Self {
+    pub(crate) fn from_resource(Resource { key, meta, spec, status }: &Resource) -> Self {
         let [kind, mesh, name] = row_key(key);
         let (owner, long_owner) = match meta.owner.as_ref().map(row_key) {
             Some(owner) if owner[2].chars().count() > OWNER_LEN_MAX => (None, Some(owner)),

@@ -112,9 +112,11 @@ impl Tables {
     pub(crate) async fn commit(&self, batches: &[Arc<ChangeBatch>]) -> Result<(), PostgresError> {
         let connection = &self.connection;
         let Some(first) = batches.first() else { return connection.run("COMMIT").await };
-        let entries =
-            batches.chunks(1).map(|batch| to_string(&RowChanges::of(batch))).collect::<Result<Vec<_>, _>>()?;
-        let rows = RowChanges::of(batches);
+        let entries = batches
+            .chunks(1)
+            .map(|batch| to_string(&RowChanges::from_batches(batch)))
+            .collect::<Result<Vec<_>, _>>()?;
+        let rows = RowChanges::from_batches(batches);
         let (written, deleted) = (to_string(&rows.written)?, to_string(&rows.deleted)?);
         let before = first.revision.0.cast_signed() - 1;
         let (upsert, delete, append, commit) = futures::join!(
@@ -180,7 +182,7 @@ impl Tables {
         for keys in keys.chunks(ROWS_PER_STATEMENT) {
             let rows = keys.iter().filter_map(|key| state.get(key)).map(|stored| {
                 let meta = Meta { version: head.revision, ..stored.meta.clone() };
-                ResourceRow::of(&Resource { meta, ..(**stored).clone() })
+                ResourceRow::from_resource(&Resource { meta, ..(**stored).clone() })
             });
             let written = to_string(&rows.collect::<Vec<_>>())?;
             self.connection.query(&self.upsert, &[&written]).await?;

@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn a_resource_that_is_written_again_and_again_does_not_fill_the_memory() {
         for (objects, writes, kept) in [(1, 5000_u64, 4096_u64), (50_000, 10, 4), (300_000, 3, 1)] {
-            let spec = Spec::of(vec![Labels::new(); objects]).unwrap();
+            let spec = Spec::from_typed(vec![Labels::new(); objects]).unwrap();
             let txn = Txn::new().put(Key::global(registry::CONFIG, "one"), Labels::new(), spec);
             let mut state = State::new();
             for _ in 0..writes {

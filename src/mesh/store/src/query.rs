@@ -43,7 +43,7 @@ impl State {
         };
         match &query.mesh {
             Some(mesh) => self.in_mesh(query.kind, mesh).for_each(&mut visit),
-            None => self.of_kind(query.kind).for_each(&mut visit),
+            None => self.list_kind(query.kind).for_each(&mut visit),
         }
         let end = query.offset.saturating_add(items.len());
         let next = (!items.is_empty() && end < total).then_some(end);

@@ -55,7 +55,7 @@ pub struct QuotaUsage([usize; COUNTS.len()]);
 
 impl QuotaUsage {
     /// The usage of one resource with this content.
-    pub fn of(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> Self {
+    pub fn for_content(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> Self {
         let ports = [
             spec.get::<MeshService>().map(|service| service.ports.len()),
             spec.get::<MeshMultiZoneService>().map(|service| service.ports.len()),
@@ -70,8 +70,8 @@ impl QuotaUsage {
     }
 
     /// The usage of a stored resource.
-    pub fn of_stored(resource: &Resource) -> Self {
-        Self::of(&resource.meta.labels, &resource.spec, resource.status.as_ref())
+    pub fn for_resource(resource: &Resource) -> Self {
+        Self::for_content(&resource.meta.labels, &resource.spec, resource.status.as_ref())
     }
 
     /// The sum of each count.

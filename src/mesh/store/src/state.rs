@@ -86,7 +86,7 @@ impl State {
     }
 
     /// The resources of a kind, ordered by mesh and name.
-    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<Resource>> {
+    pub fn list_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<Resource>> {
         self.resources.range(Key::new(kind, "", "")..).map(|(_, r)| r).take_while(move |r| r.key.kind == kind)
     }
 
@@ -346,7 +346,7 @@ mod tests {
 
     #[test]
     fn what_fails_at_a_later_operation_changes_nothing() {
-        let spec = || Spec::of("any").unwrap();
+        let spec = || Spec::from_typed("any").unwrap();
         let [kept, new, missing] = ["kept", "new", "missing"].map(|name| Key::global(registry::CONFIG, name));
         let mut state = State::new();
         state.apply(&Txn::new().put(kept.clone(), Labels::new(), spec()), Timestamp::UNIX_EPOCH, 1).unwrap();

@@ -104,7 +104,7 @@ fn fleet(proxies: usize, services: usize, identity: &Resource) -> Fleet {
     let proxy = |index| {
         let mut inputs = ProxyInputs::new(&format!("dp-{index}"), Arc::clone(&metadata));
         inputs.identity = Some(Arc::new(WorkloadIdentity {
-            mesh_identity: model::Kri::of(identity),
+            mesh_identity: model::Kri::from_resource(identity),
             spiffe_id: format!("spiffe://default.default.mesh.local/workload/svc-{}", index % services),
             source: IdentitySource::Issued { chain_pem: vec![b'c'; 1200], key_pem: vec![b'k'; 240] },
         }));

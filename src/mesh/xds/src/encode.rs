@@ -38,11 +38,11 @@ pub(crate) struct OwnFields {
 
 impl OwnFields {
     /// They must include the address.
-    pub(crate) fn of_listener(own: &Listener) -> Self {
+    pub(crate) fn from_listener(own: &Listener) -> Self {
         Self::new(ResourceType::Listener, canonical(own))
     }
 
-    pub(crate) fn of_cluster(own: &Cluster) -> Self {
+    pub(crate) fn from_cluster(own: &Cluster) -> Self {
         Self::new(ResourceType::Cluster, canonical(own))
     }
 
@@ -100,8 +100,8 @@ pub fn selects_by_labels(cluster: &[u8]) -> bool {
 /// The hash of a resource in its canonical encoding.
 pub(crate) fn hash(ty: ResourceType, body: &[u8]) -> ContentHash {
     match ty {
-        ResourceType::Listener => ContentHash::of_listener(body, listener_address(body)),
-        _ => ContentHash::of(body),
+        ResourceType::Listener => ContentHash::for_listener(body, listener_address(body)),
+        _ => ContentHash::from_content(body),
     }
 }
 

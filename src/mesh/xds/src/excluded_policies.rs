@@ -73,7 +73,7 @@ impl BlamedRejection {
     fn obstacles(&self, config: &ProxyConfig) -> Option<(bool, Vec<&str>)> {
         let Rejection { name, version, message, .. } =
             Some(&self.rejection).filter(|it| it.ty == ResourceType::Listener)?;
-        let mut others = config.of(ResourceType::Listener).iter().filter(|other| other.resource.name != *name);
+        let mut others = config.resources(ResourceType::Listener).iter().filter(|other| other.resource.name != *name);
         let is_taken = others.any(|other| other.version.address_mark() == version.address_mark());
         Some((
             is_taken,

@@ -44,10 +44,10 @@ pub(crate) fn to_json(
     use crate::json::{self, JsonError};
 
     let mut types = Map::new();
-    for ty in ResourceType::ALL.into_iter().filter(|ty| !config.of(*ty).is_empty()) {
+    for ty in ResourceType::ALL.into_iter().filter(|ty| !config.resources(*ty).is_empty()) {
         let full_name = full_name(ty);
         let shown = config
-            .of(ty)
+            .resources(ty)
             .iter()
             .map(|entry| Ok((entry.resource.name.to_string(), json::bytes_to_json(full_name, &entry.bytes())?)));
         let shown = shown.collect::<Result<Map<_, _>, JsonError>>()?;
@@ -75,5 +75,5 @@ fn named_identity(view: &MeshView, entry: &DataplaneEntry) -> Option<WorkloadIde
         },
         None => IdentitySource::Named,
     };
-    Some(WorkloadIdentity { mesh_identity: Kri::of(identity), spiffe_id: view.spiffe_id_of(entry)?, source })
+    Some(WorkloadIdentity { mesh_identity: Kri::from_resource(identity), spiffe_id: view.spiffe_id_of(entry)?, source })
 }

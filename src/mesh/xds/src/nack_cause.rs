@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_changed_only_what_shapes_the_resource_is_to_blame() {
+    fn only_changes_that_shape_the_resource_are_blamed() {
         let (world, inputs) = world(&[patch("p", "added"), timeout("t", "1s")]);
         let changed = [
             key(registry::MESH_TIMEOUT, "t"),
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_say_the_same_both_are_to_blame() {
+    fn two_policies_that_say_the_same_are_both_blamed() {
         let (world, inputs) = world(&[timeout("a", "1s"), timeout("b", "1s")]);
         let changed = [key(registry::MESH_TIMEOUT, "a"), key(registry::MESH_TIMEOUT, "b")];
         assert_eq!(names(&among(&world.view, &inputs, BACKEND, &changed)), ["a", "b"]);

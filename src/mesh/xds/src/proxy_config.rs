@@ -68,7 +68,7 @@ pub struct ContentHash(pub u64);
 
 impl ContentHash {
     /// The hash of these bytes.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn from_content(bytes: &[u8]) -> Self {
         let mut hasher = digest::InputsHasher::default();
         hasher.write(bytes);
         Self(hasher.finish())
@@ -76,8 +76,8 @@ impl ContentHash {
 
     /// The version of a listener with this content and address. It includes a hash of the address, so that versions
     /// alone show which listener takes over the address of another one.
-    pub fn of_listener(body: &[u8], address: &[u8]) -> Self {
-        Self(Self::of(address).0 << ADDRESS_SHIFT | Self::of(body).0 & ((1 << ADDRESS_SHIFT) - 1))
+    pub fn for_listener(body: &[u8], address: &[u8]) -> Self {
+        Self(Self::from_content(address).0 << ADDRESS_SHIFT | Self::from_content(body).0 & ((1 << ADDRESS_SHIFT) - 1))
     }
 
     /// Includes the hash of further content. The hash of the address of a listener stays.
@@ -96,7 +96,7 @@ impl ContentHash {
         let mut both = [0; 16];
         both[..8].copy_from_slice(&self.0.to_le_bytes());
         both[8..].copy_from_slice(&other.0.to_le_bytes());
-        Self::of(&both)
+        Self::from_content(&both)
     }
 }
 
@@ -132,7 +132,7 @@ impl fmt::Debug for ContentHash {
 pub struct EncodedResource {
     pub ty: ResourceType,
     pub name: Arc<str>,
-    /// The hash of `body`; of a listener see [`ContentHash::of_listener`].
+    /// The hash of `body`; of a listener see [`ContentHash::for_listener`].
     pub hash: ContentHash,
     /// Canonical protobuf bytes of the message (the `value` of its `Any`).
     pub body: Body,
@@ -231,7 +231,7 @@ impl ProxyConfig {
     }
 
     /// The resources of a type.
-    pub fn of(&self, ty: ResourceType) -> &TypeConfig {
+    pub fn resources(&self, ty: ResourceType) -> &TypeConfig {
         &self.types[ty as usize]
     }
 
@@ -248,14 +248,14 @@ impl ProxyConfig {
     }
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<ProxyResource<'_>> {
-        self.of(ty).get(name)
+        self.resources(ty).get(name)
     }
 
     /// The same, but the listeners for which permissions decide close each connection. They keep their ports, so that no other
     /// program takes these.
     #[must_use]
     pub fn closed_to_callers(&self) -> Self {
-        let listeners = self.of(ResourceType::Listener);
+        let listeners = self.resources(ResourceType::Listener);
         let close = |open: ProxyResource<'_>| {
             let is_closed = names::has_permissions(&open.resource.name);
             VersionedResource::new(if is_closed { open.closed_listener() } else { Arc::clone(open.resource) })

@@ -36,7 +36,7 @@ impl std::fmt::Debug for Redactor {
 
 impl Redactor {
     /// The Secrets that these resources refer to. `secret` returns a Secret by its name.
-    pub fn of<'a>(
+    pub fn for_resources<'a>(
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,
         secret: impl Fn(&str) -> Option<&'a Arc<Resource>>,
     ) -> Self {
@@ -179,7 +179,10 @@ mod tests {
             let spec = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "tcp"},
                 "endpoints": [{"address": "example.org", "port": 443}], "tls": {"verification": {"caCert": source}}});
             let service = resource(&json!({"type": "MeshExternalService", "name": "out", "spec": spec}));
-            assert_eq!(Redactor::of([&service], |_| Some(&secret)).hides(&STANDARD.encode("1234")), is_hidden);
+            assert_eq!(
+                Redactor::for_resources([&service], |_| Some(&secret)).hides(&STANDARD.encode("1234")),
+                is_hidden
+            );
         }
     }
 

@@ -79,8 +79,8 @@ struct Offer {
 }
 
 impl Offer {
-    fn of(&self, ty: ResourceType) -> &TypeConfig {
-        self.config.of(ty)
+    fn resources(&self, ty: ResourceType) -> &TypeConfig {
+        self.config.resources(ty)
     }
 }
 
@@ -139,21 +139,21 @@ impl Session {
         let nothing = TypeConfig::default();
         let span = RevisionRange { after: former.as_ref().map_or(0, |offer| offer.revision), upto: revision };
         for ty in ResourceType::ALL {
-            let before = former.as_ref().map_or(&nothing, |offer| offer.of(ty));
-            if !before.is_same(next.of(ty)) {
-                self.type_state(ty).config_changed(before, next.of(ty), span);
+            let before = former.as_ref().map_or(&nothing, |offer| offer.resources(ty));
+            if !before.is_same(next.resources(ty)) {
+                self.type_state(ty).config_changed(before, next.resources(ty), span);
             }
         }
         if former.is_none() {
-            self.type_state(Cluster).retain_foreign(next.of(Cluster));
+            self.type_state(Cluster).retain_foreign(next.resources(Cluster));
         }
-        if let Some(former) = former.filter(|former| !former.of(Cluster).is_same(next.of(Cluster))) {
+        if let Some(former) = former.filter(|former| !former.resources(Cluster).is_same(next.resources(Cluster))) {
             self.postpone_endpoints(&former, &next);
             if self.retains_clusters {
-                self.type_state(Cluster).retain_removed(former.of(Cluster), next.of(Cluster));
+                self.type_state(Cluster).retain_removed(former.resources(Cluster), next.resources(Cluster));
             }
             // Listeners have not waited for new clusters yet.
-            self.hurries_listeners &= !self.type_state(Cluster).difference(next.of(Cluster)).may_bring_new();
+            self.hurries_listeners &= !self.type_state(Cluster).difference(next.resources(Cluster)).may_bring_new();
         }
         self.offer = Some(next);
         self.tell_of_missing_endpoints(&may_wait);
@@ -191,7 +191,7 @@ impl Session {
             self.tell_of_missing_endpoints(&request.subscribe);
         } else if opens_clusters {
             if let Some(offer) = self.offer.clone() {
-                self.type_state(Cluster).retain_foreign(offer.of(Cluster));
+                self.type_state(Cluster).retain_foreign(offer.resources(Cluster));
             }
             let asked_for = self.type_state(Endpoint).asked_for();
             self.tell_of_missing_endpoints(&asked_for);
@@ -224,7 +224,7 @@ impl Session {
         if !clusters.may_become_overdue() {
             return false;
         }
-        clusters.is_due(offer.of(Cluster)) || self.has_listeners_to_send(&offer)
+        clusters.is_due(offer.resources(Cluster)) || self.has_listeners_to_send(&offer)
     }
 
     /// The proxy needs too long for its clusters. What waits for them can be sent now.
@@ -241,7 +241,7 @@ impl Session {
 
     fn has_listeners_to_send(&mut self, offer: &Offer) -> bool {
         let can_send = |state: &mut TypeState, config| state.in_flight().has_room() && state.has_upserts(config);
-        [Listener, Route].into_iter().any(|ty| can_send(self.type_state(ty), offer.of(ty)))
+        [Listener, Route].into_iter().any(|ty| can_send(self.type_state(ty), offer.resources(ty)))
     }
 
     /// The next response to send; `None` when nothing can be sent until the proxy answers or subscribes, or the
@@ -269,7 +269,7 @@ impl Session {
         {
             Some((ty, part)) => self.send(ty, part, &offer),
             // The old versions of unsent clusters may use what would be removed.
-            None if self.type_state(Cluster).sendable_len(offer.of(Cluster)) > len_max => return None,
+            None if self.type_state(Cluster).sendable_len(offer.resources(Cluster)) > len_max => return None,
             None => self.next_removals(&offer)?,
         };
         self.settle();
@@ -308,7 +308,7 @@ impl Session {
 
     /// What can be sent of a type before the last removals, if a response may have `len_max` clusters or listeners.
     fn next_part(&mut self, ty: ResourceType, offer: &Offer, len_max: usize) -> Option<Part> {
-        let (hurries, state, config) = (self.hurries_listeners, self.type_state(ty), offer.of(ty));
+        let (hurries, state, config) = (self.hurries_listeners, self.type_state(ty), offer.resources(ty));
         let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
         let is_due = state.has_additions(config) || (part == Part::All && state.has_removals(config));
         if !is_due || !state.in_flight().has_room() || state.waits_for_batch(config) {
@@ -322,14 +322,14 @@ impl Session {
         if !waits && !is_too_large {
             return Some(part);
         }
-        (has_permissions && (!waits || self.type_state(Cluster).lacks_none(offer.of(Cluster))))
+        (has_permissions && (!waits || self.type_state(Cluster).lacks_none(offer.resources(Cluster))))
             .then_some(Part::Permissions)
     }
 
     /// Whether listeners would refer to clusters that are not ready.
     fn must_wait_for_clusters(&mut self, offer: &Offer) -> bool {
         let clusters = self.type_state(Cluster);
-        let are_ready = !clusters.is_waited_for() && !clusters.has_upserts(offer.of(Cluster));
+        let are_ready = !clusters.is_waited_for() && !clusters.has_upserts(offer.resources(Cluster));
         !are_ready && !self.hurries_listeners
     }
 
@@ -340,12 +340,12 @@ impl Session {
         let has_news = |state: &mut TypeState, config| state.has_additions(config) || state.in_flight().has_upserts();
         let is_busy = [Listener, Route, Secret, ExtensionConfig]
             .into_iter()
-            .any(|ty| has_news(self.type_state(ty), offer.of(ty)));
-        if is_busy || self.type_state(Listener).is_due(offer.of(Listener)) || self.keeps_last_good(offer) {
+            .any(|ty| has_news(self.type_state(ty), offer.resources(ty)));
+        if is_busy || self.type_state(Listener).is_due(offer.resources(Listener)) || self.keeps_last_good(offer) {
             return None;
         }
         for ty in [Cluster, Endpoint, Secret, ExtensionConfig] {
-            if self.type_state(ty).has_removals(offer.of(ty)) {
+            if self.type_state(ty).has_removals(offer.resources(ty)) {
                 let has_room = self.type_state(ty).in_flight().has_room();
                 return has_room.then(|| self.send(ty, Part::Removals, offer));
             }
@@ -361,9 +361,9 @@ impl Session {
     fn send(&mut self, ty: ResourceType, part: Part, offer: &Offer) -> DeltaResponse {
         self.last_nonce += 1;
         let nonce = Nonce(self.last_nonce);
-        let mut sent = self.type_state(ty).send(offer.of(ty), part, nonce, offer.revision);
+        let mut sent = self.type_state(ty).send(offer.resources(ty), part, nonce, offer.revision);
         self.hurries_listeners &=
-            is_referred_to(ty) || (part == Part::Permissions && self.type_state(ty).has_upserts(offer.of(ty)));
+            is_referred_to(ty) || (part == Part::Permissions && self.type_state(ty).has_upserts(offer.resources(ty)));
         if ty == Cluster {
             let mut names = sent.upserts.iter().map(|cluster| Arc::clone(&cluster.resource.name)).collect();
             self.stale_endpoints.append(&mut names);
@@ -373,7 +373,7 @@ impl Session {
                 entry.version = self.toggle_cluster(&entry.resource.name, entry.version);
             }
         }
-        let values = Arc::clone(offer.of(ty).values());
+        let values = Arc::clone(offer.resources(ty).values());
         DeltaResponse { ty, nonce, values, revision: offer.revision, upserts: sent.upserts, removals: sent.removals }
     }
 
@@ -382,13 +382,13 @@ impl Session {
         self.release_endpoints(&offer);
         let keeps_last_good = self.keeps_last_good(&offer);
         for ty in ResourceType::ALL {
-            let config = offer.of(ty);
+            let config = offer.resources(ty);
             self.type_state(ty).settle(config, offer.revision, keeps_last_good && is_referred_to(ty));
         }
     }
 
     fn keeps_last_good(&self, offer: &Offer) -> bool {
-        let mut types = ResourceType::ALL.into_iter().map(|ty| (&self.type_states[ty as usize], offer.of(ty)));
+        let mut types = ResourceType::ALL.into_iter().map(|ty| (&self.type_states[ty as usize], offer.resources(ty)));
         types.clone().any(|(state, config)| state.runs_last_good(config))
             && !types.any(|(state, config)| state.has_more_unwanted_than(WITHHELD_REMOVALS_MAX, config))
     }

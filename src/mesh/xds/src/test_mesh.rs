@@ -196,7 +196,7 @@ impl World {
                 let mid = Key::new(registry::MESH_IDENTITY, MESH, &name);
                 let resource = self.view.resource(&mid).unwrap();
                 let source = IdentitySource::Issued { chain_pem: b"chain".to_vec(), key_pem: b"key".to_vec() };
-                Arc::new(WorkloadIdentity { mesh_identity: model::Kri::of(resource), spiffe_id, source })
+                Arc::new(WorkloadIdentity { mesh_identity: model::Kri::from_resource(resource), spiffe_id, source })
             });
         }
         generate(&self.view, inputs, cache)
@@ -215,6 +215,6 @@ impl World {
     /// Names of a proxy's resources of a type.
     pub(crate) fn names(&mut self, dataplane: &str, ty: ResourceType) -> Vec<String> {
         let config = self.config(dataplane).unwrap();
-        config.of(ty).iter().map(|entry| entry.resource.name.to_string()).collect()
+        config.resources(ty).iter().map(|entry| entry.resource.name.to_string()).collect()
     }
 }

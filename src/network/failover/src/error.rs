@@ -37,21 +37,21 @@ pub enum ConnectFailure {
 
 impl ConnectFailure {
     /// Finds the cause in a chain of errors.
-    pub fn of(error: &(dyn Error + 'static)) -> Self {
+    pub fn from_error(error: &(dyn Error + 'static)) -> Self {
         if let Some(tls) = error.downcast_ref() {
-            return Self::of_tls(tls);
+            return Self::from_tls(tls);
         }
         if error.downcast_ref().is_some_and(reqwest::Error::is_timeout) {
             return Self::Timeout;
         }
         // The source of an I/O error skips the error that it wraps.
         match error.downcast_ref().and_then(io::Error::get_ref) {
-            Some(wrapped) => Self::of(wrapped),
-            None => error.source().map_or_else(|| Self::Other(error.to_string()), Self::of),
+            Some(wrapped) => Self::from_error(wrapped),
+            None => error.source().map_or_else(|| Self::Other(error.to_string()), Self::from_error),
         }
     }
 
-    fn of_tls(error: &rustls::Error) -> Self {
+    fn from_tls(error: &rustls::Error) -> Self {
         use CertificateError as E;
         match error {
             rustls::Error::InvalidCertificate(cause) => match cause {
@@ -139,7 +139,7 @@ mod tests {
         let mut all = Unreachable::default();
         all.add("b", ConnectFailure::Timeout);
         all.add("a", ConnectFailure::Timeout);
-        all.add("c", ConnectFailure::of(&io::Error::other(io::Error::other(tls))));
+        all.add("c", ConnectFailure::from_error(&io::Error::other(io::Error::other(tls))));
         let expected = "c: its certificate is not valid yet, or the clock of this machine is wrong; a, b: timed out";
         assert_eq!(all.to_string(), expected);
     }

@@ -85,7 +85,7 @@ impl Connector {
             if std::mem::take(&mut is_first) && replica.has_alternative && (is_unsent || method == Method::GET) {
                 continue;
             }
-            let cause = ConnectFailure::of(&error);
+            let cause = ConnectFailure::from_error(&error);
             if !is_unsent {
                 return Err(SendError::Interrupted { address: replica.target.to_string(), cause });
             }
@@ -102,7 +102,7 @@ impl Connector {
         let (targets, failures) = self.addresses.resolve().await;
         let has_alternative = targets.len() > 1;
         let probe = |target| async move {
-            self.probe(target, has_alternative).await.map_err(|error| ConnectFailure::of(&error))
+            self.probe(target, has_alternative).await.map_err(|error| ConnectFailure::from_error(&error))
         };
         let replica = race(targets, failures, probe).await?;
         *self.chosen() = Some(replica.clone());

@@ -30,7 +30,7 @@ pub async fn connect_stream(
     let tls = &tls.map(|config| TlsConnector::from(Arc::new(config)));
     let (targets, failures) = addresses.resolve().await;
     let connect = |target| async move {
-        open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectFailure::of(&error))
+        open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectFailure::from_error(&error))
     };
     Ok(race(targets, failures, connect).await?.0)
 }

@@ -52,7 +52,7 @@ pub enum Family {
 }
 
 impl Family {
-    pub(crate) fn of(ip: IpAddr) -> Self {
+    pub(crate) fn from_address(ip: IpAddr) -> Self {
         if ip.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 }
@@ -139,7 +139,7 @@ pub(crate) fn excluded_ips(direction: &DirectionConfig, family: Family) -> Resul
     for text in texts.filter(|text| !text.is_empty()) {
         let of_network = || text.parse().map(|network: IpNet| network.addr());
         let ip = text.parse().or_else(|_| of_network()).map_err(|_| BadExclusion::Address(text.to_owned()))?;
-        if Family::of(ip) == family {
+        if Family::from_address(ip) == family {
             found.push(text.to_owned());
         }
     }
@@ -168,7 +168,7 @@ pub(crate) fn virtual_networks(config: &TproxySettings, family: Family) -> Resul
             .filter(|(interface, _)| is_name(interface))
             .ok_or_else(|| BadExclusion::Network(text.clone()))?;
         let network: IpNet = cidr.parse().map_err(|_| BadExclusion::Cidr(text.clone()))?;
-        if Family::of(network.addr()) == family {
+        if Family::from_address(network.addr()) == family {
             found.push(VirtualNetwork { interface: interface.to_owned(), cidr: cidr.to_owned() });
         }
     }

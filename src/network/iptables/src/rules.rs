@@ -363,7 +363,7 @@ impl Maker<'_> {
         let Some(ranges) = &outbound.include_ranges else {
             return include(chain, outbound, ("outbound", target), all, comment);
         };
-        for range in ranges.iter().filter(|range| Family::of(range.addr()) == self.family) {
+        for range in ranges.iter().filter(|range| Family::from_address(range.addr()) == self.family) {
             chain.append(&format!("-d {range} -p tcp -j {target}"), "only addresses of the mesh are redirected");
         }
     }

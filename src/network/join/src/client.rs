@@ -207,7 +207,7 @@ mod tests {
     fn a_wrong_clock_is_reported_with_its_direction() {
         let (ca_pem, now) = (pem::encode(&pem::Pem::new("CERTIFICATE", "ca")), Timestamp::UNIX_EPOCH);
         let grant = JoinGrant::ZoneEgress { mesh: "default".to_owned() };
-        let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::of(&ca_pem), now);
+        let token = JoinToken::generate(Vec::new(), grant, &TrustAnchors::from_pem(&ca_pem), now);
         let told = ServerIntroduction { ca_pem, now };
         let at = |seconds| verify(&token, &told, String::new(), now + SignedDuration::from_secs(seconds));
         assert!(at(60).is_ok() && at(-60).is_ok());

@@ -101,7 +101,7 @@ pub struct TrustAnchors(Vec<Pem>);
 
 impl TrustAnchors {
     /// Selects them from the certificate file of a server.
-    pub fn of(pem: &str) -> Self {
+    pub fn from_pem(pem: &str) -> Self {
         let (roots, mut others): (Vec<_>, Vec<_>) = certificates(pem).into_iter().partition(is_root);
         let mut anchors = if roots.is_empty() { others.pop().into_iter().collect() } else { roots };
         // Replicas list them in different orders.
@@ -146,7 +146,7 @@ mod tests {
 
     fn token(pem: &str) -> JoinToken {
         let grant = JoinGrant::Zone { zone: "east".to_owned() };
-        JoinToken::generate(vec!["cp:5685".to_owned()], grant, &TrustAnchors::of(pem), Timestamp::UNIX_EPOCH)
+        JoinToken::generate(vec!["cp:5685".to_owned()], grant, &TrustAnchors::from_pem(pem), Timestamp::UNIX_EPOCH)
     }
 
     #[test]
@@ -164,7 +164,7 @@ mod tests {
     fn a_certificate_beside_the_pinned_one_is_not_trusted() {
         let (own, other) = (certificate(), certificate());
         let token = token(&own);
-        assert_eq!(token.pinned(&format!("{other}{own}")), Some(TrustAnchors::of(&own).to_pem()));
+        assert_eq!(token.pinned(&format!("{other}{own}")), Some(TrustAnchors::from_pem(&own).to_pem()));
         assert_eq!(token.pinned(&other), None);
     }
 }

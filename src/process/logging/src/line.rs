@@ -28,7 +28,7 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        Fields::of(event).write_line(event, &mut out)
+        Fields::from_event(event).write_line(event, &mut out)
     }
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Fields {
 }
 
 impl Fields {
-    pub(crate) fn of(event: &Event<'_>) -> Self {
+    pub(crate) fn from_event(event: &Event<'_>) -> Self {
         let mut fields = Self::default();
         event.record(&mut fields);
         fields

@@ -21,7 +21,7 @@ pub struct Limits {
 
 impl Limits {
     /// Takes the values of the flags `--log-max-size`, `--log-max-retained-files` and `--log-max-age`.
-    pub fn of_flags(megabytes: u64, files: usize, days: u32) -> Self {
+    pub fn from_flags(megabytes: u64, files: usize, days: u32) -> Self {
         Self { size: megabytes.saturating_mul(MEGABYTE), files, age: DAY * days }
     }
 }

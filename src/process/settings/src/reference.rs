@@ -60,7 +60,8 @@ fn settings_reference_is_current() {
             &sections.iter().fold(start, |text, (name, items)| format!("{text}\n## {name}\n{items}")),
         );
     }
-    let rows = keys().filter_map(|entry| Some(format!("| {} | {} |\n", names(entry), WITHOUT_EFFECT.of(entry.path)?)));
+    let rows =
+        keys().filter_map(|entry| Some(format!("| {} | {} |\n", names(entry), WITHOUT_EFFECT.find(entry.path)?)));
     let start = "These settings of Kuma 3.0 are accepted, so that its configuration files keep working. If one differs from its \
         default, the control plane logs a warning.\n\n| Key and variable | Reason |\n|---|---|\n";
     check_page("without-effect", "Settings without effect", &format!("{start}{}", rows.collect::<String>()));

@@ -67,20 +67,21 @@ fn unknown_among(names: &BTreeSet<String>) -> Vec<String> {
 pub(crate) fn key_hint(path: &str) -> String {
     let (section, name) = path.split_at(path.rfind('.').map_or(0, |dot| dot + 1));
     let siblings = keys().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
-    input::hint(name, REMOVED.of(path), siblings)
+    input::hint(name, REMOVED.find(path), siblings)
 }
 
 /// Whether a setting is read.
 pub fn has_effect(path: &str) -> bool {
-    keys().any(|entry| entry.path == path) && WITHOUT_EFFECT.of(path).is_none()
+    keys().any(|entry| entry.path == path) && WITHOUT_EFFECT.find(path).is_none()
 }
 
 /// A warning for each setting that differs from its default, but is not read.
 pub(crate) fn without_effect(tree: &SettingsTree) -> Vec<String> {
     let defaults = SettingsTree::defaults();
     let changed = keys().filter(|entry| tree.get(entry.path) != defaults.get(entry.path));
-    let unread = changed
-        .filter_map(|entry| Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.of(entry.path)?)));
+    let unread = changed.filter_map(|entry| {
+        Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.find(entry.path)?))
+    });
     let experiments = tree.get("experimental").as_object().into_iter().flatten().map(|(name, _)| {
         let path = format!("experimental.{name}");
         format!("setting {path} has no effect{}", key_hint(&path))

@@ -14,7 +14,7 @@ use crate::log_levels::{self, LogLevels};
 /// If the level is unknown or the log file cannot be opened.
 pub(crate) fn start(flags: &LogFlags) -> Result<LogLevels> {
     let level = log_levels::level(&flags.log_level).map_err(|_| anyhow!("unknown log level {:?}", flags.log_level))?;
-    let limits = Limits::of_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
+    let limits = Limits::from_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
     let writer = logging::writer("kuma-cp", &flags.log_output_path, limits)?;
     // openraft logs each lost message several times and as an error. The crate `raft` logs which replicas
     // do not answer, who leads, and why a replica stops.

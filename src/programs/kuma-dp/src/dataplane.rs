@@ -94,10 +94,10 @@ fn text_field(fields: &mut Map<String, Value>, name: &str) -> Result<String> {
 
 /// The syntax of names and meshes; the control plane checks the rest.
 fn check_name(mesh: &str, name: &str) -> Result<()> {
-    let mut faults = model::names::check_name(name);
-    faults.append(model::names::check_mesh(mesh));
-    if !faults.is_empty() {
-        bail!("dataplane: {faults}");
+    let mut violations = model::names::check_name(name);
+    violations.append(model::names::check_mesh(mesh));
+    if !violations.is_empty() {
+        bail!("dataplane: {violations}");
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ pub(crate) fn start(flags: &LogFlags) -> Result<()> {
         "debug" => LevelFilter::DEBUG,
         other => bail!("unknown log level {other:?}"),
     };
-    let limits = Limits::of_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
+    let limits = Limits::from_flags(flags.log_max_size, flags.log_max_retained_files, flags.log_max_age);
     let writer = logging::writer("kuma-dp", &flags.log_output_path, limits)?;
     logging::start(level, writer)
 }

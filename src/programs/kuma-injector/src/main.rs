@@ -66,7 +66,7 @@ fn main() -> ExitCode {
 }
 
 fn start(flags: &RunFlags) -> Result<()> {
-    let writer = logging::writer("kuma-injector", "", Limits::of_flags(100, 1, 1))?;
+    let writer = logging::writer("kuma-injector", "", Limits::from_flags(100, 1, 1))?;
     logging::start(flags.log_level, writer)?;
     let config = InjectorConfig::load(flags.config_file.as_deref())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("could not start")?;

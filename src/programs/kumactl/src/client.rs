@@ -273,7 +273,7 @@ fn unanswered(why: &str, is_write: bool) -> anyhow::Error {
 
 /// Returns only the innermost cause, because the outer ones say nothing more.
 fn explain(error: reqwest::Error) -> anyhow::Error {
-    anyhow!("the response of the control plane is incomplete: {}", ConnectFailure::of(&error))
+    anyhow!("the response of the control plane is incomplete: {}", ConnectFailure::from_error(&error))
 }
 
 /// Parses the URLs of an API server.

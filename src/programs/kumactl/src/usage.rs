@@ -25,7 +25,7 @@ const REMOVED: Successors = Successors(&[
 /// The successor of an unknown flag or command, or the similar one that clap found.
 fn hint(name: &str, error: &Error) -> String {
     let similar = [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand].map(|kind| context(error, kind));
-    input::hint(name, REMOVED.of(name), similar.iter().flatten().map(String::as_str))
+    input::hint(name, REMOVED.find(name), similar.iter().flatten().map(String::as_str))
 }
 
 /// The error on one line; `None` if the user asked for help.

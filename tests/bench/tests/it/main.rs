@@ -23,7 +23,7 @@ fn check(command: &mut Command, expected: &str) -> Result<()> {
 
 #[test]
 fn a_comparison_measures_all_three_meshes() -> Result<()> {
-    let program = Sandbox::of_control_planes()?.bin("kuma-cp");
+    let program = Sandbox::for_control_planes()?.bin("kuma-cp");
     let row = "| timeout for all: affected proxies | 14 | 14 | 1.00 | 14 | 1.00 |";
     check(load(&format!("compare {TINY} --runs 1 --before")).arg(program), row)
 }

@@ -224,7 +224,7 @@ async fn apply_and_find(args: &[&str], names: &[&str]) -> Result<()> {
     for name in names {
         let (kind, name) = name.split_once('/').context("type and name")?;
         let kind = registry::by_name(kind).context("a type")?;
-        if !state.of_kind(kind).any(|resource| &*resource.key.name == name) {
+        if !state.list_kind(kind).any(|resource| &*resource.key.name == name) {
             bail!("{kind} {name} is not in the store");
         }
     }

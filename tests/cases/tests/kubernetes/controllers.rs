@@ -28,7 +28,7 @@ fn all<T: DeserializeOwned>(documents: &[Value]) -> Vec<T> {
     documents.iter().map(|document| read(document).expect("an object")).collect()
 }
 
-fn of_kind<T: DeserializeOwned>(documents: &[Value], kind: &str) -> Vec<T> {
+fn parse_kind<T: DeserializeOwned>(documents: &[Value], kind: &str) -> Vec<T> {
     all(&documents.iter().filter(|document| document["kind"] == kind).cloned().collect::<Vec<_>>())
 }
 
@@ -42,7 +42,7 @@ const NOT_IN_TEST: [&str; 5] =
 
 /// What both sides tell of a Dataplane. Long values are annotations from the start here, and labels there, until a
 /// webhook moves them.
-fn of_dataplane(mut object: Value) -> Value {
+fn normalize_dataplane(mut object: Value) -> Value {
     let annotations = object["metadata"]["annotations"].take();
     let mut labels = object["metadata"]["labels"].take();
     for (key, value) in annotations.as_object().into_iter().flatten() {
@@ -94,7 +94,7 @@ fn pods_are_dataplanes() {
     run("", ".pod.yaml", |dir, case| {
         let golden = documents(&dir.join(format!("{case}.dataplane.yaml")));
         match (dataplane_of(dir, case), golden.into_iter().next()) {
-            (Ok(object), Some(golden)) => same(of_dataplane(object.document()), of_dataplane(golden)),
+            (Ok(object), Some(golden)) => same(normalize_dataplane(object.document()), normalize_dataplane(golden)),
             (Err(error), None) if error.contains("conflicting listener types on port 10001") => Ok(()),
             (other, _) => Err(format!("{other:?}")),
         }
@@ -152,16 +152,16 @@ fn services_are_mesh_services() {
         let mut golden = document(&dir.join(format!("{case}.meshservice.yaml")));
         with_selectors(&mut objects, &mut golden);
         with_pods(&mut objects);
-        let meshes = metadata(of_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
+        let meshes = metadata(parse_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
         let facts = MeshServiceFacts {
             retained_in: None,
             stored_endpoints: None,
-            namespace: &metadata(of_kind(&objects, "Namespace")).remove(0),
+            namespace: &metadata(parse_kind(&objects, "Namespace")).remove(0),
             meshes: &meshes,
-            endpoint_slices: &of_kind(&objects, "EndpointSlice"),
-            pods: &of_kind(&objects, "Pod"),
+            endpoint_slices: &parse_kind(&objects, "EndpointSlice"),
+            pods: &parse_kind(&objects, "Pod"),
         };
-        let derived = Derived::Exactly(mesh_services(&of_kind(&objects, "Service").remove(0), &facts).collect());
+        let derived = Derived::Exactly(mesh_services(&parse_kind(&objects, "Service").remove(0), &facts).collect());
         compare(derived, &objects, "MeshService", golden)
     });
 }
@@ -172,11 +172,11 @@ fn zone_ingresses_have_an_address() {
         let objects = documents(&dir.join(format!("{case}.resources.yaml")));
         let facts = MeshZoneAddressFacts {
             zone: "zone-1",
-            namespace_labels: &metadata(of_kind(&objects, "Namespace")).remove(0).labels,
-            endpoint_slices: &of_kind(&objects, "EndpointSlice"),
-            nodes: &of_kind(&objects, "Node"),
+            namespace_labels: &metadata(parse_kind(&objects, "Namespace")).remove(0).labels,
+            endpoint_slices: &parse_kind(&objects, "EndpointSlice"),
+            nodes: &parse_kind(&objects, "Node"),
         };
-        let derived = mesh_zone_address(&of_kind(&objects, "Service").remove(0), &facts).unwrap_or(Derived::NONE);
+        let derived = mesh_zone_address(&parse_kind(&objects, "Service").remove(0), &facts).unwrap_or(Derived::NONE);
         compare(derived, &objects, "MeshZoneAddress", document(&dir.join(format!("{case}.mza.yaml"))))
     });
 }

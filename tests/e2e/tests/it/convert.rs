@@ -47,7 +47,7 @@ fn dataplane(name: &str, networking: &Value) -> String {
 async fn a_converted_mesh_keeps_its_identities_permissions_and_canary() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     let (v1, v2) = (RunningWorkload::start("v1").await?, RunningWorkload::start("v2").await?);
     let (mut input, [port]) = (POLICIES.to_owned(), free_ports()?);
     for (version, address, workload) in [("v1", "127.0.0.2", &v1), ("v2", "127.0.0.3", &v2)] {

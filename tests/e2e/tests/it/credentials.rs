@@ -65,7 +65,7 @@ async fn proxies_acknowledge_each_stage_of_a_rotation_of_the_control_plane_ca() 
 
 #[tokio::test]
 async fn a_zone_connects_with_the_last_good_token_and_authority() -> Result<()> {
-    let sandbox = &Sandbox::of_control_planes()?;
+    let sandbox = &Sandbox::for_control_planes()?;
     let mut global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let [ca_file, token_file, log] = ["global.crt", "east.token", "east.log"].map(|name| sandbox.dir().join(name));
     fs::copy(global.ca_file(), &ca_file)?;

@@ -16,7 +16,7 @@ pub(crate) struct Kumactl {
 
 impl Kumactl {
     /// One that speaks to a control plane.
-    pub(crate) async fn of(sandbox: &Sandbox, control_plane: &ControlPlaneProcess) -> Result<Self> {
+    pub(crate) async fn for_control_plane(sandbox: &Sandbox, control_plane: &ControlPlaneProcess) -> Result<Self> {
         let kumactl = Self { binary: sandbox.bin("kumactl"), config: sandbox.dir().join("kumactl-config") };
         let api = control_plane.api();
         kumactl.ok(&["config", "control-planes", "add", "--name=test", "--address", &api], "").await?;
@@ -92,7 +92,7 @@ async fn resources_are_applied_shown_and_deleted() -> Result<()> {
 
 #[tokio::test]
 async fn a_write_without_a_precondition_survives_a_concurrent_one() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
     control_plane.apply(&crate::world::allow_all()).await?;
     for round in 0..20 {

@@ -71,7 +71,7 @@ async fn what_envoy_refuses_is_told_disturbs_no_request_and_can_be_repaired() ->
     let of_patch = "/meshes/default/meshproxypatches/patch/_faults";
     assert_eq!(control_plane.get(of_patch).await?["total"], 2);
     assert_eq!(control_plane.metric("xds_refused_resources", "cause=\"MeshProxyPatch\"").await?, 2.0);
-    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     let shown = kumactl.ok(&["inspect", "dataplane", "client-1", "--type", "faults"], "").await?;
     assert!(shown.contains("MeshProxyPatch patch") && shown.contains("no-address"), "{shown}");
     let shown = kumactl.ok(&["inspect", "meshproxypatch", "patch", "--type", "faults"], "").await?;

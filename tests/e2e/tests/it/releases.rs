@@ -123,7 +123,7 @@ async fn record(archive: &Path) -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let variables = vec![("KUMA_STORE_RAFT_SNAPSHOT_AFTER_ENTRIES", "40".to_owned())];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, WORK_DIR, ControlPlaneSettings { variables }).await?;
-    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     let [examples, deleted] = ["examples", "deleted"].map(|name| json!({"type": "Mesh", "name": name}));
     for resource in [identity("24h"), allow_all(), examples, deleted] {
         control_plane.apply(&resource).await?;

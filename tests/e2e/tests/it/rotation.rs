@@ -34,7 +34,7 @@ async fn certificates_are_renewed_before_they_expire_without_a_failed_request() 
 #[tokio::test]
 async fn the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let kumactl = Kumactl::of(&world.sandbox, &world.control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let trust = async || world.control_plane.get("/meshes/default/meshtrusts/identity").await;
     let (old_trust, old_certificate) = (trust().await?, world.client.certificate().await?);
     let calls = async {

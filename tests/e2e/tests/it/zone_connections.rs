@@ -24,7 +24,7 @@ async fn another_replica_of_a_zone_takes_over_its_connection() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
-    let mut zone = Replicas::of_three(sandbox, &settings.variables).await?;
+    let mut zone = Replicas::start_three(sandbox, &settings.variables).await?;
     let is_whole = |zones: &Value| zones["items"][0]["online"] == true && zones["items"][0]["replicas"] == 3;
     global.until("/zones/_vitals", SOON, is_whole).await?;
 
@@ -47,7 +47,7 @@ async fn a_zone_with_a_wrong_token_is_told_so_and_connects_with_the_right_one() 
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
-    let kumactl = Kumactl::of(sandbox, &global).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &global).await?;
     let token = async |zone| kumactl.ok(&["generate", "zone-token", "--zone", zone, "--valid-for=1h"], "").await;
     let file = sandbox.dir().join("east.token");
     std::fs::write(&file, token("west").await?)?;
@@ -83,7 +83,7 @@ async fn the_quickstart_shows_two_zones_to_its_end() -> Result<()> {
 async fn a_zone_connects_with_an_inline_token_and_does_not_show_it() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
-    let kumactl = Kumactl::of(sandbox, &global).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &global).await?;
     let token = kumactl.ok(&["generate", "zone-token", "--zone=east", "--scope=cp", "--valid-for=1h"], "").await?;
     let mut settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
     settings.variables.retain(|(name, _)| !name.ends_with("TOKEN_PATH"));

@@ -84,7 +84,7 @@ async fn a_lost_global_control_plane_gets_its_resources_back_from_a_zone() -> Re
     east.apply(&external_service("own", "ca", "zone")).await?;
 
     let run = async |control_plane, arguments: &[&str], input: &str| {
-        let kumactl = Kumactl::of(sandbox, control_plane).await?;
+        let kumactl = Kumactl::for_control_plane(sandbox, control_plane).await?;
         let (code, output, errors) = kumactl.run(arguments, input).await?;
         ensure!(code == Some(0), errors);
         std::fs::remove_file(kumactl.config)?;

@@ -35,7 +35,7 @@ fn cells<'a>(shown: &'a str, zone: &str) -> Vec<&'a str> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_replica_of_the_global_control_plane_shows_proxies_of_all_zones() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
-    let group = Replicas::of_three(sandbox, &global_settings().variables).await?;
+    let group = Replicas::start_three(sandbox, &global_settings().variables).await?;
     let load_balancer = TcpLoadBalancer::open().await?;
     load_balancer.lead_to(group.iter().map(|(_, replica)| replica.control_plane.zone_port()).collect());
     let zones = TwoZones::start(sandbox, &group.get(0)?.control_plane, load_balancer.port(), "24h", |_| ()).await?;
@@ -95,7 +95,7 @@ async fn a_change_is_awaited_at_the_proxies_of_all_zones() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let mut global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;
-    let kumactl = Kumactl::of(sandbox, &global).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &global).await?;
 
     global.apply(&timeout("7s")).await?;
     let told = kumactl.ok(&["wait", "-f", "-"], &timeout("7s").to_string()).await?;

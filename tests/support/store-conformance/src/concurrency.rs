@@ -29,7 +29,7 @@ pub async fn optimistic_locks_lose_no_increment<S: Store>(store: &S) {
 }
 
 /// The others learn that it exists.
-pub async fn of_many_creators_one_wins<S: Store>(store: &S) {
+pub async fn one_of_many_creators_wins<S: Store>(store: &S) {
     let create = |n| store.commit(put(config("c"), number(n)).require_absent(config("c")));
     let results = futures::future::join_all((0..WRITERS as u64).map(create)).await;
     let won: Vec<_> = results.iter().filter_map(|result| result.as_ref().ok()).collect();

@@ -38,7 +38,7 @@ pub fn number(value: u64) -> Spec {
 pub fn text(value: &str) -> Spec {
     let bundles = serde_json::json!([{"type": "Pem", "pem": {"value": ""}}]);
     let spec = serde_json::json!({"config": value, "data": value, "trustDomain": value, "caBundles": bundles});
-    Spec::of(spec).expect("JSON can be encoded")
+    Spec::from_typed(spec).expect("JSON can be encoded")
 }
 
 /// A status of a trust that carries a text.
@@ -47,7 +47,7 @@ pub fn text(value: &str) -> Spec {
 /// Never: a status can be encoded.
 pub fn status(value: &str) -> Spec {
     let origin = TrustOrigin { kri: Some(value.to_owned()) };
-    Spec::of(MeshTrustStatus { origin: Some(origin) }).expect("a status can be encoded")
+    Spec::from_typed(MeshTrustStatus { origin: Some(origin) }).expect("a status can be encoded")
 }
 
 /// The text in a spec that [`text`] made.

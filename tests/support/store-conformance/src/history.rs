@@ -152,6 +152,6 @@ async fn folded<S: Store>(store: &S, start: &Snapshot) -> BTreeMap<Key, Entry> {
 
 fn assert_counts(state: &Snapshot) {
     for kind in model::registry::KINDS {
-        assert_eq!(state.count(*kind), state.of_kind(*kind).count());
+        assert_eq!(state.count(*kind), state.list_kind(*kind).count());
     }
 }

@@ -74,7 +74,7 @@ macro_rules! rules {
         );
         $crate::rules!(@$how $open, concurrency:
             optimistic_locks_lose_no_increment,
-            of_many_creators_one_wins,
+            one_of_many_creators_wins,
             concurrent_writers_make_one_gapless_feed,
             the_only_replica_leads,
         );

@@ -99,7 +99,7 @@ impl ZoneRefused {
         match self {
             Self::WithoutToken { zone } => Some((zone, Lockout::Anonymous("it sends no zone token"))),
             Self::BadToken { zone, cause } => {
-                Some((zone, Lockout::of_token(state, &KeyRing::Zone, token(headers)?, cause)))
+                Some((zone, Lockout::for_token(state, &KeyRing::Zone, token(headers)?, cause)))
             }
             Self::TokenOfOther { zone, .. } | Self::OtherScope { zone, .. } => {
                 Some((zone, Lockout::Authentic(self.to_string())))
@@ -138,9 +138,9 @@ impl ZoneAuthentication {
     ) -> Result<ZoneCredential, ZoneRefused> {
         let zone = headers.get(CLIENT_ID).and_then(|value| value.to_str().ok()).filter(|zone| !zone.is_empty());
         let zone = zone.ok_or(ZoneRefused::Nameless)?.to_owned();
-        let faults = names::dns_1035_label(&zone);
-        if !faults.is_empty() {
-            return Err(ZoneRefused::BadName(faults.join("; ")));
+        let violations = names::dns_1035_label(&zone);
+        if !violations.is_empty() {
+            return Err(ZoneRefused::BadName(violations.join("; ")));
         }
         let token = token(headers).map(str::to_owned);
         if token.is_none() && self == Self::ZoneToken {
@@ -173,7 +173,7 @@ mod tests {
     #[tokio::test]
     async fn a_zone_needs_a_token_with_its_name_for_its_control_plane() {
         let key = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
-        let secret = Spec::of(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
+        let secret = Spec::from_typed(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
         let store = MemoryStore::new();
         store.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
         let admit = |authentication: ZoneAuthentication, zone: &str, token: Option<(&str, &[&str])>| {

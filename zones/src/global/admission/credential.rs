@@ -161,7 +161,7 @@ mod tests {
     async fn only_the_configured_keys_validate_tokens() {
         let key = |id: &str| SigningKey { id: id.to_owned(), key: RsaPrivateKey::generate().unwrap() };
         let (stored, offline, store) = (key("1"), key("offline"), MemoryStore::new());
-        let secret = Spec::of(secret_spec(stored.key.to_pem().unwrap().as_bytes())).unwrap();
+        let secret = Spec::from_typed(secret_spec(stored.key.to_pem().unwrap().as_bytes())).unwrap();
         store.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
         let public = PublicKeyEntry { key_id: offline.id.clone(), mesh: String::new(), key: offline.key.public_key() };
         let offline_only = ZoneTokenKeys { public_keys: Arc::new([public]), use_secrets: false };
@@ -178,7 +178,7 @@ mod tests {
     #[tokio::test]
     async fn a_replica_that_is_behind_lets_no_zone_in_whose_key_is_deleted() {
         let key = SigningKey { id: "1".to_owned(), key: RsaPrivateKey::generate().unwrap() };
-        let secret = Spec::of(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
+        let secret = Spec::from_typed(secret_spec(key.key.to_pem().unwrap().as_bytes())).unwrap();
         let group = MemoryStore::new();
         group.commit(Txn::new().put(KeyRing::Zone.secret("1"), Labels::new(), secret)).await.unwrap();
         let replica = Behind { own: group.snapshot(), group };

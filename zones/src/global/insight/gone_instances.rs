@@ -38,7 +38,7 @@ impl GoneInstances {
     pub async fn close(&mut self, store: &dyn Store, instances: &LiveInstances) {
         let former = std::mem::take(&mut self.heartbeats);
         let state = store.snapshot();
-        for insight in state.of_kind(ZONE_INSIGHT) {
+        for insight in state.list_kind(ZONE_INSIGHT) {
             let zone = &*insight.key.name;
             let subscriptions = insight.spec::<ZoneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
             let mut gone = BTreeSet::new();
@@ -92,7 +92,7 @@ mod tests {
         let insight = ZoneInsight { subscriptions: subscriptions.collect(), ..ZoneInsight::default() };
         let zone = (ZONE.codec.decode)(json!({})).unwrap();
         let txn = Txn::new().put(Key::global(ZONE, "east"), Labels::new(), zone);
-        let txn = txn.put(Key::global(ZONE_INSIGHT, "east"), Labels::new(), Spec::of(insight).unwrap());
+        let txn = txn.put(Key::global(ZONE_INSIGHT, "east"), Labels::new(), Spec::from_typed(insight).unwrap());
         store.commit(txn).await.unwrap();
     }
 

@@ -43,13 +43,13 @@ pub(crate) async fn is_held_elsewhere(
 }
 
 /// The instance that holds the connection of a zone.
-pub(crate) fn of_connection(insight: &ZoneInsight) -> Option<&str> {
+pub(crate) fn connection_holder(insight: &ZoneInsight) -> Option<&str> {
     let open = insight.subscriptions.iter().find(|subscription| subscription.is_online());
     open.map(|open| open.global_instance_id.as_str())
 }
 
 /// The instance to which a zone of Kuma sends its resources.
-pub(crate) fn of_resources(insight: &ZoneInsight) -> Option<&str> {
+pub(crate) fn resource_holder(insight: &ZoneInsight) -> Option<&str> {
     insight.kds_streams.as_ref()?.zone_to_global.as_ref().map(|stream| stream.global_instance_id.as_str())
 }
 
@@ -57,5 +57,5 @@ pub(crate) fn of_resources(insight: &ZoneInsight) -> Option<&str> {
 pub(crate) fn has_link(insight: &ZoneInsight) -> bool {
     let is_one =
         |streams: &KdsStreams| streams.global_to_zone.is_some() && streams.global_to_zone == streams.zone_to_global;
-    of_connection(insight).is_some() && insight.kds_streams.as_ref().is_some_and(is_one)
+    connection_holder(insight).is_some() && insight.kds_streams.as_ref().is_some_and(is_one)
 }

@@ -79,7 +79,7 @@ impl Cluster {
             }
             RouteNews::Services(event) => {
                 let changed = self.services.take(event);
-                for service in changed.iter().filter(|service| service.differs_in(RouteTarget::of_service)) {
+                for service in changed.iter().filter(|service| service.differs_in(RouteTarget::from_service)) {
                     queue.extend(self.referring_to(&service.id));
                 }
             }
@@ -94,8 +94,9 @@ impl Cluster {
             }
             RouteNews::Stored(Event::Snapshot(state)) => {
                 queue.extend(self.by_owner.keys().cloned());
-                queue
-                    .extend(state.of_kind(MESH_HTTP_ROUTE).filter_map(|stored| stored_owner(stored, system_namespace)));
+                queue.extend(
+                    state.list_kind(MESH_HTTP_ROUTE).filter_map(|stored| stored_owner(stored, system_namespace)),
+                );
             }
             RouteNews::Stored(Event::Batch(batch)) => {
                 batch.changes.iter().for_each(|change| self.take_stored(change, system_namespace, queue));
@@ -142,7 +143,7 @@ impl Cluster {
             && let Some((name, namespace)) = key.name.rsplit_once('.')
         {
             let [before, after] = [before, after]
-                .map(|service| Some(RouteTarget::of_mesh_service(&mesh_service_view(service.as_ref()?)?)));
+                .map(|service| Some(RouteTarget::from_mesh_service(&mesh_service_view(service.as_ref()?)?)));
             if before != after {
                 queue.extend(self.referring_to(&(namespace.to_owned(), name.to_owned())));
             }

@@ -55,7 +55,7 @@ pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, sett
         plan.status = Some((route, report));
     }
     let stored =
-        state.of_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
+        state.list_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
     let surplus = stored.filter(|stored| !names.contains(&stored.key.name));
     plan.changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
     plan
@@ -73,7 +73,7 @@ impl RouteInputs {
             services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
             mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
             grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
-            meshes: &state.of_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
+            meshes: &state.list_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
             grpc_parents: &self.grpc_parents,
         };
         http_route(&self.route, mesh, system_namespace, &facts)

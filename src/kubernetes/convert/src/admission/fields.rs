@@ -17,7 +17,7 @@ pub(super) fn check(request: &AdmissionRequest) -> Result<Vec<String>, Refusal> 
     let unknown = unknown_object_fields(kind, new);
     let is_unchanged = || new["spec"] == old["spec"] && unknown == unknown_object_fields(kind, old);
     if !unknown.is_empty() && !is_unchanged() {
-        return Err(Refusal::Invalid { name: request.name.clone(), kind: kind.clone(), faults: unknown });
+        return Err(Refusal::Invalid { name: request.name.clone(), kind: kind.clone(), violations: unknown });
     }
     let mut warnings: Vec<_> = unknown.0.iter().map(|one| format!("{}: {}", one.field, one.message)).collect();
     let metadata = &new["metadata"];

@@ -25,7 +25,7 @@ pub fn add_owner(
     });
     let Some(resource) = resource else { return Ok(Allowance::default()) };
     let (mesh, name) = (&resource.mesh, resource.meta.name);
-    let invalid = |faults| Refusal::Invalid { name, kind: resource.kind.name.to_owned(), faults };
+    let invalid = |violations| Refusal::Invalid { name, kind: resource.kind.name.to_owned(), violations };
     names::check_mesh(mesh).into_result().map_err(invalid)?;
     let uid = cluster
         .meshes

@@ -45,8 +45,8 @@ impl ResourceObject {
         (kind.codec.default)(&mut raw);
         let spec = (kind.codec.decode)(raw).map_err(|error| match error {
             DecodeError::Malformed(message) => Refusal::Failed { code: 400, message },
-            DecodeError::Invalid(faults) => {
-                Refusal::Invalid { name: meta.name.clone(), kind: kind.name.to_owned(), faults }
+            DecodeError::Invalid(violations) => {
+                Refusal::Invalid { name: meta.name.clone(), kind: kind.name.to_owned(), violations }
             }
         })?;
         Ok(Some(Self { kind, meta, mesh, labels, spec }))

@@ -96,14 +96,14 @@ pub enum Refusal {
         causes: Violations,
     },
     /// The object breaks rules.
-    #[error("{faults}")]
+    #[error("{violations}")]
     Invalid {
         /// Name of the object.
         name: String,
         /// Its kind.
         kind: String,
         /// The rules.
-        faults: Violations,
+        violations: Violations,
     },
     /// The question cannot be answered with yes.
     #[error("{message}")]
@@ -172,8 +172,8 @@ fn status(refusal: &Refusal) -> Value {
                 set(json!({"details": {"causes": listed(causes)}}));
             }
         }
-        Refusal::Invalid { name, kind, faults } => {
-            let details = json!({"name": shortened(name.clone()), "kind": kind, "causes": listed(faults)});
+        Refusal::Invalid { name, kind, violations } => {
+            let details = json!({"name": shortened(name.clone()), "kind": kind, "causes": listed(violations)});
             set(json!({"code": 422, "reason": "Invalid", "status": "Failure", "details": details}));
         }
         Refusal::Failed { code, .. } => set(json!({"code": code})),
@@ -181,9 +181,9 @@ fn status(refusal: &Refusal) -> Value {
     status
 }
 
-fn listed(faults: &Violations) -> Vec<Value> {
+fn listed(violations: &Violations) -> Vec<Value> {
     let cause = |field: &str, message: &str| json!({"reason": "FieldValueInvalid", "field": field, "message": message});
-    faults.0.iter().map(|fault| cause(&fault.field, &fault.message)).collect()
+    violations.0.iter().map(|violation| cause(&violation.field, &violation.message)).collect()
 }
 
 #[cfg(test)]

@@ -19,17 +19,17 @@ pub fn check_secret(request: &AdmissionRequest) -> Result<Allowance, Refusal> {
         return Ok(Allowance::default());
     }
     let field = format!("metadata.labels[{:?}]", labels::MESH);
-    let mut faults = Violations::new();
+    let mut violations = Violations::new();
     if kind == GLOBAL_SECRET && label(secret).is_some() {
-        faults.add(field, "mesh cannot be set on global secret");
+        violations.add(field, "mesh cannot be set on global secret");
     } else if kind == MESH_SECRET && !old.is_null() && mesh(secret) != mesh(old) {
-        faults.add(field, "cannot change mesh of the Secret. Delete the Secret first and apply it again.");
+        violations.add(field, "cannot change mesh of the Secret. Delete the Secret first and apply it again.");
     }
     if secret["data"]["value"].as_str().unwrap_or_default().is_empty() {
-        faults.add("data.value", "cannot be empty.");
+        violations.add("data.value", "cannot be empty.");
     }
     let name = secret["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-    faults.into_result().map_err(|faults| Refusal::Invalid { name, kind: "Secret".to_owned(), faults })?;
+    violations.into_result().map_err(|violations| Refusal::Invalid { name, kind: "Secret".to_owned(), violations })?;
     Ok(Allowance::default())
 }
 

@@ -104,7 +104,7 @@ fn the_spiffe_id_of_an_identity_is_immutable() {
     };
     update("a").unwrap();
     assert!(
-        matches!(update("b"), Err(Refusal::Invalid { faults, .. }) if faults.0[0].field == "spec.spiffeID.trustDomain")
+        matches!(update("b"), Err(Refusal::Invalid { violations, .. }) if violations.0[0].field == "spec.spiffeID.trustDomain")
     );
 }
 
@@ -201,9 +201,9 @@ fn a_policy_for_clients_elsewhere_may_read_only_their_calls() {
         ("MeshAccessLog", log("Tcp", json!({"address": "10.0.0.1:1", "format": format})), ""),
     ] {
         let refused = write("shop", kind, default.clone()).unwrap_err();
-        let Refusal::Invalid { faults, .. } = refused else { panic!("{refused}") };
-        assert_eq!(faults.0.len(), 1, "{faults}");
-        assert_eq!(faults.0[0].field, format!("spec.to{field}"));
+        let Refusal::Invalid { violations, .. } = refused else { panic!("{refused}") };
+        assert_eq!(violations.0.len(), 1, "{violations}");
+        assert_eq!(violations.0[0].field, format!("spec.to{field}"));
         assert!(write(SYSTEM, kind, default).is_ok(), "{kind}");
     }
     assert_eq!(write("shop", "MeshHTTPRoute", route("%REQ(x-b)%")).unwrap().warnings, Vec::<String>::new());

@@ -35,8 +35,11 @@ pub fn check_resource(
     }
     let mut warnings = fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
-    let invalid =
-        |faults| Refusal::Invalid { name: resource.meta.name.clone(), kind: resource.kind.name.to_owned(), faults };
+    let invalid = |violations| Refusal::Invalid {
+        name: resource.meta.name.clone(),
+        kind: resource.kind.name.to_owned(),
+        violations,
+    };
     check_metadata(&resource, is_privileged).into_result().map_err(invalid)?;
     let document = Document {
         mesh: &resource.mesh,
@@ -44,28 +47,28 @@ pub fn check_resource(
         labels: &resource.labels,
         spec: &resource.spec,
     };
-    let mut faults = names::check_display_name(resource.kind, resource.display_name());
+    let mut violations = names::check_display_name(resource.kind, resource.display_name());
     if resource.kind == registry::MESH && request.operation == WriteOperation::Create {
-        faults.append(names::check_new_mesh_name(&resource.meta.name));
+        violations.append(names::check_new_mesh_name(&resource.meta.name));
     }
-    faults.append((resource.kind.codec.validate)(&document));
+    violations.append((resource.kind.codec.validate)(&document));
     if resource.kind == registry::MESH_IDENTITY
         && request.operation == WriteOperation::Update
         && settings.site.is_origin_of(&resource.labels)
         && let Ok(stored) = (resource.kind.codec.decode)(request.old_object["spec"].clone())
     {
-        faults.append(mesh_identity::check_update(&stored, &resource.spec));
+        violations.append(mesh_identity::check_update(&stored, &resource.spec));
     }
-    faults.append((settings.rules_of_envoy)(&resource.spec));
+    violations.append((settings.rules_of_envoy)(&resource.spec));
     let is_for_clients = is_for_clients(request, &resource, settings);
     if is_for_clients && !is_privileged && !settings.trusts_producers {
-        faults.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
+        violations.append(producer::validate(resource.kind, &resource.spec, &request.namespace));
     }
     if let Some(service) = resource.spec.get::<MeshService>().filter(|_| !is_of_operator(request, settings)) {
-        check_selector(&service.selector, &request.namespace, &mut faults);
+        check_selector(&service.selector, &request.namespace, &mut violations);
     }
     let mut placed = Violations::new();
-    placed.nest(if resource.kind.form == Form::Proto { "spec" } else { "" }, faults);
+    placed.nest(if resource.kind.form == Form::Proto { "spec" } else { "" }, violations);
     placed.into_result().map_err(invalid)?;
     if needs_mesh(request, settings) && !cluster.meshes.contains_key(&resource.mesh) {
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
@@ -116,9 +119,9 @@ fn is_of_operator(request: &AdmissionRequest, settings: &AdmissionSettings) -> b
 
 /// A service selects only Dataplanes of its namespace. Otherwise its owner could write policies for calls to the
 /// workloads of others.
-fn check_selector(selector: &MeshServiceSelector, namespace: &str, faults: &mut Violations) {
+fn check_selector(selector: &MeshServiceSelector, namespace: &str, violations: &mut Violations) {
     if selector.dataplane_ref.as_ref().is_some_and(|dataplane| !dataplane.name.ends_with(&format!(".{namespace}"))) {
-        faults
+        violations
             .add("spec.selector.dataplaneRef.name", format!("must be a Dataplane of this namespace: NAME.{namespace}"));
     }
     if let Some(by_labels) = &selector.dataplane_labels
@@ -129,7 +132,7 @@ fn check_selector(selector: &MeshServiceSelector, namespace: &str, faults: &mut 
             .is_none_or(|named| named != namespace)
     {
         let message = format!("must select Dataplanes of this namespace: set \"{}: {namespace}\"", labels::NAMESPACE);
-        faults.add("spec.selector.dataplaneLabels.matchLabels", message);
+        violations.add("spec.selector.dataplaneLabels.matchLabels", message);
     }
 }
 
@@ -142,32 +145,32 @@ fn is_for_clients(request: &AdmissionRequest, resource: &ResourceObject, setting
         && labels::role(&resource.spec, Some(namespace)).is_ok_and(|role| role == "producer")
 }
 
-/// The first group of faults in the metadata.
+/// The first group of violations in the metadata.
 fn check_metadata(resource: &ResourceObject, is_privileged: bool) -> Violations {
-    let mut faults = Violations::new();
+    let mut violations = Violations::new();
     if resource.kind.scope == Scope::Mesh {
-        faults = names::check_mesh(&resource.mesh);
+        violations = names::check_mesh(&resource.mesh);
     }
     let origins = [labels::ORIGIN_GLOBAL, labels::ORIGIN_ZONE];
     let origin = resource.labels.get(labels::ORIGIN).filter(|origin| !origins.contains(&origin.as_str()));
-    if let Some(origin) = origin.filter(|_| faults.is_empty()) {
-        faults.add(format!("labels[{:?}]", labels::ORIGIN), format!("unknown resource origin {origin:?}"));
+    if let Some(origin) = origin.filter(|_| violations.is_empty()) {
+        violations.add(format!("labels[{:?}]", labels::ORIGIN), format!("unknown resource origin {origin:?}"));
     }
-    faults.append(labels::check_size(&resource.labels));
-    if faults.is_empty() && !is_privileged && resource.kind.scope == Scope::Mesh {
-        faults = check_owners(resource);
+    violations.append(labels::check_size(&resource.labels));
+    if violations.is_empty() && !is_privileged && resource.kind.scope == Scope::Mesh {
+        violations = check_owners(resource);
     }
-    faults
+    violations
 }
 
 /// A resource stays in its mesh: another one would not delete it.
 fn check_owners(resource: &ResourceObject) -> Violations {
-    let mut faults = Violations::new();
+    let mut violations = Violations::new();
     let mesh = &resource.mesh;
     for (i, owner) in resource.meta.owner_references.iter().enumerate() {
         let is_mesh = owner.kind == "Mesh" && owner.api_version.starts_with("kuma.io/");
         if is_mesh && owner.name != *mesh {
-            faults.add(
+            violations.add(
                 format!("metadata.ownerReferences[{i}].name"),
                 format!(
                     "must be the same as the mesh of the resource {mesh:?}, got {:?}. A resource cannot be moved between meshes, delete it and apply it again in the new mesh",
@@ -176,7 +179,7 @@ fn check_owners(resource: &ResourceObject) -> Violations {
             );
         }
     }
-    faults
+    violations
 }
 
 /// Meshes with Dataplanes and connected zones are in use.

@@ -152,7 +152,7 @@ pub fn dataplane_object(
 ) -> Result<DerivedObject, DataplaneError> {
     let written = |error: serde_json::Error| DataplaneError::Spec(error.to_string());
     let dataplane = Dataplane { networking: Some(networking(pod, services, facts.former_inbounds)?) };
-    let spec = Spec::of(dataplane).map_err(written)?;
+    let spec = Spec::from_typed(dataplane).map_err(written)?;
     let reference =
         OwnerReference { controller: Some(true), block_owner_deletion: Some(true), ..owner("Pod", &pod.metadata) };
     Ok(DerivedObject {

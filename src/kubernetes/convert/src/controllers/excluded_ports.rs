@@ -39,7 +39,7 @@ pub(super) fn excludes_callers(pod: &PodView) -> bool {
 pub(super) struct ExcludedPortsCache<'a>(BTreeMap<[Option<&'a String>; 2], BTreeSet<u16>>);
 
 impl<'a> ExcludedPortsCache<'a> {
-    pub(super) fn of(&mut self, pod: &'a PodView) -> &BTreeSet<u16> {
+    pub(super) fn for_pod(&mut self, pod: &'a PodView) -> &BTreeSet<u16> {
         let key = [TRANSPARENT_PROXY_CONFIG, EXCLUDE_INBOUND_PORTS].map(|name| pod.metadata.annotations.get(name));
         self.0.entry(key).or_insert_with(|| excluded_ports(pod))
     }

@@ -228,7 +228,7 @@ fn ports(service: &ServiceView) -> Vec<Value> {
             PortRef::Number(number) => Value::from(*number),
             PortRef::Name(name) => name.as_str().into(),
         };
-        let protocol = protocol_of(service, port).of_service();
+        let protocol = protocol_of(service, port).to_service_protocol();
         json!({"name": port.section_name(), "port": port.port, "targetPort": target, "appProtocol": protocol.as_str()})
     });
     written.collect()

@@ -88,7 +88,7 @@ fn find_port_conflict(pod: &PodView, services: &[ServiceView]) -> Option<String>
     pod.container(SIDECAR)?;
     let annotations = Annotations(&pod.metadata.annotations);
     let of_sidecar = [PROBE_PROXY_PORT, ENVOY_ADMIN_PORT].map(|key| annotations.number::<u16>(key).ok().flatten());
-    let ports = PodPorts::of(pod);
+    let ports = PodPorts::new(pod);
     let conflicts = services.iter().filter(|it| it.selects(&pod.metadata.labels, &[])).filter_map(|service| {
         let mut targets = service.spec.ports.iter().filter(|it| it.is_tcp()).filter_map(|it| ports.find(it));
         Some((&service.metadata.name, targets.find(|target| of_sidecar.contains(&Some(target.number)))?.number))

@@ -11,7 +11,7 @@ use crate::objects::{PodView, ServiceView};
 /// The listeners of a Pod. Of several Services on a port the first counts, if they agree on its type.
 pub(super) fn listeners(pod: &PodView, services: &[&ServiceView]) -> Result<Vec<Listener>, DataplaneError> {
     let mut found: Vec<(&str, Listener)> = Vec::new();
-    let ports = PodPorts::of(pod);
+    let ports = PodPorts::new(pod);
     for service in services {
         let kind = listener_type(service)?;
         for port in service.spec.ports.iter().filter(|port| port.is_tcp()) {

@@ -199,7 +199,7 @@ fn request(
         if !http.scheme.is_empty() && http.scheme != "HTTP" {
             headers.push(json!({"name": "X-Kuma-Probes-Scheme", "value": http.scheme}));
         }
-        format!("/{own}{}", request_target::of(&http.path))
+        format!("/{own}{}", request_target::normalize(&http.path))
     } else if probe.tcp_socket.is_some() {
         format!("/tcp/{own}")
     } else if probe.grpc.is_some() {

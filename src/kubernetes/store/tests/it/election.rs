@@ -42,7 +42,7 @@ async fn a_leader_that_lost_the_lease_writes_nothing_any_more() {
     // Somebody who does not renew it either.
     fixture.request(Method::PATCH, LEASE, json!({"spec": {"holderIdentity": "thief", "leaseTransitions": term}})).await;
     until(&store, false).await;
-    let spec = Spec::of(json!({"config": "x"})).unwrap();
+    let spec = Spec::from_typed(json!({"config": "x"})).unwrap();
     let txn = Txn::new().require_term(term).put(Key::global(CONFIG, "c"), Labels::new(), spec);
     let fenced = store.commit(txn).await;
     assert!(matches!(fenced, Err(CommitError::Guard(GuardFailure::Term { .. }))), "{fenced:?}");

@@ -36,7 +36,7 @@ async fn resources_are_stored_as_kuma_stores_them() {
         .map(|(k, v)| (k.into(), v.into()))
         .into();
     let txn = Txn::new()
-        .put(mesh.clone(), Labels::new(), Spec::of(Mesh::default()).unwrap())
+        .put(mesh.clone(), Labels::new(), Spec::from_typed(Mesh::default()).unwrap())
         .put_owned(
             dataplane.clone(),
             labels.clone(),
@@ -184,9 +184,9 @@ async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
         agent_id: token.into(),
         ..Registration::default()
     };
-    let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::of(registration(token)).unwrap());
+    let register = |txn: Txn, token: &str| txn.put_status(key.clone(), Spec::from_typed(registration(token)).unwrap());
     let read_by_another = async || fixture.open("other").await.snapshot().get(&key).unwrap().clone();
-    let with_mesh = Txn::new().put(mesh, Labels::new(), Spec::of(Mesh::default()).unwrap());
+    let with_mesh = Txn::new().put(mesh, Labels::new(), Spec::from_typed(Mesh::default()).unwrap());
     let workload = [("kuma.io/workload".into(), "w".into())].into();
     store.commit(register(put(with_mesh, workload), "first")).await.unwrap();
     assert_eq!(read_by_another().await.status(), Some(&registration("first")));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use api_types::{DataplaneExplanation, EffectiveValue, IgnoredPolicy, ValueSection};
 use model::registry::{
     MESH, MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_LOAD_BALANCING_STRATEGY,
     MESH_PASSTHROUGH, MESH_RETRY, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TLS, MESH_TRAFFIC_PERMISSION,
@@ -15,15 +16,13 @@ use xds::view::{Destination, Port};
 use xds::{Protocol, ResourceType};
 
 use super::generated::{Configured, MeshFacts, host_port, is_http, routes};
-use super::names::{ExplainError, find_service, service_name};
+use super::names::{ExplainError, find_service, service_name, describe_port};
 use super::outbound::Outbound;
-use super::report::{DataplaneExplanation, EffectiveValue, ExplainedService, IgnoredPolicy, ValueSection};
 use super::request::is_of_route;
 use super::verdict::{is_partial, shortened};
 use super::{probes, values};
-use crate::PolicyField;
 use crate::json::list;
-use crate::policy_field::namespaced_name;
+use crate::policy_field::{namespaced_name, policy_field};
 
 /// The kinds that can refer to a MeshHTTPRoute.
 const ROUTE_KINDS: [Kind; 4] = [MESH_TIMEOUT, MESH_RETRY, MESH_LOAD_BALANCING_STRATEGY, MESH_ACCESS_LOG];
@@ -38,17 +37,17 @@ pub fn dataplane(facts: MeshFacts<'_>, name: &str, to: Option<&str>) -> Result<D
     if let Some(to) = to {
         let (service, ports) = find_service(facts.view, proxy.entry, to)?;
         for port in ports {
-            sections.extend(of_port(&proxy, service, port, &mut ignored)?);
+            sections.extend(explain_port(&proxy, service, port, &mut ignored)?);
         }
     } else {
         let mut rules: Vec<_> = facts.view.policies().kinds().map(|kind| proxy.rules(kind)).collect();
         ignored.extend(rules.iter().flat_map(|rules| without_effect(&proxy, rules)));
         rules.retain(|rules| why_unused(&proxy, rules.kind).is_none());
-        sections.push(of_proxy(&proxy, &rules));
+        sections.push(explain_proxy(&proxy, &rules));
         for (key, name) in proxy.entry.subject.inbounds() {
-            sections.push(of_inbound(&proxy, &rules, key, name)?);
+            sections.push(explain_inbound(&proxy, &rules, key, name)?);
         }
-        sections.extend(of_destinations(&proxy, &rules));
+        sections.extend(explain_destinations(&proxy, &rules));
         sections.retain(|section| !section.values.is_empty());
     }
     let caveats = shortened(facts.caveats_of(proxy.entry).into_iter().collect());
@@ -61,7 +60,7 @@ fn section(title: String, kri: &impl ToString, mut values: Vec<EffectiveValue>) 
 }
 
 fn ignore(policy: &Policy, reason: &str) -> IgnoredPolicy {
-    IgnoredPolicy { policy: PolicyField::new(policy, "spec"), reason: reason.to_owned() }
+    IgnoredPolicy { policy: policy_field(policy, "spec"), reason: reason.to_owned() }
 }
 
 /// Why no policy of a kind has an effect on the proxy.
@@ -81,7 +80,7 @@ fn why_unused(proxy: &Configured<'_>, kind: Kind) -> Option<&'static str> {
 }
 
 fn without_effect(proxy: &Configured<'_>, rules: &Rules) -> Vec<IgnoredPolicy> {
-    let all = proxy.facts.view.policies().of_kind(rules.kind).into_iter().flat_map(|set| set.policies());
+    let all = proxy.facts.view.policies().for_kind(rules.kind).into_iter().flat_map(|set| set.policies());
     let reason = |policy: &Arc<Policy>| {
         let is_replaced = policy.is_default
             && rules.proxy.as_ref().is_some_and(|conf| !conf.origin.iter().any(|it| Arc::ptr_eq(it, policy)));
@@ -100,22 +99,24 @@ fn add_default(proxy: &Configured<'_>, values: &mut Vec<EffectiveValue>, kind: K
     }
 }
 
-fn of_proxy(proxy: &Configured<'_>, rules: &[Rules]) -> ValueSection {
-    let mut values: Vec<_> = rules.iter().flat_map(|it| &it.proxy).flat_map(|conf| values::of_proxy(conf)).collect();
+fn explain_proxy(proxy: &Configured<'_>, rules: &[Rules]) -> ValueSection {
+    let mut values: Vec<_> =
+        rules.iter().flat_map(|it| &it.proxy).flat_map(|conf| values::collect_for_proxy(conf)).collect();
     for (kind, field) in [(MESH_SCOPE, "mode"), (MESH_PASSTHROUGH, "passthroughMode")] {
         let is_open = !proxy.facts.view.settings().restricts_outbound && proxy.rules(kind).proxy.is_none();
         add_default(proxy, &mut values, kind, field, json!(if is_open { "All" } else { "Matched" }));
     }
-    section("Whole proxy".to_owned(), &Kri::of(&proxy.entry.resource), values)
+    section("Whole proxy".to_owned(), &Kri::from_resource(&proxy.entry.resource), values)
 }
 
-fn of_inbound(
+fn explain_inbound(
     proxy: &Configured<'_>,
     rules: &[Rules],
     key: &InboundKey,
     name: &str,
 ) -> Result<ValueSection, ExplainError> {
-    let of_kinds = rules.iter().filter_map(|it| Some(values::of_inbound(it.kind, &it.inbound.get(key)?.rules)));
+    let of_kinds =
+        rules.iter().filter_map(|it| Some(values::collect_for_inbound(it.kind, &it.inbound.get(key)?.rules)));
     let mut values: Vec<_> = of_kinds.flatten().collect();
     let filter = proxy.resource(ResourceType::Listener, &xds::names::inbound(name))?.terminal_filter();
     // The listener of a zone proxy has a chain for each service instead.
@@ -129,18 +130,18 @@ fn of_inbound(
         add_default(proxy, &mut values, MESH_TRAFFIC_PERMISSION, "allow", json!([]));
     }
     let title = format!("Inbound {name} at {}", host_port(&key.address, key.port));
-    Ok(section(title, &Kri::of(&proxy.entry.resource).with_section(name), values))
+    Ok(section(title, &Kri::from_resource(&proxy.entry.resource).with_section(name), values))
 }
 
 /// The values for all destinations, and what differs for a route or a service in the scope of the proxy.
-fn of_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection> {
+fn explain_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection> {
     let view = proxy.facts.view;
     let is_called =
         |it: &Arc<Destination>| it.ports.iter().any(|port| proxy.has_listener(&it.port_kri(port).to_string()));
     let mut by_target = BTreeMap::<_, Vec<_>>::new();
     for (kri, rule) in rules.iter().flat_map(|rules| rules.to.iter()) {
         if [MESH, MESH_HTTP_ROUTE].contains(&kri.kind) || view.destination(kri).is_some_and(is_called) {
-            by_target.entry(kri.clone()).or_default().extend(values::of_destination(rule));
+            by_target.entry(kri.clone()).or_default().extend(values::collect_for_destination(rule));
         }
     }
     let mesh = Kri::mesh(view.mesh());
@@ -158,7 +159,7 @@ fn of_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection>
 }
 
 /// The values for a port, and for each rule of its MeshHTTPRoutes those that differ.
-fn of_port(
+fn explain_port(
     proxy: &Configured<'_>,
     service: &Destination,
     port: &Port,
@@ -166,7 +167,7 @@ fn of_port(
 ) -> Result<Vec<ValueSection>, ExplainError> {
     let outbound = Outbound::new(proxy, service, port)?;
     let (kri, filter) = (&outbound.kri, &outbound.filter.json);
-    let title = format!("To {}", ExplainedService::of(service, port).name);
+    let title = format!("To {}", describe_port(service, port).name);
     let of_all = |values| ValueSection { scope: Some(outbound.scope.clone()), ..section(title.clone(), kri, values) };
     if outbound.scope.address.is_none() {
         return Ok(vec![of_all(Vec::new())]);
@@ -185,7 +186,7 @@ fn of_port(
     let default = routes(filter).last().filter(|it| it["route"].is_object() && outbound.source_of(it).is_none());
     let mut values = outbound.values(&ROUTE_KINDS, default, &[]);
     for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_TCP_ROUTE].into_iter().filter(|kind| *kind != unused) {
-        values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::of_destination(it)));
+        values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::collect_for_destination(it)));
     }
     let cluster = proxy.resource(ResourceType::Cluster, &kri.to_string())?;
     probes::cluster(&mut values, &cluster);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
 use model::Kri;
 use model::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
 use serde_json::Value;
@@ -10,9 +11,8 @@ use xds::generators::outbound::PLAINTEXT_TAG;
 use xds::view::{Destination, Details, Port};
 
 use super::generated::{Configured, address_of};
-use super::names::ExplainError;
-use super::report::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
-use super::server::{ArrivingCall, ClientTls, ServerSide, instances, trusted_domains};
+use super::names::{ExplainError, describe_port};
+use super::server::{ArrivingCall, ClientTls, ServerSide, instances, trusted_domains, empty_group};
 use super::{probes, values};
 use crate::access::identity_of;
 use crate::json::{list, text};
@@ -47,12 +47,12 @@ impl<'a> Backends<'a> {
         let Some((service, port)) = known.filter(|_| cluster.json["type"] == "EDS") else {
             let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";
             let service = ExplainedService { name: name.to_owned(), kri: name.to_owned() };
-            let endpoints = vec![EndpointGroup::new(view, RequestVerdict::Unknown, message)];
+            let endpoints = vec![empty_group(view, RequestVerdict::Unknown, message)];
             return Ok(ExplainedBackend { service, percent, values: Vec::new(), endpoints });
         };
         let rules = [MESH_TIMEOUT, MESH_LOAD_BALANCING_STRATEGY].map(|kind| self.proxy.rules(kind).to);
         let rules = rules.iter().filter_map(|to| to.for_destination(&service.port_kri(port)));
-        let mut values: Vec<_> = rules.flat_map(|rule| values::of_destination(rule)).collect();
+        let mut values: Vec<_> = rules.flat_map(|rule| values::collect_for_destination(rule)).collect();
         probes::cluster(&mut values, &cluster);
         values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind == MESH_LOAD_BALANCING_STRATEGY.name);
         let call =
@@ -61,9 +61,9 @@ impl<'a> Backends<'a> {
         let mut endpoints = self.endpoints(service, port, &call, list(&assignment["endpoints"]));
         if endpoints.is_empty() {
             let message = format!("no endpoints: {}", self.why_none(service, port));
-            endpoints.push(EndpointGroup::new(view, RequestVerdict::Failed, message));
+            endpoints.push(empty_group(view, RequestVerdict::Failed, message));
         }
-        Ok(ExplainedBackend { service: ExplainedService::of(service, port), percent, values, endpoints })
+        Ok(ExplainedBackend { service: describe_port(service, port), percent, values, endpoints })
     }
 
     fn endpoints(
@@ -85,7 +85,9 @@ impl<'a> Backends<'a> {
             let standby = Some(priority(locality)) != first;
             // A Dataplane can have a former name of this zone, and the networks of zones can overlap.
             let is_in_zone = |own: &str| zone.is_empty() || zone == own;
-            if let Some(instance) = local.get(&address).filter(|it| is_in_zone(&Kri::of(&it.entry.resource).zone)) {
+            if let Some(instance) =
+                local.get(&address).filter(|it| is_in_zone(&Kri::from_resource(&it.entry.resource).zone))
+            {
                 here.add_instance(facts, call, instance, standby);
             } else if is_in_zone(&facts.view.settings().zone) {
                 let tags = &endpoint["metadata"]["filterMetadata"]["envoy.transport_socket_match"];
@@ -94,7 +96,7 @@ impl<'a> Backends<'a> {
                 } else {
                     (RequestVerdict::Unknown, "unknown: no Dataplane has this address")
                 };
-                here.add(EndpointGroup { standby, ..EndpointGroup::new(facts.view, verdict, message) }, address, None);
+                here.add(EndpointGroup { standby, ..empty_group(facts.view, verdict, message) }, address, None);
             } else {
                 ingresses.entry((priority(locality), zone.to_owned(), standby)).or_default().push(address);
             }

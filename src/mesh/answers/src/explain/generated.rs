@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api_types::{Caveat, CaveatReason, ExplainedProxy};
 use model::registry::MESH_PROXY_PATCH;
 use model::{Key, Kind, Kri};
 use policy::{Rules, Shadow};
@@ -12,7 +13,6 @@ use xds::view::DataplaneEntry;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, WorkloadIdentity, inspect};
 
 use super::names::ExplainError;
-use super::report::{Caveat, CaveatReason, ExplainedProxy};
 use crate::access::identity_of;
 use crate::json::{list, text};
 use crate::policy_field::namespaced_name;
@@ -80,7 +80,7 @@ impl<'a> Configured<'a> {
     pub(super) fn summary(&self) -> ExplainedProxy {
         ExplainedProxy {
             name: self.entry.name().to_string(),
-            kri: Kri::of(&self.entry.resource).to_string(),
+            kri: Kri::from_resource(&self.entry.resource).to_string(),
             zone: self.facts.view.settings().zone.to_string(),
             spiffe_id: identity_of(self.facts.view, self.entry),
         }
@@ -97,7 +97,7 @@ impl<'a> Configured<'a> {
     /// The name of the listener with one of these addresses, unless it is an outbound.
     pub(super) fn listener_at(&self, addresses: &[&str]) -> Option<&str> {
         let mut all =
-            self.config.of(ResourceType::Listener).iter().filter(|it| Kri::parse(&it.resource.name).is_none());
+            self.config.resources(ResourceType::Listener).iter().filter(|it| Kri::parse(&it.resource.name).is_none());
         let found =
             all.find(|it| inspect::resource_json(*it).is_some_and(|json| addresses.contains(&&*address_of(&json))));
         found.map(|it| &*it.resource.name)

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api_types::{EffectiveValue, PolicyField, ScopeDecision};
 use model::registry::{MESH_HTTP_ROUTE, MESH_SCOPE};
 use model::{Kind, Kri};
 use policy::ResourceRule;
@@ -12,9 +13,7 @@ use xds::view::{Destination, Port};
 
 use super::generated::{Configured, Fragment, address_of, clusters};
 use super::names::ExplainError;
-use super::report::{EffectiveValue, ScopeDecision};
 use super::{probes, values};
-use crate::PolicyField;
 use crate::json::text;
 
 pub(super) struct Outbound<'a> {
@@ -38,7 +37,7 @@ impl<'a> Outbound<'a> {
         let kri = service.port_kri(port);
         let listener = proxy.resource(ResourceType::Listener, &kri.to_string())?;
         let merged = proxy.rules(MESH_HTTP_ROUTE).to.compute(&kri).cloned();
-        let http_rules = merged.and_then(|rule| HttpRules::of(&rule, &mut Vec::new()).map(|read| (rule, read)));
+        let http_rules = merged.and_then(|rule| HttpRules::from_rule(&rule, &mut Vec::new()).map(|read| (rule, read)));
         let scope = scope(proxy, service, port, &listener);
         Ok(Self { proxy, port, kri, scope, filter: listener.terminal_filter(), http_rules })
     }
@@ -46,7 +45,7 @@ impl<'a> Outbound<'a> {
     pub(super) fn source_of(&self, route: &Value) -> Option<SourceRule> {
         let (merged, rules) = self.http_rules.as_ref()?;
         let index = rules.rule_of(text(&route["name"]), &xds::json::from_json(&route["match"]).ok()?)?;
-        let (origin, values) = values::of_http_rule(merged, &merged.conf.value()["rules"][index]);
+        let (origin, values) = values::collect_for_http_rule(merged, &merged.conf.value()["rules"][index]);
         Some(SourceRule { origin: origin?, values })
     }
 
@@ -69,7 +68,7 @@ impl<'a> Outbound<'a> {
                 own.as_ref()
                     .or_else(|| to.for_destination(&self.kri))
                     .into_iter()
-                    .flat_map(|it| values::of_destination(it)),
+                    .flat_map(|it| values::collect_for_destination(it)),
             );
         }
         probes::filter(&mut all, &self.filter, self.port.protocol);
@@ -86,7 +85,7 @@ fn scope(proxy: &Configured<'_>, service: &Destination, port: &Port, listener: &
     let address = listener.json.is_object().then(|| address_of(&listener.json));
     let spec = &proxy.entry.spec;
     let redirection = spec.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref());
-    let of_scopes = proxy.rules(MESH_SCOPE).proxy.map(|conf| values::of_proxy(&conf)).unwrap_or_default();
+    let of_scopes = proxy.rules(MESH_SCOPE).proxy.map(|conf| values::collect_for_proxy(&conf)).unwrap_or_default();
     let mut policy = None;
     let (source, remedy) = if !spec.outbounds().is_empty() {
         ("networking.outbound of the Dataplane".to_owned(), "add an outbound for the service")

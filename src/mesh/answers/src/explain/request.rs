@@ -1,5 +1,6 @@
 //! Follows a request through the listener and the routes of its caller.
 
+use api_types::{EffectiveValue, ExplainedRoute, RequestExplanation, RequestVerdict};
 use model::registry::{MESH_RETRY, MESH_TCP_ROUTE, MESH_TIMEOUT};
 use serde_json::Value;
 
@@ -8,9 +9,8 @@ use super::address::target::Target;
 use super::endpoints::Backends;
 use super::generated::{Configured, MeshFacts, clusters, is_http};
 use super::matching::SampleRequest;
-use super::names::ExplainError;
+use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
-use super::report::{EffectiveValue, ExplainedRoute, ExplainedService, RequestExplanation, RequestVerdict};
 use super::values;
 use super::verdict::CallerSide;
 use crate::json::text;
@@ -52,7 +52,7 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
         verdict: RequestVerdict::Unknown,
         partial: false,
         from: proxy.summary(),
-        to: ExplainedService::of(service, port),
+        to: describe_port(service, port),
         scope: outbound.scope,
         routes,
         caveats: backends.caveats.into_iter().chain(facts.caveats_of(proxy.entry)).collect(),
@@ -62,7 +62,7 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
 
 fn tcp_route(outbound: &Outbound<'_>, backends: &mut Backends<'_>) -> Result<ExplainedRoute, ExplainError> {
     let rules = outbound.proxy.rules(MESH_TCP_ROUTE).to;
-    let rule = rules.compute(&outbound.kri).and_then(|rule| values::of_destination(rule).pop()?.policy);
+    let rule = rules.compute(&outbound.kri).and_then(|rule| values::collect_for_destination(rule).pop()?.policy);
     let name = rule.as_ref().map_or_else(|| "default route".to_owned(), ToString::to_string);
     let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
     route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent)?;

@@ -183,7 +183,7 @@ fn external_services_are_permitted_by_the_zone_egress() {
     let spec = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"},
         "endpoints": [{"address": "bank.example", "port": 443}]});
     let bank = with(named("MeshExternalService", "bank", spec), "status.vip.ip", json!("242.0.0.1"));
-    let sni = model::sni::server_name(&model::Kri::of(&resource(&bank)).with_section("80")).unwrap();
+    let sni = model::sni::server_name(&model::Kri::from_resource(&resource(&bank)).with_section("80")).unwrap();
     let deny = inbound("MeshTrafficPermission", "no", json!({"deny": [{"sni": {"type": "Exact", "value": sni}}]}));
     let cases = vec![
         (vec![bank.clone()], "Failed", "needs a zone egress"),

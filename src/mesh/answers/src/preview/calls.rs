@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::{AccessDecision, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Change, Kri, sni};
@@ -12,8 +13,8 @@ use xds::generators::transparent_proxy::NO_SERVICE_PORT;
 use xds::view::Details;
 use xds::{MeshView, Touched};
 
-use super::{CallChange, Excerpt, wording};
-use crate::access::{AccessDecision, CallerIdentity, InboundAccess, identity_of};
+use super::wording;
+use crate::access::{CallerIdentity, InboundAccess, identity_of};
 use crate::callers::{WITHOUT_PROXY, is_zone_proxy, matches, named_ids, workload};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -42,9 +43,9 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
     }
     let (allowed, denied): (Vec<_>, Vec<_>) = found.into_iter().partition(|((_, decision), _)| decision.allowed);
     [denied, allowed].map(|list| {
-        Excerpt::of(list.into_iter().map(|((callers, decision), servers)| CallChange {
-            callers: Excerpt::of(callers.into_iter().map(|(_, name)| name.to_owned())),
-            servers: Excerpt::of(servers),
+        Excerpt::new(list.into_iter().map(|((callers, decision), servers)| CallChange {
+            callers: Excerpt::new(callers.into_iter().map(|(_, name)| name.to_owned())),
+            servers: Excerpt::new(servers),
             message: decision.to_string(),
             decision,
         }))

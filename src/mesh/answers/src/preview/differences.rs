@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use api_types::{ConfigDifference, Excerpt, FieldChange, ProxyGroup};
 use model::Kri;
 use serde_json::{Map, Value, json};
 use xds::json::JsonError;
 use xds::{ProxyConfig, ProxyResource, ProxyValues, Redactor, ResourceType};
 
-use super::{ConfigDifference, Excerpt, FieldChange, ProxyGroup, field_changes, routes, wording};
+use super::{field_changes, routes, wording};
 use crate::json::list;
 
 /// Where one difference occurs.
@@ -48,7 +49,7 @@ impl<'a> Differences<'a> {
     /// Adds those of all resources that the proxy would be sent, or that would be removed.
     pub(super) fn add_configs(&mut self, proxy: usize, configs: [&'a ProxyConfig; 2]) -> Result<(), JsonError> {
         for ty in ResourceType::ALL {
-            let [before, after] = configs.map(|config| config.of(ty));
+            let [before, after] = configs.map(|config| config.resources(ty));
             let has_same_values = before.values() == after.values();
             for name in before.differences(after) {
                 let pair = [before.get(name), after.get(name)];
@@ -126,12 +127,12 @@ impl<'a> Differences<'a> {
         let changed: BTreeSet<_> = groups.keys().flat_map(|(_, proxies)| *proxies).collect();
         let groups =
             groups.into_iter().map(|((_, proxies), differences)| ProxyGroup {
-                proxies: Excerpt::of(proxies.iter().map(name)),
-                differences: Excerpt::of(differences.into_iter().map(|((setting, change), subjects)| {
-                    ConfigDifference { setting, subjects: Excerpt::of(subjects.iter().cloned()), change }
+                proxies: Excerpt::new(proxies.iter().map(name)),
+                differences: Excerpt::new(differences.into_iter().map(|((setting, change), subjects)| {
+                    ConfigDifference { setting, subjects: Excerpt::new(subjects.iter().cloned()), change }
                 })),
             });
-        (changed.into_iter().map(name).collect(), Excerpt::of(groups))
+        (changed.into_iter().map(name).collect(), Excerpt::new(groups))
     }
 }
 

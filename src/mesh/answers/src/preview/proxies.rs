@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api_types::MeshEffect;
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
@@ -12,7 +13,7 @@ use xds::json::JsonError;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, WorkloadIdentity, generate};
 
 use super::differences::Differences;
-use super::{MeshEffect, calls};
+use super::calls;
 
 /// A mesh before and after changes.
 #[derive(Debug)]
@@ -133,7 +134,7 @@ pub fn compare(
 /// Includes inline values, because a MeshProxyPatch can copy them into any field.
 fn secrets_of(view: &MeshView) -> Redactor {
     let mut secrets = view.redactor();
-    for field in view.of_kind(MESH_EXTERNAL_SERVICE).flat_map(|service| source_fields(&service.spec)) {
+    for field in view.list_kind(MESH_EXTERNAL_SERVICE).flat_map(|service| source_fields(&service.spec)) {
         let Some(inline) = &field.source.insecure_inline else { continue };
         secrets.hide(inline.value.as_bytes());
         secrets.hide(field.takes.take(inline.value.as_bytes()).unwrap_or_default().as_bytes());

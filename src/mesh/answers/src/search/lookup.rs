@@ -3,49 +3,18 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use api_types::{SearchHit, SearchedResource};
 use model::kinds::mesh_service::ServiceEndpoints;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::kinds::{dataplane::Dataplane, mesh_trust::MeshTrust};
 use model::kri::display_name;
 use model::registry::DATAPLANE;
 use model::{Kri, Resource, sni};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use xds::view::{Destination, Details};
 
 use super::terms::{SearchTerms, Term};
 use crate::explain::spellings;
 use crate::policy_field::namespaced_name;
-
-/// What a part of the text is.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct SearchHit {
-    /// The part of the text.
-    pub term: String,
-    /// What it is, in words.
-    pub meaning: String,
-    /// The resource that it belongs to; null for Envoy's own terms.
-    pub resource: Option<SearchedResource>,
-    /// Lower is better.
-    pub rank: u8,
-}
-
-/// A resource that a search found.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct SearchedResource {
-    /// Its kind.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// Empty for kinds of global scope.
-    pub mesh: String,
-    /// The name under which the asked control plane stores it.
-    pub name: String,
-    /// `name[.namespace]`, as its author wrote it.
-    pub display_name: String,
-    /// Empty if it belongs to no zone.
-    pub zone: String,
-}
 
 /// How well a term matches.
 #[derive(Clone, Copy)]
@@ -79,7 +48,7 @@ pub fn look_up(
             Term::ServerName => by_server_name(service?, text),
             Term::Name(name) => by_name(resource, service, name, terms.is_single),
         }?;
-        let kri = Kri::of(resource);
+        let kri = Kri::from_resource(resource);
         let found = SearchedResource {
             kind: kind.name.to_owned(),
             mesh: kri.mesh.to_string(),
@@ -109,7 +78,10 @@ fn by_address(resource: &Resource, service: Option<&Destination>, zone: &str, ip
         if matches!(&service.details, Details::External(spec) if spec.endpoints().iter().any(|it| is_ip(&it.address))) {
             return exact("One of its endpoints");
         }
-        let pod = ServiceEndpoints::of(resource)?.pods.iter().find(|pod| pod.without_sidecar && is_ip(&pod.address))?;
+        let pod = ServiceEndpoints::from_service(resource)?
+            .pods
+            .iter()
+            .find(|pod| pod.without_sidecar && is_ip(&pod.address))?;
         return exact(format!("Its Pod {}, which has no sidecar", pod.name));
     }
     if let Some(zone) = resource.spec::<MeshZoneAddress>() {
@@ -145,7 +117,7 @@ fn by_identity(resource: &Resource, service: Option<&Destination>, id: &str) -> 
 fn by_identifier(resource: &Resource, kri: &Kri) -> Found {
     if kri.kind != resource.key.kind
         || *kri.name != *display_name(resource)
-        || kri.with_section("") != Kri::of(resource)
+        || kri.with_section("") != Kri::from_resource(resource)
     {
         return None;
     }
@@ -178,7 +150,8 @@ fn by_name(resource: &Resource, service: Option<&Destination>, name: &str, partl
     if resource.spec::<Dataplane>().is_some_and(|spec| spec.address() == name) {
         return exact("Its address");
     }
-    if *resource.key.name == *name || name.starts_with(own) && spellings(&Kri::of(resource)).iter().any(|it| it == name)
+    if *resource.key.name == *name
+        || name.starts_with(own) && spellings(&Kri::from_resource(resource)).iter().any(|it| it == name)
     {
         return Some((Quality::Name, "Its name".to_owned()));
     }

@@ -56,7 +56,7 @@ impl<'a> ProxySample<'a> {
     /// Chooses the proxies. Another `seed` chooses other instances.
     pub fn new(view: &'a MeshView, selection: &TrafficSelection, is_online: impl Fn(&Key) -> bool, seed: u64) -> Self {
         let (called, has_edges) = (selection.called(view), selection.has_edges);
-        let servers: Vec<_> = selection.services(view).into_iter().map(|it| Servers::of(view, it)).collect();
+        let servers: Vec<_> = selection.services(view).into_iter().map(|it| Servers::new(view, it)).collect();
         let users = view.users_of(&called);
         let callers = by_workload(view.dataplanes().filter(|it| users.contains(it.name())));
         let own = by_workload(servers.iter().filter(|_| has_edges).flat_map(|it| it.with_unready(view)));
@@ -117,7 +117,7 @@ impl<'a> ProxySample<'a> {
 }
 
 impl<'a> Servers<'a> {
-    fn of(view: &'a MeshView, service: &'a Destination) -> Self {
+    fn new(view: &'a MeshView, service: &'a Destination) -> Self {
         let mut scopes = BTreeMap::<&str, BTreeMap<_, _>>::new();
         for port in &service.ports {
             for instance in instances(view, service, port).into_values() {

@@ -3,28 +3,25 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use api_types::{MeasuredAt, ProxyCoverage, ServiceTraffic, SilentProxy, TrafficEdge, TrafficRates, TrafficService, TrafficSummary};
 use model::{Kri, printable};
 use xds::MeshView;
 use xds::view::Destination;
 
 use super::measurement::{PortCalls, SILENT_MAX, ZoneTraffic};
-use super::report::{
-    MeasuredAt, ProxyCoverage, ServiceTraffic, SilentProxy, TrafficEdge, TrafficRates, TrafficService, TrafficSummary,
-};
 use super::selection::TrafficSelection;
 use super::tally::CallTally;
 use crate::explain::{full_name, service_name};
 
-impl TrafficSummary {
     /// The answer from the measurements of these zones. The view needs to have only services.
-    pub fn of(
+    pub fn summarize(
         view: &MeshView,
         selection: &TrafficSelection,
         zones: &BTreeMap<String, ZoneTraffic>,
         is_global: bool,
-    ) -> Self {
+    ) -> TrafficSummary {
         let all = Zones { view, zones, is_global };
-        let mut summary = Self { services: all.services(selection), ..Self::default() };
+        let mut summary = TrafficSummary { services: all.services(selection), ..TrafficSummary::default() };
         if selection.has_edges {
             (summary.callers, summary.outgoing) = (all.edges(|it| &it.callers), all.edges(|it| &it.outgoing));
         }
@@ -33,42 +30,35 @@ impl TrafficSummary {
             let silent = traffic.silent.iter().take(SILENT_MAX);
             summary.silent_proxies.extend(silent.map(|it| SilentProxy { zone: zone.clone(), ..it.clone() }));
         }
-        summary.note_limits(zones.values().map(|it| it.skipped_workloads).fold(0, usize::saturating_add));
+        note_limits(&mut summary, zones.values().map(|it| it.skipped_workloads).fold(0, usize::saturating_add));
         summary
     }
 
-    /// Marks the answer as partial, for the reason in this sentence.
-    pub fn add_gap(&mut self, note: String) {
-        self.partial = true;
-        self.notes.push(note);
-    }
-
-    fn note_limits(&mut self, skipped_workloads: usize) {
-        let ProxyCoverage { total, asked, answered, offline } = self.proxies;
-        self.sampled = asked < total;
-        if self.sampled {
-            self.notes.push(format!("This is a sample of {asked} of {total} proxies. Rates are estimates, and can miss a single failing instance."));
+    fn note_limits(summary: &mut TrafficSummary, skipped_workloads: usize) {
+        let ProxyCoverage { total, asked, answered, offline } = summary.proxies;
+        summary.sampled = asked < total;
+        if summary.sampled {
+            summary.notes.push(format!("This is a sample of {asked} of {total} proxies. Rates are estimates, and can miss a single failing instance."));
         }
-        let skipped = self.services.iter().filter(|it| it.instances.total > 0 && it.instances.asked == 0).count();
+        let skipped = summary.services.iter().filter(|it| it.instances.total > 0 && it.instances.asked == 0).count();
         if skipped > 0 {
-            self.add_gap(format!(
+            summary.add_gap(format!(
                 "The sample has no instance of {skipped} of the services. Filter them by name or namespace."
             ));
         }
         if skipped_workloads > 0 {
-            self.add_gap(format!(
+            summary.add_gap(format!(
                 "The sample lacks {skipped_workloads} of the workloads that could be callers. The next one has others."
             ));
         }
         if answered < asked {
-            self.add_gap(format!("{} of {asked} proxies did not answer. Their traffic is missing.", asked - answered));
+            summary.add_gap(format!("{} of {asked} proxies did not answer. Their traffic is missing.", asked - answered));
         }
         if offline > 0 {
-            self.partial |= self.services.iter().any(|it| it.instances.offline > 0);
-            self.notes.push(format!("Offline proxies were not asked: {offline}."));
+            summary.partial |= summary.services.iter().any(|it| it.instances.offline > 0);
+            summary.notes.push(format!("Offline proxies were not asked: {offline}."));
         }
     }
-}
 
 struct Zones<'a> {
     view: &'a MeshView,

@@ -6,10 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use xds::MeshView;
 
-use super::{
-    ProxyActivity, ProxySample, RefusedCall, StatsError, StatsReading, TrafficFilter, TrafficSelection, TrafficSummary,
-    ZoneTraffic,
-};
+use super::{ProxyActivity, ProxySample, RefusedCall, StatsError, StatsReading, TrafficFilter, TrafficSelection, ZoneTraffic};
 use crate::explain::tests::{ask, permission, proxy, service, with, zone_proxy};
 
 const API: &str = "kri_msvc_m_east__api_80";
@@ -33,11 +30,11 @@ fn measure(view: &MeshView, selection: &TrafficSelection, stats: impl Fn(&str) -
     traffic
 }
 
-fn of_api(documents: &[Value], stats: impl Fn(&str) -> Option<&'static str>) -> Value {
+fn measure_api(documents: &[Value], stats: impl Fn(&str) -> Option<&'static str>) -> Value {
     ask(documents, |facts| {
         let selection = TrafficSelection::named(facts.view, "api").unwrap();
         let zones = BTreeMap::from([("east".to_owned(), measure(facts.view, &selection, stats))]);
-        json!(TrafficSummary::of(facts.view, &selection, &zones, false))
+        json!(super::summarize(facts.view, &selection, &zones, false))
     })
 }
 
@@ -111,7 +108,7 @@ fn a_403_is_a_denial_only_without_a_permission() {
     let refused = "http.OUT.downstream_rq_total: 3; http.OUT.downstream_rq_4xx: 3; cluster.OUT.upstream_rq_403: 3";
     let documents = [proxy("batch", 3), permission("no", "deny", "/workload/batch")];
     check(
-        &of_api(&documents, |name| Some(if name == "api-2" { "" } else { refused }))["callers"],
+        &measure_api(&documents, |name| Some(if name == "api-2" { "" } else { refused }))["callers"],
         json!({"/0/dataplane": "batch-3", "/0/port": API, "/0/traffic/denied": 3.0, "/0/traffic/clientErrors": 0.0,
             "/1/caller": "web", "/1/traffic/denied": 0.0, "/1/traffic/clientErrors": 3.0}),
     );
@@ -126,7 +123,7 @@ fn what_was_not_read_is_not_zero() {
         (None, failing, json!({"/services/0/traffic/errors": 3.0, "/services/0/measuredAt": "callers"})),
         (Some(""), failing, json!({"/services/0/traffic/errors": 3.0, "/services/0/measuredAt": "both"})),
     ] {
-        check(&of_api(&[proxy("offline", 3)], |name| if name == "api-2" { api } else { web }), expected);
+        check(&measure_api(&[proxy("offline", 3)], |name| if name == "api-2" { api } else { web }), expected);
     }
 }
 
@@ -134,7 +131,7 @@ fn what_was_not_read_is_not_zero() {
 fn a_proxy_speaks_only_for_itself_and_zone_proxies_are_no_callers() {
     let claims = "http.OUT.downstream_rq_total: 3; http.IN.downstream_rq_5xx: 9";
     check(
-        &of_api(&[zone_proxy("ZoneIngress")], |name| Some(if name == "api-2" { "" } else { claims })),
+        &measure_api(&[zone_proxy("ZoneIngress")], |name| Some(if name == "api-2" { "" } else { claims })),
         json!({"/services/0/traffic/errors": 0.0, "/callers/0/caller": "web", "/callers/1": null}),
     );
 }
@@ -149,7 +146,7 @@ fn a_zone_speaks_only_for_itself() {
         let negative = json!({"callers": [{"caller": "web", "port": API, "tally": {"errors": -5.0}}]});
         zones.insert("north".to_owned(), serde_json::from_value(negative).unwrap());
         check(
-            &json!(TrafficSummary::of(facts.view, &selection, &zones, true)),
+            &json!(super::summarize(facts.view, &selection, &zones, true)),
             json!({"/services/0/traffic/requests": 4.0, "/callers/0/zone": "north", "/callers/0/traffic/errors": 0.0}),
         );
     });
@@ -168,7 +165,7 @@ fn a_sample_has_every_service_and_estimates_all_instances() {
         let selection = TrafficSelection::matching(facts.view, &TrafficFilter::default());
         let traffic = measure(facts.view, &selection, |_| Some("http.IN.downstream_rq_total: 2"));
         check(
-            &json!(TrafficSummary::of(facts.view, &selection, &[("east".to_owned(), traffic)].into(), false)),
+            &json!(super::summarize(facts.view, &selection, &[("east".to_owned(), traffic)].into(), false)),
             json!({"/sampled": true, "/partial": false, "/proxies/total": 1202, "/proxies/asked": 442,
                 "/services/0/traffic/requests": 10.0, "/services/239/traffic/requests": 10.0}),
         );
@@ -176,11 +173,12 @@ fn a_sample_has_every_service_and_estimates_all_instances() {
 }
 
 #[test]
-fn of_too_many_workloads_the_permitted_ones_are_read() {
+fn permitted_workloads_are_read_when_there_are_too_many() {
     let mut documents: Vec<_> =
         (0..1200).map(|n| instance(&format!("{}{n}", if n < 50 { "web" } else { "job" }), n)).collect();
     documents.push(permission("all", "allow", "/workload/web"));
-    let found =
-        of_api(&documents, |name| Some(if name.starts_with("web") { "http.OUT.downstream_rq_total: 1" } else { "" }));
+    let found = measure_api(&documents, |name| {
+        Some(if name.starts_with("web") { "http.OUT.downstream_rq_total: 1" } else { "" })
+    });
     check(&found, json!({"/partial": true, "/proxies/asked": 1000, "/callers/50/traffic/requests": 1.0}));
 }

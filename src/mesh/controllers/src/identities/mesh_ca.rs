@@ -65,7 +65,7 @@ pub fn has_provider(identity: &Resource) -> bool {
 pub fn was_ready(state: &State, identity: &Resource) -> bool {
     let trust = trust_of(state, identity);
     let origin = trust.and_then(|trust| trust.status::<MeshTrustStatus>()?.origin.as_ref()?.kri.as_deref());
-    bundled(identity).is_some() && origin == Some(&*Kri::of(identity).to_string())
+    bundled(identity).is_some() && origin == Some(&*Kri::from_resource(identity).to_string())
 }
 
 /// The MeshTrust with the CAs of an identity.
@@ -86,7 +86,7 @@ pub fn is_unacknowledged(state: &State, identity: &Resource, certificate_pem: &s
 
 /// Whether a MeshTrust is in the first stage of a rotation.
 pub(super) fn distributes_next(trust: &Resource) -> bool {
-    trust.label(ROTATING).is_some() && TrustStage::of(trust) == Some(TrustStage::Distributing)
+    trust.label(ROTATING).is_some() && TrustStage::from_trust(trust) == Some(TrustStage::Distributing)
 }
 
 /// The Secret with the certificate and key of the new CA during that stage.

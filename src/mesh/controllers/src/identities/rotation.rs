@@ -68,7 +68,7 @@ pub fn expiries(state: &State) -> Vec<Expiry> {
         };
         Some(Expiry { key: identity.key.clone(), credential: "mesh CA", issued, expires, remedy })
     };
-    state.of_kind(MESH_IDENTITY).filter_map(expiry).collect()
+    state.list_kind(MESH_IDENTITY).filter_map(expiry).collect()
 }
 
 /// The last rotation that was requested for a mesh; 0 if there is none.
@@ -96,8 +96,8 @@ pub(super) fn advance(pass: &mut Pass, identity: &Resource, current_pem: &str) -
 fn is_due(state: &State, trust: &Resource) -> bool {
     let mesh = &trust.key.mesh;
     let is_outdated = |trust: &Resource| time_label(trust, ROTATION) < requested(state, mesh);
-    let is_idle = || published(state, mesh).all(|trust| TrustStage::of(trust).is_none());
-    TrustStage::of(trust).is_none()
+    let is_idle = || published(state, mesh).all(|trust| TrustStage::from_trust(trust).is_none());
+    TrustStage::from_trust(trust).is_none()
         && (is_outdated(trust) || orphans(state, mesh).iter().any(|orphan| is_outdated(orphan)) && is_idle())
 }
 
@@ -116,12 +116,12 @@ fn start(pass: &mut Pass, identity: &Resource, trust: &Resource) -> Result<(), M
         return Err(MeshRotationError::SecretExists(secret.name));
     }
     let next = generate_authority(CertificateSubject::TrustDomain(&spec.trust_domain), pass.now())?;
-    pass.put(secret, Labels::new(), Spec::of(Secret::new(next.to_bundle()))?, Some(identity.key.clone()));
+    pass.put(secret, Labels::new(), Spec::from_typed(Secret::new(next.to_bundle()))?, Some(identity.key.clone()));
     let mut spec = spec.clone();
     spec.ca_bundles.push(CaBundle::pem(next.certificate_pem));
     labels.insert(ROTATING.to_owned(), rotation);
     TrustStage::Distributing.start(&mut labels);
-    pass.put(trust.key.clone(), labels, Spec::of(spec)?, None);
+    pass.put(trust.key.clone(), labels, Spec::from_typed(spec)?, None);
     Ok(())
 }
 
@@ -131,7 +131,7 @@ fn end_stage(
     trust: &Resource,
     current_pem: &str,
 ) -> Result<(), MeshRotationError> {
-    let (Some(stage), Some(spec)) = (TrustStage::of(trust), trust.spec::<MeshTrust>()) else { return Ok(()) };
+    let (Some(stage), Some(spec)) = (TrustStage::from_trust(trust), trust.spec::<MeshTrust>()) else { return Ok(()) };
     let (mut labels, mut spec) = (trust.meta.labels.clone(), spec.clone());
     match stage {
         TrustStage::Distributing => match next_authority(pass.state(), identity) {
@@ -144,7 +144,8 @@ fn end_stage(
         TrustStage::Issuing => {
             // Until its own identity issues, a proxy can have the certificate of a deleted one.
             let is_behind = |other: &Arc<Resource>| {
-                other.key != trust.key && TrustStage::of(other).is_some_and(|stage| stage < TrustStage::Removing)
+                other.key != trust.key
+                    && TrustStage::from_trust(other).is_some_and(|stage| stage < TrustStage::Removing)
             };
             if !published(pass.state(), &trust.key.mesh).any(is_behind) {
                 orphans(pass.state(), &trust.key.mesh).iter().for_each(|orphan| pass.delete(&orphan.key));
@@ -157,14 +158,14 @@ fn end_stage(
             TrustStage::clear(&mut labels);
         }
     }
-    pass.put(trust.key.clone(), labels, Spec::of(spec)?, None);
+    pass.put(trust.key.clone(), labels, Spec::from_typed(spec)?, None);
     Ok(())
 }
 
 /// Writes the generated CA of an identity to its Secrets.
 pub(super) fn store_authority(pass: &mut Pass, identity: &Resource, pair: &CertificatePair) -> serde_json::Result<()> {
     for (secret, value) in authority_secrets(identity).into_iter().zip([&pair.certificate_pem, &pair.key_pem]) {
-        pass.put(secret, Labels::new(), Spec::of(Secret::new(value.as_bytes()))?, Some(identity.key.clone()));
+        pass.put(secret, Labels::new(), Spec::from_typed(Secret::new(value.as_bytes()))?, Some(identity.key.clone()));
     }
     Ok(())
 }
@@ -175,7 +176,7 @@ pub(super) fn clean_orphans(pass: &mut Pass, mesh: &str) {
     for orphan in orphans(pass.state(), mesh) {
         if !has_identity && time_label(&orphan, ROTATION) < requested(pass.state(), mesh) {
             pass.delete(&orphan.key);
-        } else if TrustStage::of(&orphan).is_some() {
+        } else if TrustStage::from_trust(&orphan).is_some() {
             let mut labels = orphan.meta.labels.clone();
             TrustStage::clear(&mut labels);
             pass.put(orphan.key.clone(), labels, orphan.spec.clone(), None);

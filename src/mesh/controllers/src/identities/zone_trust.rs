@@ -36,8 +36,8 @@ enum NotShared {
 struct ZoneDomains<'a>(BTreeMap<&'a str, BTreeSet<String>>);
 
 impl<'a> ZoneDomains<'a> {
-    fn of(state: &'a State, mesh: &'a str) -> Self {
-        let zones = || state.of_kind(ZONE).map(|zone| &*zone.key.name);
+    fn from_state(state: &'a State, mesh: &'a str) -> Self {
+        let zones = || state.list_kind(ZONE).map(|zone| &*zone.key.name);
         let default = |mesh: &str, zone| spiffe::trust_domain(None, mesh, &Labels::new(), zone).ok();
         let mut own: BTreeMap<_, BTreeSet<_>> = zones().map(|zone| (zone, BTreeSet::new())).collect();
         let mut claims: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
@@ -104,7 +104,7 @@ pub(crate) fn reconcile(pass: &mut Pass) {
     let state = pass.state().clone();
     for name in pass.work_set().identities.clone() {
         let Some(mesh) = state.get(&Key::global(MESH, &name)) else { continue };
-        let domains = ZoneDomains::of(&state, &name);
+        let domains = ZoneDomains::from_state(&state, &name);
         let mut wanted = BTreeSet::new();
         for source in published(&state, &name) {
             if let Ok((key, copy)) = domains.copy(mesh, source) {
@@ -120,9 +120,9 @@ pub(crate) fn reconcile(pass: &mut Pass) {
 /// Writes a copy if it has changed, which also takes back its acknowledgement.
 fn put_copy(pass: &mut Pass, source: &Resource, key: &Key, copy: MeshTrust) {
     // New certificates concern only the proxies of the zone itself.
-    let stage = TrustStage::of(source).filter(|stage| *stage != TrustStage::Issuing);
+    let stage = TrustStage::from_trust(source).filter(|stage| *stage != TrustStage::Issuing);
     let stored = pass.state().get(key);
-    if stored.is_some_and(|it| is_managed_copy(it) && it.spec() == Some(&copy) && TrustStage::of(it) == stage) {
+    if stored.is_some_and(|it| is_managed_copy(it) && it.spec() == Some(&copy) && TrustStage::from_trust(it) == stage) {
         return;
     }
     let labels = [
@@ -135,9 +135,9 @@ fn put_copy(pass: &mut Pass, source: &Resource, key: &Key, copy: MeshTrust) {
     if let Some(stage) = stage {
         stage.start(&mut labels);
     }
-    match Spec::of(copy) {
+    match Spec::from_typed(copy) {
         Ok(spec) => pass.put(key.clone(), labels, spec, Some(Key::global(MESH, &key.mesh))),
-        Err(error) => pass.fault(format!("{key}: {error}")),
+        Err(error) => pass.report_error(format!("{key}: {error}")),
     }
 }
 
@@ -150,7 +150,7 @@ pub fn authorities(trust: &Resource) -> Vec<(&str, Vec<u8>)> {
 /// On a global control plane: the CAs of zones that another zone does not trust, in meshes that have a zone ingress.
 pub fn missing(state: &State) -> Vec<Unapplied> {
     let has_ingress = |mesh: &Resource| state.in_mesh(MESH_ZONE_ADDRESS, &mesh.key.name).next().is_some();
-    state.of_kind(MESH).filter(|mesh| has_ingress(mesh)).flat_map(|mesh| missing_in(state, mesh)).collect()
+    state.list_kind(MESH).filter(|mesh| has_ingress(mesh)).flat_map(|mesh| missing_in(state, mesh)).collect()
 }
 
 fn missing_in(state: &State, mesh: &Resource) -> Vec<Unapplied> {
@@ -163,7 +163,7 @@ fn missing_in(state: &State, mesh: &Resource) -> Vec<Unapplied> {
         }
     }
     let zones: BTreeSet<_> = published(state, name).map(|trust| zone_of(trust)).collect();
-    let domains = ZoneDomains::of(state, name);
+    let domains = ZoneDomains::from_state(state, name);
     let check = |source: &Resource| {
         let (domain, key) = authorities(source).pop()?;
         let (_, trusting) = trusting.iter().find(|(ca, _)| ca.0 == domain && ca.1 == key)?;

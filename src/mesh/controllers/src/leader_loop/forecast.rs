@@ -25,9 +25,9 @@ pub fn forecast(draft: &mut DraftState, settings: &ControllerSettings) -> Result
     let (mut work_set, mut remembered) = (WorkSet::default(), ReconcileState::default());
     let mut index = if changes.iter().any(|change| [MESH, HOSTNAME_GENERATOR].contains(&change.key.kind)) {
         changes.clear();
-        Index::of(draft.state(), settings, &mut work_set)
+        Index::from_state(draft.state(), settings, &mut work_set)
     } else {
-        Index::of(draft.base(), settings, &mut WorkSet::default())
+        Index::from_state(draft.base(), settings, &mut WorkSet::default())
     };
     for _ in 0..PASSES_MAX {
         changes.iter().for_each(|change| index.follow(change, draft.state(), &mut work_set));

@@ -24,7 +24,7 @@ pub fn reconcile(pass: &mut Pass) {
         else {
             continue;
         };
-        let judged = claims.of(&key).iter().map(|(rank, rendered)| {
+        let judged = claims.for_destination(&key).iter().map(|(rank, rendered)| {
             let wins = rendered.as_ref().is_ok_and(|hostname| claims.wins(&key, *rank, hostname));
             (generators.name(*rank).to_owned(), judge(rendered.clone(), wins, &key))
         });

@@ -32,7 +32,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
             Some(existing) => update(pass, &existing, &dataplanes, settings),
             // A proxy chooses its workload, and could keep the service of another zone out with it.
             None if is_like_synced(&name) && !dataplanes.is_empty() => {
-                pass.fault(format!(
+                pass.report_error(format!(
                     "{key} is not generated: its name ends like those of other zones; rename the workload"
                 ));
             }
@@ -85,9 +85,9 @@ fn update(pass: &mut Pass, existing: &Resource, dataplanes: &[Arc<Resource>], se
 }
 
 fn write(pass: &mut Pass, key: Key, labels: Labels, spec: MeshService, owner: Option<Key>) {
-    match Spec::of(spec) {
+    match Spec::from_typed(spec) {
         Ok(spec) => pass.put(key, labels, spec, owner),
-        Err(error) => pass.fault(format!("{key}: {error}")),
+        Err(error) => pass.report_error(format!("{key}: {error}")),
     }
 }
 
@@ -124,7 +124,7 @@ fn port(inbound: &Inbound) -> Option<MeshServicePort> {
         name: Some(inbound.section_name()),
         port: number,
         target_port: Some(IntOrString::Int(number)),
-        app_protocol: inbound.parsed_protocol().of_service().as_str().to_owned(),
+        app_protocol: inbound.parsed_protocol().to_service_protocol().as_str().to_owned(),
     })
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSetti
     let retires = timers.next_retirement <= now;
     timers.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
     let dataplanes: Vec<_> = if timed || retires {
-        state.of_kind(DATAPLANE).collect()
+        state.list_kind(DATAPLANE).collect()
     } else {
         pass.work_set().presences.iter().filter_map(|key| state.get(key)).collect()
     };
@@ -57,7 +57,7 @@ pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSetti
         let left = if left < term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
         // At a full second, so that many proxies share a pass.
         let offline_at = next_multiple(after(left, settings.deregistration_delay), 1);
-        match Presence::of(&dataplane) {
+        match Presence::from_dataplane(&dataplane) {
             Presence::Serving if offline_at > now => pass.wake_at(offline_at),
             Presence::Serving => {
                 tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
@@ -102,7 +102,7 @@ fn called_dataplanes(pass: &Pass, dataplanes: &[Arc<Resource>]) -> BTreeSet<Key>
     let mut called = BTreeSet::new();
     let mut add = |instances: &[Arc<Resource>], is_ready: &dyn Fn(&Dataplane) -> bool| {
         let ready: Vec<_> = instances.iter().filter(|it| it.spec().is_some_and(is_ready)).collect();
-        called.extend(select_endpoints(ready, |it| Presence::of(it)).into_iter().map(|it| it.key.clone()));
+        called.extend(select_endpoints(ready, |it| Presence::from_dataplane(it)).into_iter().map(|it| it.key.clone()));
     };
     for key in pass.index().services_of(dataplanes) {
         let local = pass.state().get(&key).filter(|service| service.is_local());
@@ -148,7 +148,7 @@ mod tests {
             txn = txn.put(key.clone(), labels, DATAPLANE.codec.admit(json!({"networking": networking})).unwrap());
             if how == "inline" {
                 let status = Registration { token_id: "id".to_owned(), ..Registration::default() };
-                txn = txn.put_status(key, Spec::of(status).unwrap());
+                txn = txn.put_status(key, Spec::from_typed(status).unwrap());
             } else if how != "applied" {
                 let insight = json!({"subscriptions": [{"id": "s", "connectTime": "1970-01-01T00:00:00Z"}]});
                 let insight = DATAPLANE_INSIGHT.codec.admit(insight).unwrap();
@@ -171,12 +171,12 @@ mod tests {
             (1170, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1200),
         ] {
             let mut work_set = WorkSet::default();
-            let index = Index::of(&state, &settings, &mut work_set);
+            let index = Index::from_state(&state, &settings, &mut work_set);
             let mut pass = Pass::new(Arc::new(state), index, work_set, at(second));
             reconcile_all(&mut pass, true, &settings, &mut leader);
             state = pass.state().clone();
             assert_eq!(
-                NAMES.map(|name| state.get(&Key::new(DATAPLANE, "m", name)).map(|it| Presence::of(it))),
+                NAMES.map(|name| state.get(&Key::new(DATAPLANE, "m", name)).map(|it| Presence::from_dataplane(it))),
                 expected
             );
             let db = state.get(&Key::new(MESH_SERVICE, "m", "db")).unwrap();

@@ -27,7 +27,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         let Some(service) = pass.state().get(&key).filter(|s| s.is_local()).cloned() else { continue };
         let Some(spec) = service.spec::<MeshService>() else { continue };
         let mesh_identities =
-            by_mesh.entry(Arc::clone(&key.mesh)).or_insert_with(|| MeshIdentities::of(pass, &key.mesh, settings));
+            by_mesh.entry(Arc::clone(&key.mesh)).or_insert_with(|| MeshIdentities::new(pass, &key.mesh, settings));
         let mut selected = selected(pass, &key.mesh, spec);
         let listed = ServiceEndpoints::dataplanes_of(&service);
         selected.retain(|dataplane| !listed.contains(&*dataplane.key.name));
@@ -42,15 +42,15 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
                 Some(ready) => ready.contains(&*dataplane.key.name),
                 None => dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d)),
             };
-            proxies.healthy += u32::from(is_ready && Presence::of(dataplane) == Presence::Serving);
+            proxies.healthy += u32::from(is_ready && Presence::from_dataplane(dataplane) == Presence::Serving);
         }
         let state = if proxies.healthy > 0 { ServiceState::Available } else { ServiceState::Unavailable };
         let identities = mesh_identities.identities_of(&selected);
         if state != spec.state || identities != spec.identities {
             let spec = MeshService { state, identities, ..spec.clone() };
-            match Spec::of(spec) {
+            match Spec::from_typed(spec) {
                 Ok(spec) => pass.put(service.key.clone(), service.meta.labels.clone(), spec, None),
-                Err(error) => pass.fault(format!("{}: {error}", service.key)),
+                Err(error) => pass.report_error(format!("{}: {error}", service.key)),
             }
         }
         let mut status = service.status::<MeshServiceStatus>().cloned().unwrap_or_default();
@@ -64,7 +64,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
 /// headless service, which also gets calls while its Pod is not ready.
 fn ready_pods<'a>(pass: &Pass, service: &'a Resource) -> Option<BTreeSet<&'a str>> {
     let is_headless = service.label(model::labels::IS_HEADLESS_SERVICE) == Some("true");
-    let listed = ServiceEndpoints::of(service).filter(|listed| !listed.partial && !is_headless)?;
+    let listed = ServiceEndpoints::from_service(service).filter(|listed| !listed.partial && !is_headless)?;
     let ready = listed.pods.iter().filter(|pod| pod.state <= EndpointState::Joining).filter(|pod| {
         let dataplane = pass.state().get(&Key::new(DATAPLANE, &service.key.mesh, &pod.name)).and_then(|it| it.spec());
         dataplane.is_some_and(|dataplane| pod.ports.values().all(|port| pod.is_served_by(dataplane, *port)))
@@ -95,7 +95,7 @@ pub(super) fn selected(pass: &Pass, mesh: &Arc<str>, service: &MeshService) -> V
 }
 
 impl<'a> MeshIdentities<'a> {
-    fn of(pass: &Pass, mesh: &str, settings: &'a ControllerSettings) -> Self {
+    fn new(pass: &Pass, mesh: &str, settings: &'a ControllerSettings) -> Self {
         let trusts = pass.state().in_mesh(MESH_TRUST, mesh);
         let identities = pass.in_mesh(MESH_IDENTITY, mesh);
         let were_ready = identities.iter().filter(|identity| mesh_ca::was_ready(pass.state(), identity));

@@ -25,13 +25,13 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         }
         for (key, address) in wanted {
             let labels = generated_labels(&key, GENERATOR, settings);
-            match (pass.state().get(&key), Spec::of(address)) {
+            match (pass.state().get(&key), Spec::from_typed(address)) {
                 (Some(existing), _) if !is_generated(existing) => {
-                    pass.fault(format!("{key} is not generated, because a user has written one with this name"));
+                    pass.report_error(format!("{key} is not generated, because a user has written one with this name"));
                 }
                 (Some(existing), Ok(spec)) if existing.spec == spec && existing.meta.labels == labels => {}
                 (_, Ok(spec)) => pass.put(key, labels, spec, Some(Key::global(MESH, &mesh))),
-                (_, Err(error)) => pass.fault(format!("{key}: {error}")),
+                (_, Err(error)) => pass.report_error(format!("{key}: {error}")),
             }
         }
     }
@@ -50,7 +50,7 @@ fn advertised(pass: &Pass, mesh: &str) -> BTreeMap<Key, MeshZoneAddress> {
         for (index, listener) in ingress.spec::<Dataplane>().into_iter().flat_map(Dataplane::listeners).enumerate() {
             if let (Some(address), ListenerState::Ready) = (&listener.advertised, listener.state) {
                 let key = Key::new(MESH_ZONE_ADDRESS, mesh, &name(&ingress.key.name, index));
-                found.push((Presence::of(ingress), key, address.clone()));
+                found.push((Presence::from_dataplane(ingress), key, address.clone()));
             }
         }
     }

@@ -53,16 +53,16 @@ fn labels(pairs: &[(&str, &str)]) -> Labels {
     pairs.iter().filter(|(_, v)| !v.is_empty()).map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
 }
 
-fn of(names: &'static [&'static str]) -> impl Strategy<Value = &'static str> {
+fn one_of(names: &'static [&'static str]) -> impl Strategy<Value = &'static str> {
     prop::sample::select(names)
 }
 
 fn mesh() -> impl Strategy<Value = &'static str> {
-    of(&["one", "two"])
+    one_of(&["one", "two"])
 }
 
 fn name() -> impl Strategy<Value = String> {
-    of(&["a", "b", "c", "d"]).prop_map(str::to_owned)
+    one_of(&["a", "b", "c", "d"]).prop_map(str::to_owned)
 }
 
 fn put(kind: Kind, mesh: &'static str, name: String, labels: Labels, spec: Value) -> Step {
@@ -70,8 +70,8 @@ fn put(kind: Kind, mesh: &'static str, name: String, labels: Labels, spec: Value
 }
 
 fn dataplane() -> impl Strategy<Value = Step> {
-    let workloads = of(&["", "a", "b", "x", "Not-A-Name"]);
-    (mesh(), name(), workloads, of(&["", "red", "blue"]), 0_usize..3, of(&["Ready", "NotReady"])).prop_map(
+    let workloads = one_of(&["", "a", "b", "x", "Not-A-Name"]);
+    (mesh(), name(), workloads, one_of(&["", "red", "blue"]), 0_usize..3, one_of(&["Ready", "NotReady"])).prop_map(
         |(mesh, name, workload, team, inbounds, state)| {
             let inbound = |number: usize| json!({"port": 80 + number, "name": format!("p{number}"), "state": state});
             let inbounds: Vec<_> = (0..inbounds).map(inbound).collect();
@@ -101,8 +101,8 @@ fn service() -> impl Strategy<Value = Step> {
         json!({"dataplaneRef": {"name": "a"}}),
         json!({}),
     ]);
-    let display = of(&["", "same", "b"]);
-    (mesh(), of(&["a", "b", "own", "other"]), selector, display, of(&["zone", "global"])).prop_map(
+    let display = one_of(&["", "same", "b"]);
+    (mesh(), one_of(&["a", "b", "own", "other"]), selector, display, one_of(&["zone", "global"])).prop_map(
         |(mesh, name, selector, display, origin)| {
             let labels = labels(&[("kuma.io/display-name", display), ("kuma.io/origin", origin), ("team", "red")]);
             let ports = json!([{"port": 80, "targetPort": 80, "appProtocol": "http"}]);
@@ -112,7 +112,7 @@ fn service() -> impl Strategy<Value = Step> {
 }
 
 fn other() -> impl Strategy<Value = Step> {
-    let destination = (mesh(), name(), of(&["same", "else"]), of(&["red", "blue"]), any::<bool>());
+    let destination = (mesh(), name(), one_of(&["same", "else"]), one_of(&["red", "blue"]), any::<bool>());
     let destination = destination.prop_map(|(mesh, name, display, team, external)| {
         let labels = labels(&[("kuma.io/display-name", display), ("kuma.io/origin", "zone")]);
         if external {
@@ -123,13 +123,13 @@ fn other() -> impl Strategy<Value = Step> {
             put(MESH_MULTI_ZONE_SERVICE, mesh, name, labels, spec)
         }
     });
-    let generator = (name(), of(&["{{ .DisplayName }}.local", "{{ .Name }}.local", "{{ label \"team\" }}", "{{"]));
+    let generator = (name(), one_of(&["{{ .DisplayName }}.local", "{{ .Name }}.local", "{{ label \"team\" }}", "{{"]));
     let generator = generator.prop_map(|(name, template)| {
         let wanted = json!({"matchLabels": {"kuma.io/origin": "zone"}});
         let selector = if name == "a" { "meshExternalService" } else { "meshService" };
         put(HOSTNAME_GENERATOR, "", name, Labels::new(), json!({"selector": {selector: wanted}, "template": template}))
     });
-    let identity = (mesh(), name(), of(&["", "red"]), any::<bool>()).prop_map(|(mesh, name, team, spire)| {
+    let identity = (mesh(), name(), one_of(&["", "red"]), any::<bool>()).prop_map(|(mesh, name, team, spire)| {
         let selector = json!({"dataplane": {"matchLabels": labels(&[("team", team)])}});
         let mut spec = json!({"selector": selector});
         if spire {
@@ -137,7 +137,7 @@ fn other() -> impl Strategy<Value = Step> {
         }
         put(MESH_IDENTITY, mesh, name, Labels::new(), spec)
     });
-    let trust = (mesh(), name(), of(&["one.default.mesh.local", "elsewhere"])).prop_map(|(mesh, name, domain)| {
+    let trust = (mesh(), name(), one_of(&["one.default.mesh.local", "elsewhere"])).prop_map(|(mesh, name, domain)| {
         put(
             MESH_TRUST,
             mesh,
@@ -233,7 +233,7 @@ impl Zone {
             let indexed = self.indexed.clone().follow(&self.state, &settings());
             let (txn, next, reconcile_state, partly) = self.pass(indexed.index.clone(), indexed.work_set, timed);
             let mut work_set = WorkSet::default();
-            let index = Index::of(&self.state, &settings(), &mut work_set);
+            let index = Index::from_state(&self.state, &settings(), &mut work_set);
             let (_, _, _, whole) = self.pass(index, work_set, true);
             assert_eq!(content(&partly), content(&whole));
             self.indexed =

@@ -14,7 +14,7 @@ fn generated() -> Value {
 
 impl World {
     async fn stage(&self, name: &str, stage: Option<TrustStage>) -> Arc<Resource> {
-        self.until(MESH_TRUST, name, |trust| TrustStage::of(trust) == stage).await
+        self.until(MESH_TRUST, name, |trust| TrustStage::from_trust(trust) == stage).await
     }
 
     fn acknowledge(&self, trust: &Resource) {
@@ -51,7 +51,7 @@ async fn each_stage_of_a_new_ca_waits_for_its_acknowledgement() {
         [(TrustStage::Distributing, (true, 3)), (TrustStage::Issuing, (false, 3)), (TrustStage::Removing, (false, 1))]
     {
         let trust = world.stage("better", Some(stage)).await;
-        let trusted = world.store.snapshot().of_kind(MESH_TRUST).flat_map(|it| zone_trust::authorities(it)).count();
+        let trusted = world.store.snapshot().list_kind(MESH_TRUST).flat_map(|it| zone_trust::authorities(it)).count();
         assert_eq!((world.issuer().1 == old, trusted), expected, "{stage:?}");
         world.acknowledge(&trust);
     }

@@ -20,7 +20,7 @@ async fn only_ready_ingresses_that_advertise_an_address_are_published() {
         ingress("a", Some(port), "Ready");
         world.until(MESH_ZONE_ADDRESS, "a-listener-0", |r| r.spec::<MeshZoneAddress>().unwrap().port == port).await;
         store::Store::snapshot(&*world.store)
-            .of_kind(MESH_ZONE_ADDRESS)
+            .list_kind(MESH_ZONE_ADDRESS)
             .map(|r| r.key.name.to_string())
             .collect::<Vec<_>>()
     };

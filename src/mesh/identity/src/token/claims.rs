@@ -67,7 +67,7 @@ impl Claims for DataplaneClaims {
         Ok(Self {
             name: text(claims, "Name")?,
             mesh: text(claims, "Mesh")?,
-            tags: of(claims, "Tags")?.unwrap_or_default(),
+            tags: parse_claim(claims, "Tags")?.unwrap_or_default(),
             proxy_type: text(claims, "Type")?,
             workload: text(claims, "Workload")?,
         })
@@ -85,7 +85,7 @@ pub(super) fn claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'
     claims.get(name).or_else(|| claims.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value))
 }
 
-fn of<T: serde::de::DeserializeOwned>(claims: &Map<String, Value>, name: &str) -> Result<Option<T>, String> {
+fn parse_claim<T: serde::de::DeserializeOwned>(claims: &Map<String, Value>, name: &str) -> Result<Option<T>, String> {
     match claim(claims, name) {
         None | Some(Value::Null) => Ok(None),
         Some(value) => T::deserialize(value).map(Some).map_err(|e| format!("{name}: {e}")),
@@ -93,9 +93,9 @@ fn of<T: serde::de::DeserializeOwned>(claims: &Map<String, Value>, name: &str) -
 }
 
 pub(super) fn text(claims: &Map<String, Value>, name: &str) -> Result<String, String> {
-    Ok(of(claims, name)?.unwrap_or_default())
+    Ok(parse_claim(claims, name)?.unwrap_or_default())
 }
 
 fn list(claims: &Map<String, Value>, name: &str) -> Result<Option<Vec<String>>, String> {
-    of(claims, name)
+    parse_claim(claims, name)
 }

@@ -121,7 +121,7 @@ impl JoinedMember {
     }
 
     /// The member whose tokens have this id, unless it was revoked.
-    pub fn of_token<'a>(id: &str, get: impl FnOnce(&Key) -> Option<&'a Arc<Resource>>) -> Option<Self> {
+    pub fn find_by_token<'a>(id: &str, get: impl FnOnce(&Key) -> Option<&'a Arc<Resource>>) -> Option<Self> {
         Self::read(get(&Self::key_of_token(id)?)?).filter(|member| member.token_id == id)
     }
 

@@ -25,7 +25,7 @@ fn signing_key(id: &str) -> SigningKey {
 }
 
 fn secret(key: Key, data: &[u8]) -> Resource {
-    Resource { key, meta: Meta::new(now()), spec: Spec::of(secret_spec(data)).unwrap(), status: None }
+    Resource { key, meta: Meta::new(now()), spec: Spec::from_typed(secret_spec(data)).unwrap(), status: None }
 }
 
 fn validator(ring: KeyRing) -> Validator<'static> {
@@ -120,7 +120,7 @@ fn token_of(header: &Value, claims: &str) -> String {
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
-fn of_other_signature(token: &str) -> String {
+fn with_other_signature(token: &str) -> String {
     let other = issue(&user(), SignedDuration::from_hours(2), &signing_key("1"), now()).unwrap();
     let (signed, _) = token.rsplit_once('.').unwrap();
     let (_, signature) = other.rsplit_once('.').unwrap();
@@ -141,7 +141,7 @@ fn refusals_are_told_in_words_of_kuma() {
     let keyfunc = "could not parse token: token is unverifiable: error while executing keyfunc: ";
     let hour = SignedDuration::from_hours(1);
     let token = issue(&user(), hour, &signing_key("1"), now()).unwrap();
-    let other = of_other_signature(&token);
+    let other = with_other_signature(&token);
     let of_key = |id: &str| issue(&user(), hour, &signing_key(id), now()).unwrap();
     for (token, at, message) in [
         (String::new(), now(), "could not parse token: token is malformed: token contains an invalid number of segments".to_owned()),

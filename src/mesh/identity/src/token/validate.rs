@@ -154,7 +154,7 @@ impl Validator<'_> {
             let secret = format!("-{key_id}");
             return Err(KeyNotFound { key_id: key_id.to_owned(), secret, mesh: String::new() }.into());
         }
-        let own = secret(&self.ring.secret(key_id)).map(|bytes| RsaPublicKey::of_private(&bytes));
+        let own = secret(&self.ring.secret(key_id)).map(|bytes| RsaPublicKey::from_private(&bytes));
         let of_global = self.ring.public_half(key_id).and_then(|half| secret(&half));
         let of_global = of_global.map(|bytes| RsaPublicKey::parse(&bytes));
         match (own, of_global) {

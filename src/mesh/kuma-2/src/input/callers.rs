@@ -26,7 +26,7 @@ impl CallerSet {
     }
 
     /// The clients of an item of `from`.
-    pub(crate) fn of_reference(
+    pub(crate) fn from_reference(
         inventory: &Inventory<'_>,
         old: &OldResource,
         field: &str,
@@ -37,10 +37,10 @@ impl CallerSet {
         if !reference.proxy_types.is_empty() || tags.values().any(|value| value == ANY) {
             return refuse(field, "proxyTypes and \"*\" did not select clients: use kind Mesh, or name the services");
         }
-        Self::of_tags(inventory, field, &tags)
+        Self::from_tags(inventory, field, &tags)
     }
 
-    pub(crate) fn of_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
+    pub(crate) fn from_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
         let tags = without_any_service(tags);
         let is_known = |key: &str| key == SERVICE || inventory.has_kubernetes && key != ZONE && key != PROTOCOL;
         if let Some((key, _)) = tags.iter().find(|(key, value)| *value == ANY || !is_known(key)) {
@@ -60,12 +60,12 @@ impl CallerSet {
             inventory.check_workload(field, service)?;
             Ok(vec![Self::Exact(inventory.workload_id(service))])
         } else {
-            Self::of_pods(inventory, field, &tags)
+            Self::from_pods(inventory, field, &tags)
         }
     }
 
     /// The service accounts of the Pods with these tags, if no other Pod uses them.
-    fn of_pods(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
+    fn from_pods(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
         let has_tags = |proxy: &&KnownProxy| {
             tags.iter().all(|(key, value)| proxy.inbounds.iter().any(|(_, own)| own.get(key) == Some(value)))
         };

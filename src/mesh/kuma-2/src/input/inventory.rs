@@ -45,18 +45,18 @@ impl<'a> Inventory<'a> {
         Self { mesh, proxies, services, has_kubernetes, resources }
     }
 
-    pub(crate) fn of_kind(&self, kind: &str) -> &[&'a OldResource] {
+    pub(crate) fn list_kind(&self, kind: &str) -> &[&'a OldResource] {
         self.resources.get(kind).map_or(&[], Vec::as_slice)
     }
 
     /// Whether `Mesh.mtls` is enabled; `None` if the input does not have the Mesh.
     pub(crate) fn has_mtls(&self) -> Option<bool> {
-        let backend = &self.of_kind("Mesh").first()?.spec["mtls"]["enabledBackend"];
+        let backend = &self.list_kind("Mesh").first()?.spec["mtls"]["enabledBackend"];
         Some(backend.as_str().is_some_and(|name| !name.is_empty()))
     }
 
     pub(crate) fn is_external(&self, service: &str) -> bool {
-        self.of_kind("ExternalService").iter().any(|old| old.spec["tags"][SERVICE] == service)
+        self.list_kind("ExternalService").iter().any(|old| old.spec["tags"][SERVICE] == service)
     }
 
     /// What the user must add if a proxy or a service is not known.

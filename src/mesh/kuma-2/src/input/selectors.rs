@@ -129,7 +129,7 @@ pub(crate) enum OldRank {
 }
 
 impl OldRank {
-    pub(crate) fn of_tags(old: &OldResource, selectors: &[&TagSelector]) -> Self {
+    pub(crate) fn from_tags(old: &OldResource, selectors: &[&TagSelector]) -> Self {
         let values = || selectors.iter().flat_map(|selector| selector.tags.values());
         Self::Tags {
             count: values().count(),
@@ -138,7 +138,7 @@ impl OldRank {
         }
     }
 
-    pub(crate) fn of_reference(old: &OldResource, top: &OldRef) -> Self {
+    pub(crate) fn from_reference(old: &OldResource, top: &OldRef) -> Self {
         Self::Reference {
             kind: top.kind,
             is_named: top.kind == OldRefKind::Dataplane && top.name.is_some(),
@@ -169,7 +169,7 @@ pub(crate) struct ProxyTarget {
 }
 
 impl ProxyTarget {
-    pub(crate) fn of_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels, part: Configured) -> Result<Self> {
+    pub(crate) fn from_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels, part: Configured) -> Result<Self> {
         let tags = without_any_service(tags);
         let mut target = Self { labels: tags.clone(), section: None };
         let service = target.labels.remove(SERVICE);
@@ -216,7 +216,7 @@ impl ProxyTarget {
     }
 
     /// Converts the top-level `targetRef`, except for its `proxyTypes`.
-    pub(crate) fn of_reference(
+    pub(crate) fn from_reference(
         inventory: &Inventory<'_>,
         old: &OldResource,
         top: &OldRef,
@@ -224,7 +224,7 @@ impl ProxyTarget {
     ) -> Result<Self> {
         let field = "spec.targetRef";
         if top.kind != OldRefKind::Dataplane || !top.tags.is_empty() {
-            return Self::of_tags(inventory, field, &top.selected_tags(field)?, part);
+            return Self::from_tags(inventory, field, &top.selected_tags(field)?, part);
         }
         let labels = top.selected_labels(old);
         let target = Self { labels: labels.clone(), section: None };

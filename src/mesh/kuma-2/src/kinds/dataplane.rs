@@ -71,7 +71,7 @@ fn transparent_proxying(job: &mut ResourceJob<'_>, proxying: &mut Value) -> Resu
 /// A ZoneIngress or ZoneEgress served all meshes. Its successor is a Dataplane of one mesh.
 pub(crate) fn zone_proxy(job: &mut ResourceJob<'_>) -> Result<()> {
     let old = job.old;
-    let [mesh] = job.inventory.of_kind("Mesh") else {
+    let [mesh] = job.inventory.list_kind("Mesh") else {
         return refuse(
             "",
             "each mesh now needs a zone proxy with a port of its own: convert this resource together with exactly one Mesh",

@@ -67,7 +67,7 @@ pub(super) fn backend(job: &mut ResourceJob<'_>, field: &str, tags: &Labels) -> 
             "the subset needs a MeshService in the zone of its instances: create it there, and write a backendRef to it",
         );
     }
-    let selector = ProxyTarget::of_tags(inventory, field, tags, Configured::WholeProxy)?.labels;
+    let selector = ProxyTarget::from_tags(inventory, field, tags, Configured::WholeProxy)?.labels;
     let values = tags.iter().filter(|(key, _)| *key != SERVICE).map(|(_, value)| value.as_str());
     let parts: Vec<_> = reference["labels"][DISPLAY_NAME].as_str().into_iter().chain(values).collect();
     let mut name = parts.join("-").to_lowercase().replace(['.', '_'], "-");

@@ -117,7 +117,7 @@ pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
 
 /// Policies took precedence over the Mesh. Now the smaller name wins, so beside them it gets a name that sorts last.
 fn add_policy(job: &mut ResourceJob<'_>, kind: Kind, name: &str, spec: Value) {
-    let prefix = if job.inventory.of_kind(kind.name).is_empty() { "" } else { "zz-" };
+    let prefix = if job.inventory.list_kind(kind.name).is_empty() { "" } else { "zz-" };
     // On Kubernetes, the policies of all meshes are in one namespace.
     let suffix = if job.old.is_object { format!("-{}", job.old.mesh) } else { String::new() };
     job.add(kind, &format!("{prefix}{}{suffix}", name.to_lowercase().replace('_', "-")), spec);
@@ -136,7 +136,7 @@ fn mtls(job: &mut ResourceJob<'_>, mtls: Mtls) -> Result<()> {
     let Some(mut backend) = enabled.into_iter().next() else {
         return refuse("mtls.enabledBackend", "no backend has this name");
     };
-    if let Some(identity) = inventory.of_kind("MeshIdentity").first() {
+    if let Some(identity) = inventory.list_kind("MeshIdentity").first() {
         return refuse(
             "mtls",
             format!("the mesh also has {identity}: let MeshIdentities select all proxies, then remove this field"),
@@ -144,7 +144,7 @@ fn mtls(job: &mut ResourceJob<'_>, mtls: Mtls) -> Result<()> {
     }
     let denies = |spec: &Value| items(&spec["rules"]).iter().any(|rule| rule["default"]["deny"].is_array());
     if let Some(permission) =
-        inventory.of_kind("MeshTrafficPermission").iter().find(|old| inventory.has_kubernetes && denies(&old.spec))
+        inventory.list_kind("MeshTrafficPermission").iter().find(|old| inventory.has_kubernetes && denies(&old.spec))
     {
         return refuse(
             "mtls",
@@ -174,7 +174,7 @@ fn mtls(job: &mut ResourceJob<'_>, mtls: Mtls) -> Result<()> {
     if backend.mode == Mode::Permissive {
         add_policy(job, registry::MESH_TLS, &backend.name, json!({"rules": [{"default": {"mode": "Permissive"}}]}));
     }
-    if ["TrafficPermission", "MeshTrafficPermission"].iter().all(|kind| inventory.of_kind(kind).is_empty()) {
+    if ["TrafficPermission", "MeshTrafficPermission"].iter().all(|kind| inventory.list_kind(kind).is_empty()) {
         job.warn("mtls", "the input has no permission, so all calls are denied. Before 2.6, Kuma created one that allowed all calls: an export has it");
     }
     Ok(())
@@ -191,7 +191,8 @@ fn ca(job: &mut ResourceJob<'_>, backend: &mut CaBackend) -> Result<Option<Value
             }
             let [cert, key] =
                 ["cert", "key"].map(|part| format!("{}.ca-builtin-{part}-{}", job.old.mesh, backend.name));
-            if ![&cert, &key].iter().all(|name| job.inventory.of_kind("Secret").iter().any(|old| old.name == **name)) {
+            if ![&cert, &key].iter().all(|name| job.inventory.list_kind("Secret").iter().any(|old| old.name == **name))
+            {
                 job.warn("mtls", format!("a new CA is generated. To keep the old one, which a mesh with several zones needs, add the Secrets {cert} and {key} to the input"));
                 return Ok(None);
             }

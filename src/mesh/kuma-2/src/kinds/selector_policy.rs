@@ -28,9 +28,9 @@ pub(super) fn add_for_proxies(job: &mut ResourceJob<'_>, kind: Kind, conf: &Valu
     }
     for (i, selector) in policy.selectors.iter().enumerate() {
         let target =
-            ProxyTarget::of_tags(job.inventory, &format!("selectors[{i}]"), &selector.tags, Configured::WholeProxy)?;
+            ProxyTarget::from_tags(job.inventory, &format!("selectors[{i}]"), &selector.tags, Configured::WholeProxy)?;
         let spec = json!({"targetRef": target.reference(), "default": conf});
-        job.add_successor(kind, spec).old_rank = OldRank::of_tags(job.old, &[selector]);
+        job.add_successor(kind, spec).old_rank = OldRank::from_tags(job.old, &[selector]);
     }
     Ok(())
 }
@@ -54,9 +54,9 @@ pub(super) fn add_for_destination(
     item["targetRef"] = destinations::target(job.inventory, &format!("destinations[{index}]"), &destination.tags)?;
     for (i, source) in policy.sources.iter().enumerate() {
         let target =
-            ProxyTarget::of_tags(job.inventory, &format!("sources[{i}]"), &source.tags, Configured::WholeProxy)?;
+            ProxyTarget::from_tags(job.inventory, &format!("sources[{i}]"), &source.tags, Configured::WholeProxy)?;
         let spec = json!({"targetRef": target.reference(), "to": [item]});
-        job.add_successor(kind, spec).old_rank = OldRank::of_tags(job.old, &[source, destination]);
+        job.add_successor(kind, spec).old_rank = OldRank::from_tags(job.old, &[source, destination]);
     }
     Ok(())
 }
@@ -65,7 +65,7 @@ pub(super) fn add_for_destination(
 pub(super) fn add_for_inbounds(job: &mut ResourceJob<'_>, kind: Kind, conf: &Value) -> Result<()> {
     let (policy, mut callers) = (ConnectionPolicy::read(job.old)?, Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
-        callers.extend(CallerSet::of_tags(job.inventory, &format!("sources[{i}]"), &source.tags)?);
+        callers.extend(CallerSet::from_tags(job.inventory, &format!("sources[{i}]"), &source.tags)?);
     }
     let rule = json!({"matches": matches(job, "sources", &callers)?, "default": conf});
     for (i, destination) in policy.destinations.iter().enumerate() {
@@ -74,9 +74,9 @@ pub(super) fn add_for_inbounds(job: &mut ResourceJob<'_>, kind: Kind, conf: &Val
         if tags.remove(PROTOCOL).is_some() {
             job.warn("destinations", "the protocol tag is left out: the policy applies to HTTP, HTTP/2 and gRPC");
         }
-        let target = ProxyTarget::of_tags(job.inventory, &format!("destinations[{i}]"), &tags, Configured::Inbounds)?;
+        let target = ProxyTarget::from_tags(job.inventory, &format!("destinations[{i}]"), &tags, Configured::Inbounds)?;
         let spec = json!({"targetRef": target.reference(), "rules": [rule]});
-        job.add_successor(kind, spec).old_rank = OldRank::of_tags(job.old, &[&policy.sources[0]]);
+        job.add_successor(kind, spec).old_rank = OldRank::from_tags(job.old, &[&policy.sources[0]]);
     }
     Ok(())
 }

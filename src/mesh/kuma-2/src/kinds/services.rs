@@ -122,9 +122,9 @@ fn restricting_permission<'a>(inventory: &Inventory<'a>, tags: &Labels) -> Optio
         let wanted = without_any_service(&wanted);
         !wanted.is_empty() && has_all(tags, &wanted)
     };
-    let newer = inventory.of_kind("MeshTrafficPermission");
+    let newer = inventory.list_kind("MeshTrafficPermission");
     // For external services, a MeshTrafficPermission did not replace the TrafficPermissions.
-    let by_tags = inventory.of_kind("TrafficPermission").iter().find(|old| {
+    let by_tags = inventory.list_kind("TrafficPermission").iter().find(|old| {
         !newer.is_empty()
             || items(&old.spec["destinations"]).iter().any(|one| decode("", &one["match"]).is_ok_and(is_selected))
     });
@@ -151,7 +151,7 @@ pub(crate) fn mesh_service(job: &mut ResourceJob<'_>) -> Result<()> {
         if tags.is_empty() || spec.get("selector").is_some() {
             return refuse(field, "must have a tag, and be the only selector");
         }
-        let target = ProxyTarget::of_tags(job.inventory, field, &tags, Configured::WholeProxy)?;
+        let target = ProxyTarget::from_tags(job.inventory, field, &tags, Configured::WholeProxy)?;
         put(&mut spec, "selector.dataplaneLabels.matchLabels", json!(target.labels));
     }
     if items(&spec["identities"]).iter().any(|identity| identity["type"] == "ServiceTag") {

@@ -61,12 +61,12 @@ pub(crate) fn convert(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()> {
 fn add(job: &mut ResourceJob<'_>, kind: Kind, top: &OldRef, suffix: &str, mut spec: Value) -> Result<()> {
     let old = job.old;
     let part = if spec.get("rules").is_some() { Configured::Inbounds } else { Configured::WholeProxy };
-    spec["targetRef"] = match ProxyTarget::of_reference(job.inventory, old, top, part)?.reference() {
+    spec["targetRef"] = match ProxyTarget::from_reference(job.inventory, old, top, part)?.reference() {
         Value::Null if top.kind != OldRefKind::Mesh => json!({"kind": "Dataplane"}),
         Value::Null if old.spec.get("targetRef").is_some() => json!({"kind": "Mesh"}),
         reference => reference,
     };
-    job.add(kind, &format!("{}{suffix}", old.name), spec).old_rank = OldRank::of_reference(old, top);
+    job.add(kind, &format!("{}{suffix}", old.name), spec).old_rank = OldRank::from_reference(old, top);
     Ok(())
 }
 
@@ -74,7 +74,7 @@ fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<V
     let (mut rules, mut earlier) = (Vec::new(), Vec::<CallerSet>::new());
     for (i, item) in from.into_iter().enumerate() {
         let field = format!("spec.from[{i}]");
-        let callers = CallerSet::of_reference(job.inventory, job.old, &field, &item.target_ref)?;
+        let callers = CallerSet::from_reference(job.inventory, job.old, &field, &item.target_ref)?;
         if callers.iter().any(|set| earlier.iter().any(|other| set != other && set.covers(other))) {
             return refuse(
                 &field,
@@ -187,7 +187,7 @@ fn route_other_requests(job: &mut ResourceJob<'_>, spec: &mut Value) {
         items(&item["rules"]).iter().flat_map(|rule| items(&rule["matches"]))
     }
     // The rules of all routes for a destination are merged.
-    let all = job.inventory.of_kind("MeshHTTPRoute").iter().flat_map(|route| items(&route.spec["to"]));
+    let all = job.inventory.list_kind("MeshHTTPRoute").iter().flat_map(|route| items(&route.spec["to"]));
     let has_regex = all.flat_map(matches_of).any(|one| one["path"]["type"] == "RegularExpression");
     for (i, item) in items_mut(spec, "to") {
         if !matches_of(item).any(|one| *one == any_request(false) || *one == any_request(true))

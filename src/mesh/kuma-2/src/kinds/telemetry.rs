@@ -116,7 +116,7 @@ pub(super) fn warn_of_unused_backends(
 ) -> Result<()> {
     let section: Section = decode(field, section)?;
     for Backend { name, .. } in &section.backends {
-        if !job.inventory.of_kind(kind).iter().any(|old| section.name_for(&old.spec["conf"]) == name) {
+        if !job.inventory.list_kind(kind).iter().any(|old| section.name_for(&old.spec["conf"]) == name) {
             job.warn(field, format!("the backend {name} is left out, because no {kind} of the input uses it"));
         }
     }
@@ -132,7 +132,7 @@ impl Section {
 /// The backend of a policy, from the section `field` of its Mesh.
 fn backend_of(job: &ResourceJob<'_>, field: &str) -> Result<Backend> {
     let conf = move_all("conf", job.old.spec["conf"].clone(), &[("backend", "backend")])?;
-    let section = job.inventory.of_kind("Mesh").first().map_or(&Value::Null, |mesh| &mesh.spec[field]);
+    let section = job.inventory.list_kind("Mesh").first().map_or(&Value::Null, |mesh| &mesh.spec[field]);
     let section: Section = decode(&format!("Mesh.{field}"), section)?;
     let name = section.name_for(&conf).to_owned();
     let unknown = || refuse("conf.backend", format!("add the Mesh that has this backend in {field} to the input"));

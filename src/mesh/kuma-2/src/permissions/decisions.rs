@@ -94,9 +94,9 @@ pub(super) fn read(all: &CallerSet, jobs: &mut [ResourceJob<'_>]) -> Vec<Decisio
 
 /// Refuses meshes in which it depended on the proxy which permissions applied.
 fn check_mesh(job: &mut ResourceJob<'_>) -> Result<()> {
-    let (old, permissions) = (job.old, job.inventory.of_kind("MeshTrafficPermission"));
+    let (old, permissions) = (job.old, job.inventory.list_kind("MeshTrafficPermission"));
     let mut newer = permissions.iter().filter(|other| other.spec.get("rules").is_some());
-    if let Some(other) = newer.next().or(job.inventory.of_kind("MeshIdentity").first()) {
+    if let Some(other) = newer.next().or(job.inventory.list_kind("MeshIdentity").first()) {
         return refuse(
             "",
             format!(
@@ -108,7 +108,7 @@ fn check_mesh(job: &mut ResourceJob<'_>) -> Result<()> {
     let is_from_elsewhere = |other: &&&OldResource| {
         !other.origin_rank() || other.label(ZONE).zip(old.label(ZONE)).is_some_and(|(a, b)| a != b)
     };
-    let mut others = permissions.iter().chain(job.inventory.of_kind("TrafficPermission"));
+    let mut others = permissions.iter().chain(job.inventory.list_kind("TrafficPermission"));
     if let Some(other) = others.find(is_from_elsewhere).filter(|_| is_of_zone(old)) {
         return refuse(
             "labels",
@@ -130,14 +130,14 @@ fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     move_all("conf", policy.conf, &[])?;
     let (mut items, mut blocks) = (Vec::new(), Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
-        match CallerSet::of_tags(inventory, &format!("sources[{i}]"), &source.tags) {
+        match CallerSet::from_tags(inventory, &format!("sources[{i}]"), &source.tags) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, Decided::Allow))),
             Err(why) => job.omitted.push(why),
         }
     }
     for (i, destination) in policy.destinations.iter().enumerate() {
         let field = format!("destinations[{i}]");
-        let target = ProxyTarget::of_tags(inventory, &field, &destination.tags, Configured::Inbounds)?;
+        let target = ProxyTarget::from_tags(inventory, &field, &destination.tags, Configured::Inbounds)?;
         let is_shared = inventory
             .proxies
             .iter()
@@ -148,7 +148,7 @@ fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
                 "several Services use this port, and the permission of only one counted: select the Pods by their labels",
             );
         }
-        blocks.push(Block { rank: OldRank::of_tags(job.old, &[destination]), target, items: items.clone() });
+        blocks.push(Block { rank: OldRank::from_tags(job.old, &[destination]), target, items: items.clone() });
     }
     Ok(blocks)
 }
@@ -165,7 +165,7 @@ fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
         return refuse("metadata.namespace", "must be set, because it decides which proxies the permission selects");
     }
     let Some(top) = job.top_reference()? else { return Ok(Vec::new()) };
-    let target = ProxyTarget::of_reference(inventory, old, &top, Configured::Inbounds)?;
+    let target = ProxyTarget::from_reference(inventory, old, &top, Configured::Inbounds)?;
     let scope = old.namespace.as_ref().filter(|_| old.is_namespaced).map(|name| one_label(NAMESPACE, name));
     let Some(target) = target.intersection(&ProxyTarget { labels: scope.unwrap_or_default(), section: None }) else {
         return refuse(
@@ -175,11 +175,11 @@ fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     };
     let mut items = Vec::new();
     for (i, item) in permission.from.iter().enumerate() {
-        match CallerSet::of_reference(inventory, old, &format!("spec.from[{i}]"), &item.target_ref) {
+        match CallerSet::from_reference(inventory, old, &format!("spec.from[{i}]"), &item.target_ref) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, item.default.action))),
             Err(why) if item.default.action == Decided::Deny => return Err(why),
             Err(why) => job.omitted.push(why),
         }
     }
-    Ok(vec![Block { rank: OldRank::of_reference(old, &top), target, items }])
+    Ok(vec![Block { rank: OldRank::from_reference(old, &top), target, items }])
 }

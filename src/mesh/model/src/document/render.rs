@@ -60,7 +60,7 @@ fn write_metadata(out: &mut Writer, type_name: &str, resource: &Resource) {
     if let Some(kri) = Kri::served(resource) {
         out.text("kri", &kri.to_string());
     }
-    let names = destination_ports::of_resource(resource);
+    let names = destination_ports::list_server_names(resource);
     let names: Vec<_> = names.iter().filter_map(|name| Some((name.port, name.sni.as_ref().ok()?))).collect();
     if !names.is_empty() {
         let items: Vec<_> = names.iter().map(|(port, sni)| format!("{{\"port\":{port},\"sni\":\"{sni}\"}}")).collect();

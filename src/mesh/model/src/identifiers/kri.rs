@@ -44,7 +44,7 @@ pub enum BadKri {
 
 impl Kri {
     /// The identifier of a stored resource, without section.
-    pub fn of(resource: &Resource) -> Self {
+    pub fn from_resource(resource: &Resource) -> Self {
         Self::new(&resource.key, &resource.meta.labels)
     }
 
@@ -67,7 +67,7 @@ impl Kri {
     /// The identifier under which the API serves a resource; `None` for kinds without a short
     /// name: insights, secrets and internal settings.
     pub fn served(resource: &Resource) -> Option<Self> {
-        (!resource.key.kind.short.is_empty()).then(|| Self::of(resource))
+        (!resource.key.kind.short.is_empty()).then(|| Self::from_resource(resource))
     }
 
     /// The identifier of a mesh.

@@ -55,9 +55,8 @@ pub fn unknown_keys(given: &Value, defaults: &Value, removed: Successors) -> Vio
         match known.get(name) {
             _ if found.is_full() => break,
             Some(default) => found.nest(name, unknown_keys(value, default, removed)),
-            None => {
-                found.add(name, message(name, removed.of(name), &known.keys().map(String::as_str).collect::<Vec<_>>()))
-            }
+            None => found
+                .add(name, message(name, removed.find(name), &known.keys().map(String::as_str).collect::<Vec<_>>())),
         }
     }
     found
@@ -94,7 +93,7 @@ impl Search<'_> {
                 }
             }
             (Value::String(text), _) if !schema.allows_choice(value) => {
-                if let Some(advice) = kuma_2::VALUES.of(&format!("{}={text}", table_path(path))) {
+                if let Some(advice) = kuma_2::VALUES.find(&format!("{}={text}", table_path(path))) {
                     self.found.add(path, format!("value '{text}' is not supported{}", hint(text, Some(advice), [])));
                 }
             }
@@ -124,7 +123,7 @@ impl Search<'_> {
     fn unknown(&mut self, path: &str, name: &str, known: &[&str]) {
         if !self.found.is_full() {
             let is_wrong_case = known.iter().any(|known| known.eq_ignore_ascii_case(name));
-            let successor = kuma_2::FIELDS.of(&format!("{}.{}", self.kind, table_path(path)));
+            let successor = kuma_2::FIELDS.find(&format!("{}.{}", self.kind, table_path(path)));
             let successor = successor.filter(|_| !is_wrong_case).map(kuma_2::with_command);
             self.found.add(path, message(name, successor.as_deref(), known));
         }

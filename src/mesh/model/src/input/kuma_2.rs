@@ -71,7 +71,7 @@ pub(super) const VALUES: Successors = Successors(&[
 
 /// What replaces a removed kind. `name` may also be its REST path or its argument in `kumactl`.
 pub fn kind_successor(name: &str) -> Option<&'static str> {
-    KINDS.of(name)
+    KINDS.find(name)
 }
 
 /// The [`hint`] for an unknown kind.

@@ -20,7 +20,7 @@ pub fn unknown_variables(names: &BTreeSet<String>, known: &[impl AsRef<str>], re
         if known().any(|known| known == name) || is_service_link(name, names) {
             return None;
         }
-        Some(format!("unknown environment variable {name} has no effect{}", hint(name, removed.of(short), known())))
+        Some(format!("unknown environment variable {name} has no effect{}", hint(name, removed.find(short), known())))
     };
     names.iter().filter_map(warning).collect()
 }

@@ -58,14 +58,14 @@ pub fn sections(spec: &Spec) -> Vec<(u32, String)> {
 }
 
 /// The server names of a destination by port. Empty for other kinds.
-pub fn of_resource(resource: &Resource) -> Vec<PortSni> {
+pub fn list_server_names(resource: &Resource) -> Vec<PortSni> {
     if !resource.key.kind.is_destination {
         return Vec::new();
     }
-    of_sections(&Kri::of(resource), &resource.spec)
+    name_sections(&Kri::from_resource(resource), &resource.spec)
 }
 
-fn of_sections(kri: &Kri, spec: &Spec) -> Vec<PortSni> {
+fn name_sections(kri: &Kri, spec: &Spec) -> Vec<PortSni> {
     let mut names: Vec<_> = sections(spec)
         .into_iter()
         .map(|(port, section)| {
@@ -81,7 +81,7 @@ fn of_sections(kri: &Kri, spec: &Spec) -> Vec<PortSni> {
 pub fn warnings(kind: Kind, document: &Document<'_>) -> Vec<String> {
     let kri = Kri::new(&Key::new(kind, document.mesh, document.name), document.labels);
     let mut warnings = Vec::new();
-    for PortSni { section, sni, .. } in of_sections(&kri, document.spec) {
+    for PortSni { section, sni, .. } in name_sections(&kri, document.spec) {
         for problem in sni.err().into_iter().flat_map(|error| error.0) {
             warnings.push(shortened(format!("Invalid {kind} SNI (port {section:?}): {problem}. This is deprecated.")));
         }

@@ -220,7 +220,7 @@ impl SpecType for MeshService {
         let names = self.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
         destination_ports::check(violations, "spec.ports", names);
         for (i, port) in self.ports.iter().enumerate() {
-            if !port.app_protocol.is_empty() && port.protocol() != port.protocol().of_service() {
+            if !port.app_protocol.is_empty() && port.protocol() != port.protocol().to_service_protocol() {
                 violations.add(format!("spec.ports[{i}].appProtocol"), APP_PROTOCOL);
             }
         }

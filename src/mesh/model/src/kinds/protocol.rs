@@ -56,7 +56,7 @@ impl Protocol {
 
     /// The nearest protocol that a port of a MeshService can have: all but HTTP is carried as bytes.
     #[must_use]
-    pub fn of_service(self) -> Self {
+    pub fn to_service_protocol(self) -> Self {
         if self.is_http() { self } else { Self::Tcp }
     }
 }

@@ -16,7 +16,7 @@ macro_rules! derive_schema {
     ($type:ty) => {
         fn schema() -> Option<&'static $crate::schema::Schema> {
             static SCHEMA: ::std::sync::LazyLock<$crate::schema::Schema> =
-                ::std::sync::LazyLock::new($crate::schema::Schema::of::<$type>);
+                ::std::sync::LazyLock::new($crate::schema::Schema::for_type::<$type>);
             Some(&SCHEMA)
         }
     };
@@ -45,7 +45,7 @@ pub(crate) use {derive_schema, scalar_schema};
 
 impl Schema {
     /// The schema of a type.
-    pub(crate) fn of<T: JsonSchema>() -> Self {
+    pub(crate) fn for_type<T: JsonSchema>() -> Self {
         let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
         Self::from_json(settings.into_generator().into_root_schema_for::<T>().as_value())
     }

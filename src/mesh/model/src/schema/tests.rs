@@ -32,7 +32,7 @@ struct Item {
 }
 
 fn sample() -> Schema {
-    Schema::of::<Sample>()
+    Schema::for_type::<Sample>()
 }
 
 #[test]

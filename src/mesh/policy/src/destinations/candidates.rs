@@ -68,7 +68,7 @@ mod tests {
     fn services_are_searched_once_for_a_selector_until_one_changes() {
         let labels = Labels::from([("app".to_owned(), "web".to_owned())]);
         let meta = Meta { labels: labels.clone(), ..Meta::new(Timestamp::UNIX_EPOCH) };
-        let spec = Spec::of(serde_json::json!({})).unwrap();
+        let spec = Spec::from_typed(serde_json::json!({})).unwrap();
         let service = Arc::new(Resource { key: Key::new(MESH_SERVICE, "m", "web"), meta, spec, status: None });
         let is_found = |all: &PolicyTargets| Referrer::default().choose(MESH_SERVICE, &labels, all).is_ok();
         let mut all = PolicyTargets::default();

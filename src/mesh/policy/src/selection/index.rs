@@ -65,7 +65,12 @@ mod tests {
         let labels = |n: u32| Labels::from([("area".into(), "shop".into()), ("name".into(), n.to_string())]);
         let resource = |kind, labels, spec| {
             let meta = Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) };
-            Arc::new(Resource { key: Key::new(kind, "m", "a"), meta, spec: Spec::of(spec).unwrap(), status: None })
+            Arc::new(Resource {
+                key: Key::new(kind, "m", "a"),
+                meta,
+                spec: Spec::from_typed(spec).unwrap(),
+                status: None,
+            })
         };
         let specs = (0..100).map(|n| json!({"targetRef": {"kind": "Dataplane", "labels": labels(n)}}));
         let policy = |spec| Arc::new(Policy::read(&resource(MESH_TRAFFIC_PERMISSION, Labels::new(), spec)).unwrap());

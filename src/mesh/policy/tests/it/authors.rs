@@ -27,7 +27,7 @@ fn merged(policies: &[Arc<Resource>]) -> Value {
 fn merged_for(client: &str, policies: &[Arc<Resource>]) -> Value {
     let api = service("api", &["ns=shop"]);
     let to = rules(policies, &[Arc::clone(&api)], &web(&[client])).to;
-    let conf = to.compute(&Kri::of(&api)).map(|rule| rule.conf.value().clone());
+    let conf = to.compute(&Kri::from_resource(&api)).map(|rule| rule.conf.value().clone());
     conf.unwrap_or_default()
 }
 

@@ -29,7 +29,7 @@ fn origins(rule: &ResourceRule) -> Vec<String> {
     rule.origin.iter().map(|origin| format!("{}#{}", origin.policy.display_name(), origin.rule_index)).collect()
 }
 
-fn of_backend(policies: &[Arc<Resource>]) -> Rules {
+fn rules_for_backend(policies: &[Arc<Resource>]) -> Rules {
     rules(policies, &[service("backend", &[])], &web(&[]))
 }
 
@@ -39,7 +39,7 @@ fn the_mesh_comes_before_services_within_one_policy() {
         {"targetRef": {"kind": "Mesh"}, "default": {"idle": "9s"}},
         {"targetRef": backend(), "default": {"connect": "11s"}},
         {"targetRef": {"kind": "Mesh"}, "default": {"connect": "21s"}}]));
-    let rules = of_backend(&[timeout("mt", &[], spec)]);
+    let rules = rules_for_backend(&[timeout("mt", &[], spec)]);
     let keys: Vec<_> = rules.to.iter().map(|(kri, rule)| (kri.to_string(), origins(rule))).collect();
     assert_eq!(
         keys,
@@ -141,7 +141,7 @@ fn a_policys_rank_counts_for_routes_as_well() {
 #[test]
 fn a_rule_without_fields_is_skipped() {
     let spec = to(json!([{"targetRef": backend(), "default": {}}]));
-    let rules = of_backend(&[timeout("t", &[], spec)]);
+    let rules = rules_for_backend(&[timeout("t", &[], spec)]);
     assert!(rules.to.compute(&kri("kri_msvc_m___backend_http")).is_some());
     assert!(rules.to.for_destination(&kri("kri_msvc_m___backend_http")).is_none());
 }
@@ -168,7 +168,7 @@ fn each_route_rule_knows_the_policy_that_it_comes_from() {
             .collect();
         resource(registry::MESH_HTTP_ROUTE, name, &[], to(json!([{"targetRef": backend(), "rules": rules}])))
     };
-    let rules = of_backend(&[route("a", &["/", "/a"]), route("b", &["/b", "/"])]);
+    let rules = rules_for_backend(&[route("a", &["/", "/a"]), route("b", &["/b", "/"])]);
     let rule = rules.to.compute(&kri("kri_msvc_m___backend_http")).expect("a rule");
     let by_slash = &rule.origin_by_matches["9Zuf5Tg79OuZcQITwBbQykxAk2u4fRKrwYn3//AL4Yo="];
     assert_eq!(by_slash.policy.display_name(), "a");

@@ -67,5 +67,5 @@ fn a_route_counts_the_matches_of_all_its_rules() {
     let rule = json!({"matches": [{}, {}, {}], "default": {}});
     let spec = (MESH_HTTP_ROUTE.codec.decode)(json!({"to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule, rule]}]}))
         .unwrap();
-    assert_eq!(QuotaUsage::of(&Labels::new(), &spec, None).0, [1, 0, 6, spec.json().len()]);
+    assert_eq!(QuotaUsage::for_content(&Labels::new(), &spec, None).0, [1, 0, 6, spec.json().len()]);
 }

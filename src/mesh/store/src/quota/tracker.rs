@@ -65,8 +65,8 @@ impl QuotaTracker {
             };
             let Some(tenant) = self.tenant(&put.key, &put.labels, status) else { continue };
             let replaced = stored.filter(|stored| self.tenant_of(stored).as_ref() == Some(&tenant));
-            let freed = replaced.map(QuotaUsage::of_stored).unwrap_or_default();
-            let growth = QuotaUsage::of(&put.labels, &put.spec, status).minus(freed);
+            let freed = replaced.map(QuotaUsage::for_resource).unwrap_or_default();
+            let growth = QuotaUsage::for_content(&put.labels, &put.spec, status).minus(freed);
             let quota = if matches!(tenant, Tenant::Token(_)) { &self.token } else { &self.namespace };
             quota.check(&tenant, self.usage(state, &tenant), growth).inspect_err(|refusal| {
                 if !self.is_for_draft {
@@ -121,7 +121,7 @@ impl QuotaTracker {
         combine: fn(QuotaUsage, QuotaUsage) -> QuotaUsage,
     ) {
         let Some(tenant) = self.tenant_of(resource) else { return };
-        let total = combine(usage.remove(&tenant).unwrap_or_default(), QuotaUsage::of_stored(resource));
+        let total = combine(usage.remove(&tenant).unwrap_or_default(), QuotaUsage::for_resource(resource));
         if total != QuotaUsage::default() {
             usage.insert(tenant, total);
         }

@@ -13,7 +13,7 @@ use super::stats_tags::stats_tags;
 
 /// Generates the bootstrap of a proxy.
 pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, params: &BootstrapParams) -> Value {
-    let admin = Admin::of(request, proxy, params);
+    let admin = Admin::new(request, proxy, params);
     let grpc = grpc_service(request, params);
     let mut bootstrap = json!({
         "node": {
@@ -73,7 +73,7 @@ struct Admin<'a> {
 }
 
 impl<'a> Admin<'a> {
-    fn of(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, params: &'a BootstrapParams) -> Self {
+    fn new(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, params: &'a BootstrapParams) -> Self {
         let of_dataplane = proxy.dataplane.networking.as_ref().and_then(|networking| networking.admin.as_ref());
         let port = of_dataplane.map_or(params.admin_port, |admin| admin.port);
         let socket = (port != 0 && params.admin_unix_socket && !request.workdir.is_empty())

@@ -29,7 +29,7 @@ pub(super) struct Field {
 }
 
 fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
-    let Some(ty) = tables.of(id).filter(|ty| ty.can_have_maps && depth < DEPTH_MAX) else { return };
+    let Some(ty) = tables.by_id(id).filter(|ty| ty.can_have_maps && depth < DEPTH_MAX) else { return };
     if ty.is_any {
         return sort_packed(tables, bytes, depth);
     }
@@ -43,7 +43,7 @@ fn sort(tables: &Tables, id: TypeId, bytes: &mut [u8], depth: usize) {
         }
         let Some(inner) = ty.field(field.number).filter(|_| field.is_delimited) else { continue };
         sort(tables, inner, &mut bytes[field.payload..field.end], depth + 1);
-        if tables.of(inner).is_some_and(|inner| inner.is_map_entry) {
+        if tables.by_id(inner).is_some_and(|inner| inner.is_map_entry) {
             run.push((field.start, field.end));
             run_field = field.number;
         }

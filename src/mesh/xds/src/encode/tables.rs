@@ -44,7 +44,7 @@ impl Tables {
         &TABLES
     }
 
-    pub(super) fn of(&self, id: TypeId) -> Option<&MessageType> {
+    pub(super) fn by_id(&self, id: TypeId) -> Option<&MessageType> {
         self.types.get(id)
     }
 
@@ -62,10 +62,10 @@ impl Tables {
                 collect(&package, message, &mut messages);
             }
         }
-        Self::of_messages(&messages)
+        Self::from_messages(&messages)
     }
 
-    fn of_messages(messages: &BTreeMap<String, Fields>) -> Self {
+    fn from_messages(messages: &BTreeMap<String, Fields>) -> Self {
         let holders = holders(messages);
         let by_name: BTreeMap<String, TypeId> = messages.keys().cloned().zip(0..).collect();
         let types = messages.iter().map(|(name, message)| MessageType {
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn types_without_maps_are_known() {
-        let has_maps = |name| Tables::get().of(Tables::get().by_name(name).unwrap()).unwrap().can_have_maps;
+        let has_maps = |name| Tables::get().by_id(Tables::get().by_name(name).unwrap()).unwrap().can_have_maps;
         assert!(has_maps("envoy.config.cluster.v3.Cluster") && has_maps("google.protobuf.Struct"));
         assert!(!has_maps("envoy.config.core.v3.SocketAddress") && !has_maps("google.protobuf.Duration"));
     }

@@ -37,7 +37,7 @@ impl Compiler<'_> {
 
     fn message(&self, id: TypeId, range: Range<usize>, depth: usize) -> Box<[Segment]> {
         let (tables, bytes) = (Tables::get(), &self.bytes[range.clone()]);
-        let Some(ty) = tables.of(id).filter(|_| depth < DEPTH_MAX) else { return [Segment::Literal(range)].into() };
+        let Some(ty) = tables.by_id(id).filter(|_| depth < DEPTH_MAX) else { return [Segment::Literal(range)].into() };
         let (mut segments, mut at) = (Vec::new(), range.start);
         for field in fields(bytes) {
             let payload = range.start + field.payload..range.start + field.end;

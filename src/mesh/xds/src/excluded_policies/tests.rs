@@ -207,7 +207,7 @@ fn what_may_keep_somebody_out_is_never_left_out() {
     }
 }
 
-fn of_producer(namespace: &str, mut policy: Value) -> Value {
+fn as_producer(namespace: &str, mut policy: Value) -> Value {
     policy["labels"] = json!({"kuma.io/policy-role": "producer", "k8s.kuma.io/namespace": namespace});
     policy["spec"]["to"][0]["targetRef"] = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "pay"}});
     policy
@@ -217,7 +217,7 @@ fn of_producer(namespace: &str, mut policy: Value) -> Value {
 fn steps(policies: &[Value], changed: Option<&[Key]>) -> Vec<Vec<String>> {
     let mut pay = service("pay", "pay", "241.0.0.2");
     pay["labels"][model::labels::NAMESPACE] = json!("shop");
-    let (world, inputs) = world(&[policies, &[pay, of_producer("other", timeout("other", "1s"))]].concat());
+    let (world, inputs) = world(&[policies, &[pay, as_producer("other", timeout("other", "1s"))]].concat());
     let (ty, name) = (ResourceType::Cluster, "kri_msvc_m_east_shop_pay_http");
     let bad: BTreeSet<_> =
         policies.iter().map(|p| resource(p).key.clone()).filter(|key| key.name.starts_with("bad")).collect();
@@ -242,7 +242,7 @@ fn a_producer_does_not_have_the_policies_of_others_left_out() {
         let bad = names
             .iter()
             .enumerate()
-            .map(|(n, name)| of_producer("shop", timeout(name, &format!("{}s", 10 + n % variants))));
+            .map(|(n, name)| as_producer("shop", timeout(name, &format!("{}s", 10 + n % variants))));
         let policies: Vec<_> = bad.chain([breaker("operator", 7)]).collect();
         for changed in [None, Some(causes(registry::MESH_CIRCUIT_BREAKER, "operator"))] {
             assert_eq!(steps(&policies, changed.as_deref()), [names.as_slice()]);
@@ -252,10 +252,10 @@ fn a_producer_does_not_have_the_policies_of_others_left_out() {
 
 #[test]
 fn policies_of_a_producer_that_are_not_the_cause_stay_or_come_back() {
-    let (good, bad) = (of_producer("shop", timeout("good", "3s")), breaker("bad", 7));
+    let (good, bad) = (as_producer("shop", timeout("good", "3s")), breaker("bad", 7));
     let changed = causes(registry::MESH_CIRCUIT_BREAKER, "bad");
     assert_eq!(steps(&[good.clone(), bad.clone()], Some(&changed)), [["good"], ["bad"]]);
-    assert_eq!(steps(&[good, of_producer("shop", bad)], Some(&changed)), [["bad"]]);
+    assert_eq!(steps(&[good, as_producer("shop", bad)], Some(&changed)), [["bad"]]);
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn listener(inputs: &AdminInputs<'_>) -> ListenerResource {
         vec![NetworkFilter::Hcm(Box::new(http_connection_manager(ENVOY_ADMIN, &internal, config)))]
     };
     let ready = || rewritten("/ready", PROBE_READINESS);
-    let open = Chain::of(hcm(vec![ready()]));
+    let open = Chain::from_filters(hcm(vec![ready()]));
     let guarded = Chain {
         chain: FilterChain {
             filter_chain_match: Some(FilterChainMatch { transport_protocol: "tls".to_owned(), ..Default::default() }),

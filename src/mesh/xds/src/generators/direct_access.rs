@@ -56,7 +56,7 @@ pub fn prevent_loops(set: &mut ResourceSet) {
     let source_type = ConnectionSourceType::SameIpOrLoopback.into();
     let listeners = set.listeners.values_mut().filter(|listener| listener.origin == Origin::DirectAccess);
     for listener in listeners.filter(|direct| direct.listener.filter_chain_matcher.is_none()) {
-        let mut closing = Chain::of(Vec::new());
+        let mut closing = Chain::from_filters(Vec::new());
         closing.chain.filter_chain_match = Some(FilterChainMatch { source_type, ..Default::default() });
         listener.chains.push(closing);
     }
@@ -64,7 +64,7 @@ pub fn prevent_loops(set: &mut ResourceSet) {
 
 fn listener(address: &str, port: u16) -> ListenerResource {
     let name = format!("{DIRECT_ACCESS}_{address}:{port}");
-    let chain = Chain::of(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, DIRECT_ACCESS)))]);
+    let chain = Chain::from_filters(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, DIRECT_ACCESS)))]);
     let message = Listener {
         name,
         address: Some(socket_address(address, port)),

@@ -87,7 +87,7 @@ fn listener(place: ListenerLocation<'_>) -> ListenerResource {
         address: Some(pipe(&path)),
         ..Default::default()
     };
-    let chain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm))]);
+    let chain = Chain::from_filters(vec![NetworkFilter::Hcm(Box::new(hcm))]);
     ListenerResource::new(Origin::DynamicConfig, Protocol::Http, message, vec![chain])
 }
 

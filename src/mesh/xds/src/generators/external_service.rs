@@ -55,7 +55,7 @@ pub fn external_destination(
         None => None,
     };
     Ok(ExternalDestination {
-        kri: Kri::of(resource).with_section(&spec.section_name()),
+        kri: Kri::from_resource(resource).with_section(&spec.section_name()),
         protocol,
         endpoints: endpoints(spec, &resource.meta.labels),
         tls,

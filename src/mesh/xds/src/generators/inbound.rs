@@ -130,7 +130,7 @@ fn cluster(inbound: &InboundListener, transparent: bool) -> ClusterResource {
 
 fn listener(inbound: &InboundListener, traits: &InboundTraits<'_>) -> ListenerResource {
     let name = names::inbound(&inbound.section);
-    let chain = Chain::of(vec![filter(&name, inbound.protocol, traits.internal)]);
+    let chain = Chain::from_filters(vec![filter(&name, inbound.protocol, traits.internal)]);
     let message = Listener {
         address: Some(socket_address(&inbound.address, inbound.port)),
         traffic_direction: TrafficDirection::Inbound.into(),

@@ -283,6 +283,6 @@ fn listener(
         destination: Some(outbound.destination.clone()),
         protocol,
         listener: message,
-        chains: vec![Chain::of(filters)],
+        chains: vec![Chain::from_filters(filters)],
     }
 }

@@ -270,7 +270,7 @@ fn secrets_come_from_the_control_plane_or_from_spire() {
     set.add_secret(Origin::MeshTrust, identity::trust_bundle_secret(&cas).expect("trusted domains"));
     assert_eq!(identity::trust_bundle_secret(&BTreeMap::new()), None);
     set.add_cluster(identity::spire_cluster("/run/spire.sock", Duration::from_secs(1)));
-    let spire = TlsIdentity::of_spire("spiffe://east/me");
+    let spire = TlsIdentity::for_spire("spiffe://east/me");
     let web = destination(MESH_MULTI_ZONE_SERVICE, Protocol::Tcp, &["spiffe://a"]);
     set.add_cluster(outbound::cluster(&web.kri, &web, Some(&spire)).expect("a server name"));
     check(set, expect_file!["golden/secrets.json"]);

@@ -53,7 +53,7 @@ impl TlsIdentity {
     }
 
     /// An identity from the local SPIRE agent. The secret has the name of the SPIFFE ID.
-    pub fn of_spire(spiffe_id: &str) -> Self {
+    pub fn for_spire(spiffe_id: &str) -> Self {
         Self { certificate: spiffe_id.to_owned(), source: SecretSource::SpireAgent }
     }
 

@@ -106,7 +106,7 @@ fn no_destination_cluster() -> Cluster {
 
 fn outbound_listener(family: IpFamily, port: u16) -> ListenerResource {
     let name = passthrough_outbound(family.version());
-    let chain = Chain::of(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, &name)))]);
+    let chain = Chain::from_filters(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, &name)))]);
     let message = Listener {
         address: Some(socket_address(family.any_address(), port)),
         traffic_direction: TrafficDirection::Outbound.into(),
@@ -129,7 +129,7 @@ pub fn inbound_listener(
     let to = |cluster: &str| vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, cluster)))];
     let is_closed = |port| port == NO_SERVICE_PORT || closed_ports.contains(&port);
     let chains = match &inputs.strict_inbound_ports {
-        None => vec![Chain::of(to(&name))],
+        None => vec![Chain::from_filters(to(&name))],
         Some(ports) => ports
             .iter()
             .map(|&port| chain_for_port(port, to(if is_closed(port) { NO_DESTINATION_INBOUND } else { &name })))

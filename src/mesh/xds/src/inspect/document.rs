@@ -179,7 +179,7 @@ mod tests {
         let resources = listeners.into_iter().map(|(name, chains)| {
             let one = Listener { filter_chains: vec![FilterChain::default()], ..Listener::default() };
             let body = one.encode_to_vec().repeat(chains);
-            let hash = ContentHash::of(&body);
+            let hash = ContentHash::from_content(&body);
             let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into() });
             VersionedResource { resource, version: hash }
         });

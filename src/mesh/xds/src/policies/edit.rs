@@ -209,7 +209,7 @@ impl<'a> RouteRules<'a> {
     }
 
     /// The same for the connections of a TCP listener.
-    pub(super) fn of_tcp(&self, proxy: &TcpProxy, destination: &Kri) -> Option<Arc<ResourceRule>> {
+    pub(super) fn for_tcp(&self, proxy: &TcpProxy, destination: &Kri) -> Option<Arc<ResourceRule>> {
         let clusters = match proxy.cluster_specifier.as_ref()? {
             tcp_proxy::ClusterSpecifier::Cluster(name) => vec![&**name],
             tcp_proxy::ClusterSpecifier::WeightedClusters(weighted) => {

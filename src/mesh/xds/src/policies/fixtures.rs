@@ -49,7 +49,7 @@ pub(super) fn kri_of(name: &str) -> String {
 }
 
 fn kri(name: &str) -> Kri {
-    Kri::of(&resource(registry::MESH_SERVICE, name, json!({}))).with_section("http")
+    Kri::from_resource(&resource(registry::MESH_SERVICE, name, json!({}))).with_section("http")
 }
 
 impl World {
@@ -249,7 +249,7 @@ fn add_outbounds(set: &mut ResourceSet, identity: Option<&TlsIdentity>) {
         let cluster = kri.to_string();
         let listener = if protocol.is_http() {
             let mut route = cluster_route(prefix_match("/"), &cluster);
-            route.name = format!("{}rule_0", Kri::of(&resource(registry::MESH_HTTP_ROUTE, "r", json!({}))));
+            route.name = format!("{}rule_0", Kri::from_resource(&resource(registry::MESH_HTTP_ROUTE, "r", json!({}))));
             let catch_all = cluster_route(prefix_match("/"), &cluster);
             outbound::http_listener(&outbound, protocol, &traits, vec![route, catch_all])
         } else {

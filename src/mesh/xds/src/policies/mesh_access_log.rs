@@ -98,8 +98,8 @@ fn log_rules(
     let mut loggers = Vec::new();
     for rule in &rules.rules {
         let Some(conf) = unapplied.read::<AccessLogConf>(&rule.conf, Some(&rule.origin.policy)) else { continue };
-        let made = Loggers::of(&conf, operators, proxy);
-        let filter = rule.matched.as_ref().and_then(filter::of_client);
+        let made = Loggers::from_conf(&conf, operators, proxy);
+        let filter = rule.matched.as_ref().and_then(filter::select_client);
         loggers.extend(made.filtered(filter.as_ref()));
     }
     listener.chains.iter_mut().for_each(|chain| log_chain(chain, &loggers));
@@ -126,7 +126,7 @@ fn outbounds(edit: &mut Edit<'_>) {
         let is_http = listener.protocol.is_http();
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination.name, is_http);
         let conf = edit.unapplied.to::<AccessLogConf>(edit.rules.to.for_destination(&destination)).unwrap_or_default();
-        let shared = Loggers::of(&conf, &operators, proxy);
+        let shared = Loggers::from_conf(&conf, &operators, proxy);
         for tcp in listener.tcp_proxies_mut() {
             tcp.access_log.extend(shared.loggers.iter().cloned());
         }
@@ -144,7 +144,7 @@ fn passthrough(edit: &mut Edit<'_>) {
     for listener in edit.set.passthrough_listeners_mut() {
         let destination = if listener.origin == Origin::DirectAccess { listener.name() } else { "external" }.to_owned();
         let operators = Operators::new(proxy, Direction::Outbound, source, &destination, false);
-        let made = Loggers::of(&conf, &operators, proxy);
+        let made = Loggers::from_conf(&conf, &operators, proxy);
         listener.chains.iter_mut().for_each(|chain| log_chain(chain, &made.loggers));
     }
 }

@@ -7,7 +7,7 @@ use model::kinds::mesh_fault_injection::{FaultInjectionConf, InjectedFault};
 use model::registry;
 use policy::InboundRules;
 
-use super::predicate::{not, of, skip_filter_if};
+use super::predicate::{from_match, not, skip_filter_if};
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
@@ -51,7 +51,7 @@ fn inject(listener: &mut ListenerResource, rules: &InboundRules, unapplied: &mut
 /// Skips the filter for all clients that do not match; `None` for unknown match types.
 fn matcher(matched: Option<&Match>) -> Option<Matcher> {
     let Some(matched) = matched else { return Some(Matcher::default()) };
-    Some(skip_filter_if(not(of(matched)?)))
+    Some(skip_filter_if(not(from_match(matched)?)))
 }
 
 fn filter(fault: &InjectedFault, matcher: Matcher) -> Any {

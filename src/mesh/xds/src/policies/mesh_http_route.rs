@@ -61,7 +61,7 @@ pub struct HttpRules {
 
 impl HttpRules {
     /// Reads the merged rule for a destination. An invalid conf is reported and ignored.
-    pub fn of(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Self> {
+    pub fn from_rule(rule: &ResourceRule, unapplied: &mut Vec<Unapplied>) -> Option<Self> {
         let conf: Arc<HttpRouteConf> = read_conf(rule, unapplied)?;
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {

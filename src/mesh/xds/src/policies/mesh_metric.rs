@@ -101,7 +101,7 @@ fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -> R
         name: name.clone(),
         ..Default::default()
     };
-    let plain = Chain::of(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path)))]);
+    let plain = Chain::from_filters(vec![NetworkFilter::Hcm(Box::new(hcm(&name, path)))]);
     let chains = chains(plain, conf, proxy)?;
     set.add_cluster(ClusterResource::new(Origin::Prometheus, cluster));
     set.add_listener(ListenerResource::new(Origin::Prometheus, Protocol::Http, message, chains));

@@ -36,7 +36,7 @@ fn edit(edit: &mut Edit<'_>) {
     for version in [4, 6] {
         edit.set.clusters.remove(&passthrough_outbound(version));
     }
-    let (matchers, refused) = Matchers::of(items);
+    let (matchers, refused) = Matchers::from_matches(items);
     for message in refused {
         edit.unapplied.blame(rules.origin.last(), &message);
     }

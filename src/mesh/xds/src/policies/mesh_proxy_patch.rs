@@ -88,7 +88,8 @@ impl Patches {
     /// Patches a part. An added resource belongs to the base part, and to a part in which it replaces one.
     pub(crate) fn apply(&self, part: Part, set: &mut ResourceSet) -> PatchOutcome {
         let mut outcome = PatchOutcome { unapplied: self.invalid.clone(), ..PatchOutcome::default() };
-        let (budget, unapplied) = (Budget::of(set.clusters.len() + set.listeners.len()), &mut outcome.unapplied);
+        let (budget, unapplied) =
+            (Budget::for_resources(set.clusters.len() + set.listeners.len()), &mut outcome.unapplied);
         let own = (!part.has(Origin::MeshProxyPatch)).then(|| OwnNames {
             clusters: set.clusters.keys().cloned().collect(),
             listeners: set.listeners.keys().cloned().collect(),
@@ -192,7 +193,7 @@ fn modify(
 
 /// These fields are those of `inbound::own_of_listener` and `inbound::own_of_cluster`.
 fn touches_own_inbound_fields(modification: &Modification, values: &[ParsedValue; 5]) -> bool {
-    let budget = &Budget::of(0);
+    let budget = &Budget::for_resources(0);
     let change = |at: usize, value, json_patches| Change { value, json_patches, parsed: &values[at], budget };
     let is_inbound = |name: &str| name.starts_with(&names::inbound(""));
     let may_match = |(origin, name): (&Option<String>, &Option<String>)| {

@@ -23,7 +23,7 @@ fn edit(edit: &mut Edit<'_>) {
         let protocol = listener.protocol;
         let of_service = edit.unapplied.to::<RetryConf>(edit.rules.to.for_destination(&destination));
         for proxy in listener.tcp_proxies_mut() {
-            let own = rules.of_tcp(proxy, &destination);
+            let own = rules.for_tcp(proxy, &destination);
             let conf = edit.unapplied.to::<RetryConf>(own.as_ref()).or_else(|| of_service.clone());
             if let Some(attempts) = conf.and_then(|conf| conf.tcp.as_ref()?.max_connect_attempt) {
                 proxy.max_connect_attempts = Some(UInt32Value { value: attempts });
@@ -55,7 +55,7 @@ fn retried(mut route: Route, conf: Option<&RetryConf>, protocol: Protocol) -> Ve
         None => policy,
     };
     let http = conf.and_then(|conf| conf.http.as_ref());
-    let unsent = || Some(retry_policy::of_unsent_requests());
+    let unsent = || Some(retry_policy::for_unsent_requests());
     action.retry_policy = with_rule(match protocol {
         Protocol::Http | Protocol::Http2 => http.map_or_else(unsent, retry_policy::http),
         Protocol::Grpc => conf.and_then(|conf| conf.grpc.as_ref()).map_or_else(unsent, retry_policy::grpc),

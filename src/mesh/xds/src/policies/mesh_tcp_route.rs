@@ -26,7 +26,7 @@ pub struct TcpRules {
 
 impl TcpRules {
     /// The rules of the matching policies for a destination.
-    pub fn of(tcp: &Rules, http: &Rules, destination: &Kri, unapplied: &mut Vec<Unapplied>) -> Self {
+    pub fn for_destination(tcp: &Rules, http: &Rules, destination: &Kri, unapplied: &mut Vec<Unapplied>) -> Self {
         let rule = tcp.to.compute(destination);
         let last = rule.and_then(|rule| rule.origin.last());
         Self {

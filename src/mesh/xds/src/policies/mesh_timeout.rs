@@ -2,7 +2,7 @@
 //! Resource: Kuma `MeshTimeout`. Touches: Cluster.connect_timeout, HttpProtocolOptions,
 //! HttpConnectionManager, TcpProxy.idle_timeout, RouteAction.timeout and .idle_timeout.
 //!
-//! It also runs without a policy, with the defaults of [`Timeouts::of`].
+//! It also runs without a policy, with the defaults of [`Timeouts::for_outbound`].
 
 mod clients;
 
@@ -56,7 +56,7 @@ const CROSS_ZONE_CONNECTION: GoDuration = GoDuration::from_secs(3);
 
 impl Timeouts {
     /// The timeouts of a caller.
-    fn of(conf: &TimeoutConf) -> Self {
+    fn for_outbound(conf: &TimeoutConf) -> Self {
         let http = conf.http.clone().unwrap_or_default();
         let zero = GoDuration::default();
         let request = http.request_timeout.unwrap_or(GoDuration::from_secs(15));
@@ -74,7 +74,7 @@ impl Timeouts {
 
     /// The timeouts of an inbound. Its callers know how long a request may take. By default it only ends streams that
     /// no caller waits for any more.
-    fn of_inbound(conf: &TimeoutConf) -> Self {
+    fn for_inbound(conf: &TimeoutConf) -> Self {
         let mut conf = conf.clone();
         // Twice the caller's defaults, so that the caller times out first.
         conf.connection_timeout.get_or_insert(GoDuration::from_secs(10));
@@ -82,7 +82,7 @@ impl Timeouts {
         let http = conf.http.get_or_insert_default();
         http.request_timeout.get_or_insert_default();
         http.stream_idle_timeout.get_or_insert(INBOUND_STREAM_IDLE);
-        Self::of(&conf)
+        Self::for_outbound(&conf)
     }
 
     fn edit_cluster(&self, cluster: &mut ClusterResource, protocol: Protocol) {
@@ -137,7 +137,7 @@ fn inbounds(edit: &mut Edit<'_>) {
         let Some(listener) = edit.set.listeners.get_mut(&name) else { continue };
         let rules = edit.rules.inbound(&inbound.address, u32::from(inbound.port));
         if let Some(conf) = conf_for_all(rules, edit.unapplied) {
-            let timeouts = Timeouts::of_inbound(&conf);
+            let timeouts = Timeouts::for_inbound(&conf);
             listener.chains.iter_mut().for_each(|chain| timeouts.edit_chain(chain));
             if let Some(cluster) = edit.set.clusters.get_mut(&name) {
                 let idle = if timeouts.idle.is_zero() && inbound.protocol == Protocol::Http {
@@ -167,7 +167,7 @@ fn zone_listeners(edit: &mut Edit<'_>) {
             let names = chain.chain.filter_chain_match.as_ref().map(|m| m.server_names.clone()).unwrap_or_default();
             let conf = clients::conf_of_server_names(rules, &names, edit.unapplied);
             if let Some(conf) = conf {
-                Timeouts::of_inbound(&conf).edit_chain(chain);
+                Timeouts::for_inbound(&conf).edit_chain(chain);
             }
         }
         clients::edit(rules, listener.chains.iter_mut(), edit.unapplied);
@@ -177,12 +177,12 @@ fn zone_listeners(edit: &mut Edit<'_>) {
 fn destinations(edit: &mut Edit<'_>) {
     let rules = &edit.rules.to;
     let timeouts = |rule: Option<&Arc<ResourceRule>>, unapplied: &mut UnappliedPolicies| {
-        Timeouts::of(&unapplied.to::<TimeoutConf>(rule).unwrap_or_default())
+        Timeouts::for_outbound(&unapplied.to::<TimeoutConf>(rule).unwrap_or_default())
     };
     for (destination, cluster) in edit.set.destination_clusters_mut() {
         let protocol = cluster.protocol;
         let conf = edit.unapplied.to::<TimeoutConf>(rules.for_destination(&destination)).unwrap_or_default();
-        let mut of_cluster = Timeouts::of(&conf);
+        let mut of_cluster = Timeouts::for_outbound(&conf);
         if conf.connection_timeout.is_none() && spans_zones(&destination, edit.proxy.zone) {
             of_cluster.connection = CROSS_ZONE_CONNECTION;
         }
@@ -194,7 +194,7 @@ fn destinations(edit: &mut Edit<'_>) {
         let of_all = timeouts(rules.for_destination(&destination), edit.unapplied);
         listener.chains.iter_mut().for_each(|chain| of_all.edit_chain(chain));
         for proxy in listener.tcp_proxies_mut() {
-            if let Some(own) = of_routes.of_tcp(proxy, &destination) {
+            if let Some(own) = of_routes.for_tcp(proxy, &destination) {
                 proxy.idle_timeout = Some(duration(timeouts(Some(&own), edit.unapplied).idle.to_std()));
             }
         }
@@ -214,7 +214,7 @@ fn destinations(edit: &mut Edit<'_>) {
 /// Without a rule for the whole mesh, the passthrough keeps Envoy's defaults.
 fn passthrough(edit: &mut Edit<'_>) {
     let Some(conf) = edit.read_mesh_wide_conf::<TimeoutConf>() else { return };
-    let timeouts = Timeouts::of(&conf);
+    let timeouts = Timeouts::for_outbound(&conf);
     for cluster in edit.set.passthrough_clusters_mut() {
         let protocol = if cluster.http_options.is_some() { Protocol::Http } else { Protocol::Tcp };
         timeouts.edit_cluster(cluster, protocol);

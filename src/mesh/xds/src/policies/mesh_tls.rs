@@ -96,7 +96,7 @@ fn protect<'a>(
     let context = identity.downstream(trust_domains.into_iter().map(String::as_str), params.cloned());
     let plain = matches!(mode, TlsMode::Permissive).then(|| secured.clone());
     // The TLS of the application itself is not inspected.
-    let passed_through = Chain::of(vec![inbound::tcp_filter(listener.name())]);
+    let passed_through = Chain::from_filters(vec![inbound::tcp_filter(listener.name())]);
     secured.chain.transport_socket = Some(transport_socket(&context));
     listener.chains = match plain {
         Some(plain) => {

@@ -33,7 +33,7 @@ fn edit(edit: &mut Edit<'_>) {
     let Some(rules) = &edit.rules.proxy else { return };
     let Some(conf) = edit.unapplied.read::<TraceConf>(&rules.conf, rules.origin.last()) else { return };
     let Some(backend) = conf.backends.as_ref().and_then(|backends| backends.first()) else { return };
-    let tracer = match Tracer::of(backend, edit.proxy) {
+    let tracer = match Tracer::for_backend(backend, edit.proxy) {
         Ok(Some(tracer)) => tracer,
         Ok(None) => return,
         Err(why) => return edit.unapplied.blame(rules.origin.last(), &why),

@@ -23,7 +23,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherTyp
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
 /// Converts a match; `None` when it is empty or has an unknown type.
-pub(super) fn of(matched: &Match) -> Option<Predicate> {
+pub(super) fn from_match(matched: &Match) -> Option<Predicate> {
     let spiffe_id = match &matched.spiffe_id {
         Some(id) => Some(uri_san(match id.kind {
             SpiffeMatchType::Exact => MatchPattern::Exact(id.value.clone()),

@@ -125,7 +125,7 @@ impl ProxyContext<'_> {
             }
             encoded
         });
-        let (listeners, mut eds) = (Layer::of_ordered(listeners.collect()), Vec::new());
+        let (listeners, mut eds) = (Layer::from_ordered(listeners.collect()), Vec::new());
         let clusters = clusters.into_iter().map(|(name, cluster)| {
             self.shared().count(|count| &mut count.encoded_clusters);
             let mut own = labels_of(&cluster);
@@ -145,12 +145,12 @@ impl ProxyContext<'_> {
             }
             encoded
         });
-        let clusters = Layer::of_ordered(clusters.collect());
+        let clusters = Layer::from_ordered(clusters.collect());
         let secrets = secrets.into_iter().map(|(name, secret)| {
             self.shared().count(|count| &mut count.encoded_secrets);
             self.encoded(ResourceType::Secret, &name, &secret.secret)
         });
-        let secrets = Layer::of_ordered(secrets.collect());
+        let secrets = Layer::from_ordered(secrets.collect());
         EncodedPart { clusters, listeners, secrets, eds: eds.into_iter().collect(), labels, problems }
     }
 
@@ -161,7 +161,7 @@ impl ProxyContext<'_> {
 
 /// The labels of endpoints that a cluster reads.
 fn labels_of(resource: &ClusterResource) -> EndpointLabels {
-    let mut labels = EndpointLabels::of_cluster(&resource.cluster);
+    let mut labels = EndpointLabels::for_cluster(&resource.cluster);
     // While such a cluster changes to mTLS, the former one gets the new endpoints. See `guards::other_zones`.
     if resource.destination.as_ref().is_some_and(|port| port.kind == registry::MESH_MULTI_ZONE_SERVICE) {
         labels.add_for_transport_socket(model::labels::MESH);

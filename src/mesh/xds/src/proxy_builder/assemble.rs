@@ -111,8 +111,8 @@ impl ProxyParts {
             (ResourceType::Secret, TypeConfig::new([&self.secrets.secrets])),
             (ResourceType::ExtensionConfig, TypeConfig::new(self.pod_table.iter().map(|table| &*table.part))),
         ];
-        let types =
-            types.map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.of(ty)) } else { own }));
+        let types = types
+            .map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.resources(ty)) } else { own }));
         let mut config = ProxyConfig::new(types, Vec::new());
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))

@@ -41,7 +41,7 @@ impl ProxyContext<'_> {
         }
         let secrets = self.zone_origins.contains(&Origin::Egress).then(|| {
             // Identities decide which Secrets belong to the control plane.
-            let secrets = self.view.of_kind(registry::SECRET).chain(self.view.identities());
+            let secrets = self.view.list_kind(registry::SECRET).chain(self.view.identities());
             digest(secrets.map(|it| (&it.key, &it.meta.labels, it.spec.json())).collect::<Vec<_>>())
         });
         self.key(

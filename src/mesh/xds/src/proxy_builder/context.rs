@@ -112,7 +112,7 @@ impl<'a> ProxyContext<'a> {
             trust_domains: view.trusted_cas().keys().cloned().collect(),
             rules,
             zone_origins: zone_origins(&entry.spec),
-            otel_backends: view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
+            otel_backends: view.list_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).cloned().collect(),
         };
         proxy.complete(last.is_none());
         proxy
@@ -192,12 +192,12 @@ fn zone_origins(spec: &Dataplane) -> BTreeSet<Origin> {
 pub(crate) fn redirection_of(spec: &Dataplane, metadata: &ProxyMetadata) -> TransparentProxyConfig {
     let described = spec.networking.as_ref().and_then(|networking| networking.transparent_proxying.as_ref());
     metadata.effective_transparent_proxy(
-        described.map(|spec| of_dataplane(spec, metadata.ipv6_enabled)).unwrap_or_default(),
+        described.map(|spec| read_transparent_proxy(spec, metadata.ipv6_enabled)).unwrap_or_default(),
     )
 }
 
 /// The transparent proxy configuration in a Dataplane.
-fn of_dataplane(spec: &TransparentProxying, has_ipv6: bool) -> TransparentProxyConfig {
+fn read_transparent_proxy(spec: &TransparentProxying, has_ipv6: bool) -> TransparentProxyConfig {
     let port = |port: u32| RedirectPort::to(u16::try_from(port).unwrap_or(0));
     let mut config = TransparentProxyConfig {
         ip_family_mode: if has_ipv6 {

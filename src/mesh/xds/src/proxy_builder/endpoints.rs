@@ -110,7 +110,7 @@ impl ProxyContext<'_> {
     ) -> Arc<EndpointsPart> {
         let location = CallerLocation::new(self.labels(), clusters.topology);
         let source = digest((self.usable_endpoints_key(), location));
-        let inputs = EndpointInputs { clusters, labels, affinity: Affinity::of(self), source };
+        let inputs = EndpointInputs { clusters, labels, affinity: Affinity::for_proxy(self), source };
         self.endpoints_part(&inputs, || self.usable_endpoints(location), former)
     }
 
@@ -170,7 +170,7 @@ impl ProxyContext<'_> {
             unapplied.extend(problem.map(|problem| (index, problem)));
         }
         let equal = former.filter(|former| former.layer.entries() == entries);
-        (equal.map_or_else(|| Layer::of_ordered(entries), |former| former.layer.clone()), unapplied)
+        (equal.map_or_else(|| Layer::from_ordered(entries), |former| former.layer.clone()), unapplied)
     }
 
     fn endpoint_set(

@@ -50,7 +50,7 @@ impl ProxyContext<'_> {
                 let own = own.iter().rfind(|own| *own.name == *common.resource.name)?;
                 Some(VersionedResource::new(Arc::new(of(own).complete(&common.resource))))
             });
-            Layer::of_ordered(resources.collect())
+            Layer::from_ordered(resources.collect())
         };
         Adapted {
             clusters: complete(&shared.clusters, |own| &own.cluster),
@@ -67,8 +67,8 @@ impl ProxyContext<'_> {
     fn inbound_fields(&self) -> Box<[InboundFields]> {
         let fields = self.inbounds.iter().map(|inbound| {
             let name = names::inbound(&inbound.section);
-            let listener = OwnFields::of_listener(&inbound::own_of_listener(&name, inbound, self.labels()));
-            InboundFields { listener, cluster: OwnFields::of_cluster(&inbound::own_of_cluster(&name, inbound)), name }
+            let listener = OwnFields::from_listener(&inbound::own_of_listener(&name, inbound, self.labels()));
+            InboundFields { listener, cluster: OwnFields::from_cluster(&inbound::own_of_cluster(&name, inbound)), name }
         });
         fields.collect()
     }

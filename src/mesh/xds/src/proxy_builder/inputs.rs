@@ -48,7 +48,7 @@ impl WorkloadIdentity {
             IdentitySource::Issued { .. } | IdentitySource::Named => {
                 TlsIdentity::issued(&self.mesh_identity.to_string())
             }
-            IdentitySource::Spire { .. } => TlsIdentity::of_spire(&self.spiffe_id),
+            IdentitySource::Spire { .. } => TlsIdentity::for_spire(&self.spiffe_id),
         }
     }
 
@@ -65,7 +65,7 @@ impl WorkloadIdentity {
             ProviderType::Spire => IdentitySource::Spire { connect_timeout: Duration::from_secs(1) },
             ProviderType::Bundled | ProviderType::Extension | ProviderType::Unknown(_) => IdentitySource::Named,
         };
-        Some(Self { mesh_identity: Kri::of(identity), spiffe_id: view.spiffe_id_of(entry)?, source })
+        Some(Self { mesh_identity: Kri::from_resource(identity), spiffe_id: view.spiffe_id_of(entry)?, source })
     }
 
     /// Whether certificates and trust bundles come from outside the control plane.

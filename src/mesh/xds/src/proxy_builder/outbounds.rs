@@ -69,7 +69,7 @@ impl ProxyContext<'_> {
         }
         if !own.is_empty() {
             let others = listeners.entries().iter().filter(|listener| !own.contains(&listener.resource.name));
-            listeners = Layer::of_ordered(others.cloned().collect());
+            listeners = Layer::from_ordered(others.cloned().collect());
         }
         Adapted { clusters: shared.all.clusters.clone(), listeners, shared }
     }
@@ -156,12 +156,12 @@ impl ProxyContext<'_> {
         let mut set = ResourceSet::new();
         mesh_http_route::generate(
             &inputs,
-            |outbound| HttpRules::of(http.to.compute(&outbound.destination)?, unapplied),
+            |outbound| HttpRules::from_rule(http.to.compute(&outbound.destination)?, unapplied),
             &mut set,
         );
         mesh_tcp_route::generate(
             &inputs,
-            |outbound| TcpRules::of(&tcp, &http, &outbound.destination, unapplied),
+            |outbound| TcpRules::for_destination(&tcp, &http, &outbound.destination, unapplied),
             &mut set,
         );
         for outbound in outbounds {
@@ -176,7 +176,7 @@ impl ProxyContext<'_> {
         routes.to.compute(called).into_iter().flat_map(|rule| &rule.origin).filter_map(move |item| {
             let referrer = self.view.settings().referrer(&item.policy.kri.namespace, Some(called));
             let (index, why) = (item.rule_index, Unresolved::OnlyElsewhere);
-            let backend = backend::of_route(&item.policy.spec.to[index].conf)
+            let backend = backend::list_in_route(&item.policy.spec.to[index].conf)
                 .find(|backend| referrer.resolve(backend, self.view.policies().destinations()).err() == Some(why))?;
             let message = format!("spec.to[{index}]: the backend {:?} is not used: {why}", backend.target.labels?);
             Some(Unapplied {

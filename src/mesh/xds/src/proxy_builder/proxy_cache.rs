@@ -102,7 +102,7 @@ impl Last {
         inputs: &ProxyInputs,
         entry: &Arc<DataplaneEntry>,
     ) -> Option<Arc<ProxyConfig>> {
-        let otel_backends = view.of_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).map(Arc::as_ptr);
+        let otel_backends = view.list_kind(registry::MESH_OPEN_TELEMETRY_BACKEND).map(Arc::as_ptr);
         let is_unaffected = self.is_of(view, inputs, entry)
             && self.inputs.is_same(inputs)
             && self.rules.are_current(view)

@@ -33,7 +33,7 @@ fn named_outbounds(view: &MeshView, entry: &DataplaneEntry) -> Outbounds {
     let referrer = view.settings().referrer(entry.resource.label(NAMESPACE).unwrap_or_default(), None);
     let mut problem = None;
     let outbound = |(index, outbound): (usize, &model::kinds::dataplane::Outbound)| {
-        let reference = reachable_backends::of_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
+        let reference = reachable_backends::select_for_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
         let meant = referrer.choose(reference.kind, &reference.labels, view.policies().destinations());
         if let Err(why @ Unresolved::OnlyElsewhere) = meant {
             let message = format!("networking.outbound[{index}].backendRef is not used: {why}");

@@ -22,7 +22,7 @@ struct LayerData {
 
 impl Layer {
     /// The entries must be ordered by their unique names.
-    pub(crate) fn of_ordered(entries: Vec<VersionedResource>) -> Self {
+    pub(crate) fn from_ordered(entries: Vec<VersionedResource>) -> Self {
         let estimated_memory = entries.iter().map(|entry| memory::estimate(&entry.resource)).sum();
         Self((!entries.is_empty()).then(|| Arc::new(LayerData { estimated_memory, entries: entries.into() })))
     }
@@ -91,7 +91,7 @@ impl Layer {
 impl FromIterator<VersionedResource> for Layer {
     fn from_iter<I: IntoIterator<Item = VersionedResource>>(entries: I) -> Self {
         let by_name: BTreeMap<_, _> = entries.into_iter().map(|e| (Arc::clone(&e.resource.name), e)).collect();
-        Self::of_ordered(by_name.into_values().collect())
+        Self::from_ordered(by_name.into_values().collect())
     }
 }
 
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_name_that_comes_twice_the_later_counts() {
+    fn the_later_of_two_equal_names_wins() {
         let layer: Layer = [entry(2, 1), entry(1, 1), entry(2, 7)].into_iter().collect();
         let versions: Vec<_> = layer.entries().iter().map(|e| (&*e.resource.name, e.version.0)).collect();
         assert_eq!(versions, [("n1", 1), ("n2", 7)]);

@@ -85,7 +85,7 @@ impl ProxyValues {
         Self(ProxyVariable::ALL.map(|variable| {
             let text = value_of(variable);
             Value {
-                hash: ContentHash::of(&[&[variable as u8], text.as_bytes()].concat()),
+                hash: ContentHash::from_content(&[&[variable as u8], text.as_bytes()].concat()),
                 escaped: text.contains('%').then(|| model::envoy::format::literal(&text).into()),
                 text: text.into(),
             }

@@ -80,7 +80,7 @@ pub struct Chain {
 
 impl Chain {
     /// A chain with these filters that matches every connection.
-    pub fn of(filters: Vec<NetworkFilter>) -> Self {
+    pub fn from_filters(filters: Vec<NetworkFilter>) -> Self {
         Self { chain: FilterChain::default(), filters }
     }
 

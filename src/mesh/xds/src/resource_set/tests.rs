@@ -17,7 +17,7 @@ fn listener(name: &str, origin: Origin, chains: Vec<Chain>) -> ListenerResource 
 }
 
 fn chain() -> Chain {
-    Chain::of(vec![
+    Chain::from_filters(vec![
         NetworkFilter::other("custom", Any { type_url: "x/y".to_owned(), value: vec![1] }),
         NetworkFilter::Hcm(Box::new(HttpConnectionManager { stat_prefix: "s".to_owned(), ..Default::default() })),
         NetworkFilter::TcpProxy(Box::new(TcpProxy { stat_prefix: "t".to_owned(), ..Default::default() })),

@@ -14,7 +14,7 @@ impl Session {
     /// it rejected others in the same response.
     pub(super) fn tell_of_missing_endpoints(&mut self, asked_for: &[Arc<str>]) {
         let Some(offer) = self.offer.clone() else { return };
-        for name in asked_for.iter().filter(|name| offer.of(Endpoint).get(name).is_none()) {
+        for name in asked_for.iter().filter(|name| offer.resources(Endpoint).get(name).is_none()) {
             if self.type_state(Endpoint).tell_missing(name) {
                 self.type_state(Cluster).turns_up(name);
             }
@@ -52,8 +52,11 @@ impl Session {
     /// Endpoints have only the labels that their cluster reads. If both change, the old cluster may find no endpoint among the new
     /// ones, or use the wrong transport socket. So these wait until the new cluster is sent.
     pub(super) fn postpone_endpoints(&mut self, former: &Offer, next: &Offer) {
-        for name in next.of(Endpoint).differences(former.of(Endpoint)) {
-            let (Some(old), Some(new)) = (former.of(Cluster).get(name), next.of(Cluster).get(name)) else { continue };
+        for name in next.resources(Endpoint).differences(former.resources(Endpoint)) {
+            let (Some(old), Some(new)) = (former.resources(Cluster).get(name), next.resources(Cluster).get(name))
+            else {
+                continue;
+            };
             if old.version != new.version && [&old, &new].iter().any(|it| selects_by_labels(&it.resource.body.bytes()))
             {
                 self.type_state(Endpoint).postpone(name);
@@ -64,6 +67,6 @@ impl Session {
     /// Ends that wait for endpoints whose cluster was sent, or will not be sent.
     pub(super) fn release_endpoints(&mut self, offer: &Offer) {
         let [clusters, endpoints, ..] = &mut self.type_states;
-        endpoints.release(|name| !clusters.is_unsent(name, offer.of(Cluster)));
+        endpoints.release(|name| !clusters.is_unsent(name, offer.resources(Cluster)));
     }
 }

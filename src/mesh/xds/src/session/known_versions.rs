@@ -18,7 +18,7 @@ pub(super) enum ProxyHas {
 }
 
 impl ProxyHas {
-    fn of(entry: Option<ProxyResource<'_>>) -> Self {
+    fn from_entry(entry: Option<ProxyResource<'_>>) -> Self {
         entry.map_or(Self::Nothing, |entry| Self::Version(entry.version))
     }
 }
@@ -84,8 +84,8 @@ impl KnownVersions {
         let (mut of_former, mut of_config) = (former.get_in_order(), config.get_in_order());
         let mut added = Vec::new();
         for name in config.listed_differently(&former) {
-            let has = self.except.remove(name).unwrap_or_else(|| ProxyHas::of(of_former(name)));
-            if has != ProxyHas::of(of_config(name)) {
+            let has = self.except.remove(name).unwrap_or_else(|| ProxyHas::from_entry(of_former(name)));
+            if has != ProxyHas::from_entry(of_config(name)) {
                 added.push((Arc::clone(name), has));
             }
         }
@@ -111,7 +111,7 @@ impl KnownVersions {
 
 /// What a proxy has that runs exactly this configuration.
 fn wanted(config: &TypeConfig, name: &str) -> ProxyHas {
-    ProxyHas::of(config.get(name))
+    ProxyHas::from_entry(config.get(name))
 }
 
 #[cfg(test)]

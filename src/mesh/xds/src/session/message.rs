@@ -43,7 +43,7 @@ pub struct DeltaRequest {
 
 impl DeltaRequest {
     /// A request without names: the first one for all resources of a type.
-    pub fn of(ty: ResourceType) -> Self {
+    pub fn for_type(ty: ResourceType) -> Self {
         Self {
             ty,
             subscribe: Vec::new(),

@@ -17,7 +17,7 @@ use ResourceType::{Cluster, Endpoint, Listener, Secret};
 /// A resource whose bytes are this text.
 fn entry(ty: ResourceType, name: &str, text: &str) -> VersionedResource {
     let body = Bytes::copy_from_slice(text.as_bytes());
-    let hash = ContentHash::of(&body);
+    let hash = ContentHash::from_content(&body);
     let resource = Arc::new(EncodedResource { ty, name: name.into(), hash, body: body.into() });
     VersionedResource { resource, version: hash }
 }
@@ -25,7 +25,7 @@ fn entry(ty: ResourceType, name: &str, text: &str) -> VersionedResource {
 /// A listener whose bytes are this text and this port.
 fn listener(name: &str, text: &str, port: &str) -> VersionedResource {
     let mut entry = entry(Listener, name, &format!("{text} port={port}"));
-    entry.version = ContentHash::of_listener(&entry.resource.body.bytes(), port.as_bytes());
+    entry.version = ContentHash::for_listener(&entry.resource.body.bytes(), port.as_bytes());
     entry
 }
 
@@ -43,7 +43,7 @@ fn names(names: &[&str]) -> Vec<Arc<str>> {
 }
 
 fn ask(session: &mut Session, ty: ResourceType, subscribe: &[&str]) -> RequestKind {
-    heard(session, DeltaRequest { subscribe: names(subscribe), ..DeltaRequest::of(ty) })
+    heard(session, DeltaRequest { subscribe: names(subscribe), ..DeltaRequest::for_type(ty) })
 }
 
 fn heard(session: &mut Session, request: DeltaRequest) -> RequestKind {
@@ -51,12 +51,12 @@ fn heard(session: &mut Session, request: DeltaRequest) -> RequestKind {
 }
 
 fn ack(session: &mut Session, response: &DeltaResponse) -> RequestKind {
-    heard(session, DeltaRequest { nonce: Some(response.nonce), ..DeltaRequest::of(response.ty) })
+    heard(session, DeltaRequest { nonce: Some(response.nonce), ..DeltaRequest::for_type(response.ty) })
 }
 
 fn nack(session: &mut Session, response: &DeltaResponse, message: &str) -> RequestKind {
     let error = Some(message.to_owned());
-    heard(session, DeltaRequest { nonce: Some(response.nonce), error, ..DeltaRequest::of(response.ty) })
+    heard(session, DeltaRequest { nonce: Some(response.nonce), error, ..DeltaRequest::for_type(response.ty) })
 }
 
 /// Everything that can be sent now, as `+name=text` and `-name` a response.
@@ -151,7 +151,7 @@ fn name_that_left_beside_a_wildcard_is_answered() {
     ask(&mut session, Cluster, &["a", "gone"]);
     accept_all(&mut session);
     let unsubscribe = names(&["a", "gone"]);
-    heard(&mut session, DeltaRequest { unsubscribe, ..DeltaRequest::of(Cluster) });
+    heard(&mut session, DeltaRequest { unsubscribe, ..DeltaRequest::for_type(Cluster) });
     assert_eq!(accept_all(&mut session), [(Cluster, list(&["+a=1"])), (Cluster, list(&["-gone"]))]);
 }
 
@@ -191,14 +191,14 @@ fn reconnect_is_sent_only_what_differs() {
     let newest = config(&[(Cluster, "same", "1"), (Cluster, "changed", "2"), (Cluster, "new", "1")]);
     let mut session = Session::new();
     session.offer(7, Arc::clone(&newest));
-    let version = |text: &str| Some(ContentHash::of(text.as_bytes()));
+    let version = |text: &str| Some(ContentHash::from_content(text.as_bytes()));
     let initial_versions = BTreeMap::from([
         ("same".into(), version("1")),
         ("changed".into(), version("1")),
         ("deleted".into(), version("1")),
         ("foreign".into(), None),
     ]);
-    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::of(Cluster) });
+    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::for_type(Cluster) });
     let log = accept_all(&mut session);
     assert_eq!(log, [(Cluster, list(&["+changed=2", "+new=1"])), (Cluster, list(&["-deleted", "-foreign"]))]);
 }
@@ -208,8 +208,8 @@ fn reconnect_without_endpoints_is_sent_them_though_clusters_are_equal() {
     let newest = config(&[(Cluster, "a", "1"), (Endpoint, "a", "1")]);
     let mut session = Session::new();
     session.offer(7, Arc::clone(&newest));
-    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::of(b"1")))]);
-    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::of(Cluster) });
+    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::from_content(b"1")))]);
+    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::for_type(Cluster) });
     ask(&mut session, Endpoint, &["a"]);
     assert_eq!(accept_all(&mut session), [(Cluster, vec![]), (Endpoint, list(&["+a=1"]))]);
 }
@@ -432,7 +432,7 @@ fn superseded_offers_collapse() {
 fn response_speaks_only_of_names_that_are_still_wanted() {
     let mut session = settled(&config(&[(Endpoint, "a", "1"), (Endpoint, "b", "1")]), &["a", "b"]);
     session.offer(2, config(&[(Endpoint, "a", "2"), (Endpoint, "b", "2")]));
-    heard(&mut session, DeltaRequest { unsubscribe: names(&["a"]), ..DeltaRequest::of(Endpoint) });
+    heard(&mut session, DeltaRequest { unsubscribe: names(&["a"]), ..DeltaRequest::for_type(Endpoint) });
     assert_eq!(accept_all(&mut session), [(Endpoint, list(&["+b=2"]))]);
     session.offer(3, config(&[]));
     assert_eq!(accept_all(&mut session), [(Endpoint, list(&["-b"]))]);
@@ -477,15 +477,15 @@ fn revision_is_not_answered_before_listeners_were_asked_for() {
 fn flood_of_names_closes_the_stream() {
     let mut session = Session::new();
     let subscribe = (0..=NAMES_LEN_MAX).map(|n| Arc::from(n.to_string())).collect();
-    let flood = DeltaRequest { subscribe, ..DeltaRequest::of(Endpoint) };
+    let flood = DeltaRequest { subscribe, ..DeltaRequest::for_type(Endpoint) };
     assert_eq!(session.request(&flood), Err(CloseReason::TooManyNames));
 }
 
 #[test]
 fn long_names_close_the_stream() {
     let names = |n: usize| vec![Arc::from(n.to_string().repeat(1 << 20))];
-    let subscribe = |n| DeltaRequest { subscribe: names(n), ..DeltaRequest::of(Endpoint) };
-    let unsubscribe = |n| DeltaRequest { unsubscribe: names(n), ..DeltaRequest::of(Cluster) };
+    let subscribe = |n| DeltaRequest { subscribe: names(n), ..DeltaRequest::for_type(Endpoint) };
+    let unsubscribe = |n| DeltaRequest { unsubscribe: names(n), ..DeltaRequest::for_type(Cluster) };
     for request in [&subscribe as &dyn Fn(usize) -> DeltaRequest, &unsubscribe] {
         let mut session = Session::new();
         assert_eq!((0..10).find(|n| session.request(&request(*n)).is_err()), Some(8));

@@ -28,7 +28,8 @@ pub(super) fn touch(view: &MeshView, destinations: &BTreeSet<Kri>, policies: &[A
 
 /// Marks the proxies that read rules for these changed targets without calling them.
 pub(super) fn touch_non_callers(view: &MeshView, changed: &PolicyTargets, touched: &mut Touched) {
-    for policy in kinds_beyond_callers().filter_map(|kind| view.policies.of_kind(kind)).flat_map(|set| set.policies()) {
+    for policy in kinds_beyond_callers().filter_map(|kind| view.policies.for_kind(kind)).flat_map(|set| set.policies())
+    {
         let mut targets = policy.spec.to.iter().filter_map(|item| targets_of(policy, &item.target_ref, changed));
         if targets.any(|found| !found.is_empty()) {
             view.dataplanes.touch_selected(policy, touched);

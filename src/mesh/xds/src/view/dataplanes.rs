@@ -58,7 +58,7 @@ impl DataplaneEntry {
         let subject = ProxySubject::read(resource).map_err(|e| e.to_string())?;
         let subject = Arc::new(subject.trusting_producers(settings.trusts_producers));
         let labels = labels_of(resource);
-        let own_backends = ReachableBackends::of(&spec, &labels);
+        let own_backends = ReachableBackends::from_dataplane(&spec, &labels);
         let endpoints = spec.inbounds().iter().map(|_| OnceLock::new()).collect();
         Ok(Self {
             resource: Arc::clone(resource),
@@ -77,7 +77,7 @@ impl DataplaneEntry {
 
     /// Whether its proxy is known to run.
     pub fn presence(&self) -> Presence {
-        Presence::of(&self.resource)
+        Presence::from_dataplane(&self.resource)
     }
 
     /// Whether both are equal for all proxies. Times and versions are ignored.

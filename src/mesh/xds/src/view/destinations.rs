@@ -87,7 +87,7 @@ impl Destination {
         ports.retain(|port| numbers.insert(port.number) && sections.insert(Arc::clone(&port.section)));
         Ok(Self {
             key: resource.key.clone(),
-            kri: Kri::of(resource),
+            kri: Kri::from_resource(resource),
             labels: labels_of(resource),
             is_local: is_local(resource),
             ports,
@@ -223,7 +223,7 @@ impl Destinations {
     }
 
     /// All destinations of a kind, by name.
-    pub(super) fn of_kind<'a>(
+    pub(super) fn list_kind<'a>(
         &'a self,
         mesh: &str,
         kind: Kind,
@@ -306,12 +306,12 @@ impl Destinations {
     }
 
     /// Local services that select this dataplane by its name.
-    pub(super) fn of_dataplane(&self, name: &str) -> impl Iterator<Item = &Arc<Destination>> {
+    pub(super) fn list_for_dataplane(&self, name: &str) -> impl Iterator<Item = &Arc<Destination>> {
         self.by_dataplane.get(name).into_iter().flatten().filter_map(|key| self.get(key))
     }
 
     /// Services of another zone.
-    pub(super) fn of_zone(&self, zone: &str) -> impl Iterator<Item = &Key> {
+    pub(super) fn list_for_zone(&self, zone: &str) -> impl Iterator<Item = &Key> {
         self.remote.get(zone).into_iter().flatten()
     }
 

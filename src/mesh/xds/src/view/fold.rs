@@ -139,7 +139,7 @@ impl<'a> Fold<'a> {
             }
         }
         self.view.dataplanes.touch_direct_access(&mut self.touched);
-        let headless = self.view.destinations.of_dataplane(&key.name).filter(|service| is_headless(service));
+        let headless = self.view.destinations.list_for_dataplane(&key.name).filter(|service| is_headless(service));
         let headless: Vec<_> = headless.filter_map(|service| self.view.resources.get(&service.key)).cloned().collect();
         for service in &headless {
             self.destination(&service.key, Some(service));
@@ -148,7 +148,7 @@ impl<'a> Fold<'a> {
 
     /// Notes a change of the endpoints that Kubernetes lists, given the old and the new version of a service.
     fn listed_endpoints(&mut self, key: &Key, versions: [Option<&Arc<Resource>>; 2]) {
-        let [old, new] = versions.map(|service| ServiceEndpoints::of(service?));
+        let [old, new] = versions.map(|service| ServiceEndpoints::from_service(service?));
         if old != new {
             self.view.destinations.relist_plaintext(key, [old, new]);
             let [old, new] = versions.map(|it| it.map(|it| ServiceEndpoints::dataplanes_of(it)).unwrap_or_default());
@@ -304,19 +304,19 @@ impl<'a> Fold<'a> {
             if !addresses.is_empty() {
                 self.view.zone_addresses.insert(Arc::clone(&zone), addresses);
             }
-            self.stale.extend(self.view.destinations.of_zone(&zone).cloned());
+            self.stale.extend(self.view.destinations.list_for_zone(&zone).cloned());
         }
         if let Some(after) = after {
             let zone: Arc<str> = zone_of(after);
             let addresses: &mut OrdMap<_, _> = self.view.zone_addresses.entry(Arc::clone(&zone)).or_default();
             addresses.insert(Arc::clone(&key.name), Arc::clone(after));
-            self.stale.extend(self.view.destinations.of_zone(&zone).cloned());
+            self.stale.extend(self.view.destinations.list_for_zone(&zone).cloned());
         }
     }
 
     /// Secrets affect the zone egresses that use them, and the callers of these external services.
     fn secret(&mut self, key: &Key) {
-        for destination in self.view.destinations.of_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE) {
+        for destination in self.view.destinations.list_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE) {
             let Details::External(spec) = &destination.details else { continue };
             if secrets_of(spec).any(|(name, _)| *name == *key.name) {
                 self.stale.insert(destination.key.clone());
@@ -350,7 +350,7 @@ impl<'a> Fold<'a> {
             let egresses = zone_egresses(proxies, &self.view.identities, &self.view.settings);
             if egresses != *self.view.zone_egresses {
                 self.view.zone_egresses = Arc::new(egresses);
-                let external = self.view.destinations.of_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE);
+                let external = self.view.destinations.list_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE);
                 self.stale.extend(external.map(|destination| destination.key.clone()));
             }
         }

@@ -146,7 +146,7 @@ impl MeshView {
     }
 
     /// All resources of a kind, by name.
-    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<Resource>> {
+    pub fn list_kind(&self, kind: Kind) -> impl Iterator<Item = &Arc<Resource>> {
         self.resources.range(Key::new(kind, &self.mesh, "")..).map(|(_, r)| r).take_while(move |r| r.key.kind == kind)
     }
 
@@ -171,7 +171,7 @@ impl MeshView {
 
     /// All destinations: MeshServices, MeshExternalServices, MeshMultiZoneServices, each by name.
     pub fn destinations(&self) -> impl Iterator<Item = &Arc<Destination>> {
-        DESTINATION_KINDS.into_iter().flat_map(|kind| self.destinations.of_kind(&self.mesh, kind))
+        DESTINATION_KINDS.into_iter().flat_map(|kind| self.destinations.list_kind(&self.mesh, kind))
     }
 
     pub fn endpoints_of(&self, destination: &Key) -> Option<&DestinationEndpoints> {
@@ -226,7 +226,7 @@ impl MeshView {
     /// matches on them, and they change all proxies, so only policies of the operator count.
     pub fn are_kuma_tags_used(&self) -> bool {
         self.policies
-            .of_kind(registry::MESH_FAULT_INJECTION)
+            .for_kind(registry::MESH_FAULT_INJECTION)
             .is_some_and(|set| set.policies().iter().any(|policy| policy.role == policy::PolicyRole::System))
     }
 
@@ -242,7 +242,7 @@ impl MeshView {
 
     /// Hides the values of Secrets that the configurations of the mesh's proxies may contain.
     pub fn redactor(&self) -> Redactor {
-        Redactor::of(self.of_kind(registry::MESH_EXTERNAL_SERVICE), |name| self.secret(name))
+        Redactor::for_resources(self.list_kind(registry::MESH_EXTERNAL_SERVICE), |name| self.secret(name))
     }
 
     fn secret(&self, name: &str) -> Option<&Arc<Resource>> {
@@ -270,7 +270,7 @@ impl MeshView {
         let dataplanes = |view: &Self| view.dataplanes().map(|d| Arc::clone(d.name())).collect::<Vec<_>>();
         let destinations = |view: &Self| view.destinations().cloned().collect::<Vec<_>>();
         let policies = |view: &Self| {
-            let sets = view.policies.kinds().filter_map(|kind| view.policies.of_kind(kind));
+            let sets = view.policies.kinds().filter_map(|kind| view.policies.for_kind(kind));
             // A policy is not read again when only its status changes.
             let content = |policy: &Resource| (policy.key.clone(), policy.meta.labels.clone(), policy.spec.clone());
             sets.flat_map(|set| set.policies()).map(|policy| content(&policy.resource)).collect::<Vec<_>>()

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use model::{Key, Kind, Kri, Labels, Resource, registry};
-use policy::backend::of_route;
+use policy::backend::list_in_route;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ProxyConf, ResourceRules, RuleOrigin};
@@ -100,7 +100,7 @@ impl Policies {
     }
 
     /// The policies of a kind; `None` when there are none.
-    pub fn of_kind(&self, kind: Kind) -> Option<&Arc<PolicySet>> {
+    pub fn for_kind(&self, kind: Kind) -> Option<&Arc<PolicySet>> {
         self.sets.get(&kind)
     }
 
@@ -179,6 +179,6 @@ impl Policies {
 
 /// The labels of all backends of a route.
 fn backends_of(route: &Policy) -> Arc<[Labels]> {
-    let backends = route.spec.to.iter().flat_map(|item| of_route(&item.conf));
+    let backends = route.spec.to.iter().flat_map(|item| list_in_route(&item.conf));
     backends.map(|backend| backend.target.labels.unwrap_or_default()).collect()
 }

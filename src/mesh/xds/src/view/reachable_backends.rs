@@ -50,13 +50,13 @@ pub struct ReachableBackends {
 
 impl ReachableBackends {
     /// The destinations that a Dataplane with these labels lists itself; `None` if it has no list.
-    pub(super) fn of(spec: &Dataplane, labels: &Labels) -> Option<Self> {
+    pub(super) fn from_dataplane(spec: &Dataplane, labels: &Labels) -> Option<Self> {
         let networking = spec.networking.as_ref()?;
         let outbounds = networking.outbound.iter().filter_map(|outbound| outbound.backend_ref.as_ref());
-        let mut refs = distinct(outbounds.filter_map(|backend| of_outbound(backend, labels)));
+        let mut refs = distinct(outbounds.filter_map(|backend| select_for_outbound(backend, labels)));
         if refs.is_empty() {
             let reachable = networking.transparent_proxying.as_ref()?.reachable_backends.as_ref()?;
-            refs = distinct(reachable.refs.iter().filter_map(of_reachable));
+            refs = distinct(reachable.refs.iter().filter_map(select_reachable));
         }
         Some(Self { refs, ..Self::default() })
     }
@@ -82,7 +82,7 @@ impl MeshView {
         let Some(spiffe_ids) = spiffe_ids else {
             return ReachableBackends { all: true, ..ReachableBackends::default() };
         };
-        let refs = distinct(conf.refs.iter().flatten().filter_map(of_scope));
+        let refs = distinct(conf.refs.iter().flatten().filter_map(select_for_scope));
         ReachableBackends { refs, spiffe_ids, ..ReachableBackends::default() }
     }
 
@@ -102,7 +102,7 @@ impl MeshView {
 }
 
 /// The destinations that a MeshScope refers to.
-pub(super) fn of_scope(reference: &ScopeRef) -> Option<BackendSelector> {
+pub(super) fn select_for_scope(reference: &ScopeRef) -> Option<BackendSelector> {
     let (kind, section) = (destination_kind(reference.kind.as_str())?, reference.port.map(|port| port.to_string()));
     Some(BackendSelector { kind, labels: reference.labels.clone(), section })
 }
@@ -116,7 +116,7 @@ fn destination_kind(name: &str) -> Option<Kind> {
 }
 
 /// The destinations that an outbound of a dataplane refers to.
-pub(crate) fn of_outbound(backend: &OutboundRef, dataplane: &Labels) -> Option<BackendSelector> {
+pub(crate) fn select_for_outbound(backend: &OutboundRef, dataplane: &Labels) -> Option<BackendSelector> {
     let kind = destination_kind(&backend.kind)?;
     let section = (backend.port > 0).then(|| backend.port.to_string());
     if !backend.labels.is_empty() {
@@ -130,7 +130,7 @@ pub(crate) fn of_outbound(backend: &OutboundRef, dataplane: &Labels) -> Option<B
     Some(BackendSelector { kind, labels, section })
 }
 
-fn of_reachable(backend: &ReachableBackendRef) -> Option<BackendSelector> {
+fn select_reachable(backend: &ReachableBackendRef) -> Option<BackendSelector> {
     let kind = destination_kind(&backend.kind)?;
     let section = backend.port.filter(|port| *port > 0).map(|port| port.to_string());
     let labels = if backend.labels.is_empty() {
@@ -164,7 +164,7 @@ mod tests {
 
     fn reach(networking: serde_json::Value) -> Option<ReachableBackends> {
         let spec: Dataplane = serde_json::from_value(json!({ "networking": networking })).unwrap();
-        ReachableBackends::of(&spec, &Labels::from([(NAMESPACE.to_owned(), "shop".to_owned())]))
+        ReachableBackends::from_dataplane(&spec, &Labels::from([(NAMESPACE.to_owned(), "shop".to_owned())]))
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn names_of_the_old_form_are_split() {
         let backend = OutboundRef { kind: "MeshService".into(), name: "a_ns_svc_80".into(), ..Default::default() };
-        let reference = of_outbound(&backend, &Labels::new()).unwrap();
+        let reference = select_for_outbound(&backend, &Labels::new()).unwrap();
         assert_eq!((reference.labels, reference.section.as_deref()), (named("a", Some("ns")), Some("80")));
     }
 }

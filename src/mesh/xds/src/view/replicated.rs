@@ -50,7 +50,7 @@ impl MeshView {
     pub fn replicated_to(&self, ingress: &str) -> BTreeMap<&Key, &Arc<Resource>> {
         let Some(own) = self.dataplane(ingress).filter(|own| own.may_have_replica()) else { return BTreeMap::new() };
         let policies =
-            POLICY_KINDS.into_iter().filter_map(|kind| self.policies.of_kind(kind)).flat_map(|set| set.policies());
+            POLICY_KINDS.into_iter().filter_map(|kind| self.policies.for_kind(kind)).flat_map(|set| set.policies());
         let policies = policies.filter(|policy| select(policy, &own.subject) != Selection::None);
         let services = self.destinations().filter(|destination| match destination.details {
             Details::Service { .. } => destination.is_local,
@@ -65,7 +65,7 @@ impl MeshView {
             .chain(self.resource(&Key::global(registry::MESH, &self.mesh)))
             .chain(services.filter_map(|service| self.resource(&service.key)))
             .chain(policies.map(|policy| &policy.resource))
-            .chain(PUBLIC_KINDS.into_iter().flat_map(|kind| self.of_kind(kind)))
+            .chain(PUBLIC_KINDS.into_iter().flat_map(|kind| self.list_kind(kind)))
             .map(|resource| (&resource.key, resource))
             .collect()
     }
@@ -77,7 +77,7 @@ pub fn as_replicated(resource: &Resource) -> Option<Resource> {
     // Only what Envoy gets: a MeshTrust that Kuma wrote may have the key of the CA after its certificate.
     if let Some(MeshTrust { ca_bundles, trust_domain }) = resource.spec() {
         let ca_bundles = ca_bundles.iter().filter_map(certificates).map(CaBundle::pem).collect();
-        let spec = Spec::of(MeshTrust { ca_bundles, trust_domain: trust_domain.clone() }).ok()?;
+        let spec = Spec::from_typed(MeshTrust { ca_bundles, trust_domain: trust_domain.clone() }).ok()?;
         return Some(Resource { spec, ..resource.clone() });
     }
     if resource.key.kind != registry::DATAPLANE {
@@ -85,6 +85,7 @@ pub fn as_replicated(resource: &Resource) -> Option<Resource> {
     }
     let Networking { address, inbound, listeners, .. } = resource.spec::<Dataplane>()?.networking.clone()?;
     let networking = Some(Networking { address, inbound, listeners, ..Networking::default() });
-    let status = Spec::of(Registration { presence: Presence::of(resource), ..Registration::default() }).ok();
-    Some(Resource { spec: Spec::of(Dataplane { networking }).ok()?, status, ..resource.clone() })
+    let status =
+        Spec::from_typed(Registration { presence: Presence::from_dataplane(resource), ..Registration::default() }).ok();
+    Some(Resource { spec: Spec::from_typed(Dataplane { networking }).ok()?, status, ..resource.clone() })
 }

@@ -55,7 +55,7 @@ fn zone_proxies() -> Vec<Vec<Value>> {
 }
 
 /// The MeshService of a headless Service for one Pod.
-fn of_pod(name: &str, address: &str) -> Value {
+fn pod_service(name: &str, address: &str) -> Value {
     let mut headless = service(&format!("{name}-0"), name, address);
     headless["labels"][model::labels::IS_HEADLESS_SERVICE] = json!("true");
     headless["spec"]["selector"] = json!({"dataplaneRef": {"name": name}});
@@ -83,7 +83,7 @@ fn backends() -> Vec<Vec<Value>> {
             listed::listing(["Ready", "Joining"]),
         ],
         vec![service("db", "db", "241.0.0.2"), service("db", "db", "")],
-        vec![of_pod("backend", "10.0.1.1"), of_pod("backend", "10.0.1.2")],
+        vec![pod_service("backend", "10.0.1.1"), pod_service("backend", "10.0.1.2")],
     ]
 }
 
@@ -336,7 +336,7 @@ fn a_cluster_ip_leads_to_the_newer_of_two_services() {
 
 #[test]
 fn the_address_of_a_former_pod_has_no_listener() {
-    let mut world = World::new(&[dataplane("web", "10.0.0.1"), of_pod("db", "10.0.0.2")]);
+    let mut world = World::new(&[dataplane("web", "10.0.0.1"), pod_service("db", "10.0.0.2")]);
     let has_listener =
         |world: &mut World| world.names("web", crate::ResourceType::Listener).iter().any(|name| name.contains("db-0"));
     assert!(!has_listener(&mut world), "without a Dataplane");
@@ -356,7 +356,7 @@ fn a_zone_ingress_does_not_connect_to_zone_ingresses() {
     let web = service("web", "web", "241.0.0.1");
     let mut world = World::new(&[ingress("a", "10.9.0.1"), ingress("b", "10.9.0.2"), public, web, identity()]);
     let versions = |world: &mut World| -> Vec<_> {
-        world.config("a").unwrap().of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect()
+        world.config("a").unwrap().resources(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect()
     };
     let without_endpoints = versions(&mut world);
     for (address, is_used) in [("10.9.0.1", false), ("::ffff:10.9.0.2", false), ("10.9.0.3", false), ("10.9.0.4", true)]
@@ -390,7 +390,8 @@ fn a_zone_ingress_leads_nobody_to_its_own_machine() {
         let mut world = World::with_settings(&documents, settings);
         let endpoints = |world: &mut World| {
             let config = world.config("in").unwrap();
-            let versions: Vec<_> = config.of(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect();
+            let versions: Vec<_> =
+                config.resources(crate::ResourceType::Endpoint).iter().map(|entry| entry.version).collect();
             (versions, config.unapplied.iter().map(|problem| problem.key.name.to_string()).collect::<Vec<_>>())
         };
         let (none, _) = endpoints(&mut world);

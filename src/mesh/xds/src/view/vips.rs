@@ -114,7 +114,7 @@ impl MeshView {
     pub(crate) fn own_addresses<'a>(&'a self, entry: &'a DataplaneEntry) -> BTreeSet<&'a str> {
         let Some(networking) = &entry.spec.networking else { return BTreeSet::new() };
         let of_inbounds = networking.inbound.iter().map(|inbound| networking.inbound_address(inbound));
-        let headless = self.destinations.of_dataplane(entry.name()).filter(|service| is_headless(service));
+        let headless = self.destinations.list_for_dataplane(entry.name()).filter(|service| is_headless(service));
         let of_services = headless.flat_map(|service| &service.vips).map(String::as_str);
         of_inbounds.chain([entry.spec.address()]).chain(of_services).collect()
     }

@@ -133,7 +133,7 @@ struct Metrics {
 }
 
 impl Metrics {
-    fn of(server: &'static str) -> Self {
+    fn for_server(server: &'static str) -> Self {
         let closed =
             |reason: &'static str| counter!("connections_closed_total", "server" => server, "reason" => reason);
         let refused = |reason: &'static str| counter!("messages_refused_total", "server" => server, "reason" => reason);
@@ -158,7 +158,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Gate {
     /// `server` is the label of its metrics.
     pub fn new(server: &'static str, limits: GateLimits) -> Self {
-        let metrics = Metrics::of(server);
+        let metrics = Metrics::for_server(server);
         let messages_evicted = counter!("messages_refused_total", "server" => server, "reason" => "evicted");
         Self(Arc::new(Inner {
             server,

@@ -29,14 +29,14 @@ impl CniNode<'_> {
     /// # Errors
     /// If none of the directories can be written.
     pub(super) fn install_plugin(&self) -> Result<()> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         for place in self.plugin_places() {
             match files::copy_program(&self.0.plugin, &place) {
                 Ok(()) => return Ok(()),
-                Err(error) => faults.push(format!("{}: {error}", place.display())),
+                Err(error) => errors.push(format!("{}: {error}", place.display())),
             }
         }
-        bail!("could not write the plugin: {}", faults.join(", "))
+        bail!("could not write the plugin: {}", errors.join(", "))
     }
 
     fn plugin_places(&self) -> impl Iterator<Item = PathBuf> {

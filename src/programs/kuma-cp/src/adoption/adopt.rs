@@ -34,7 +34,7 @@ pub(crate) fn adopt(state: &State, site: &Site, now: Timestamp) -> Result<Vec<Re
             if let Some(metadata) = proxy_metadata(state, stored).filter(|it| it.dataplane_resource.is_some()) {
                 // A proxy with another agent ID would count as restarted, and get no calls for a moment.
                 let registration = Registration { agent_id: metadata.agent_id().to_owned(), ..Registration::default() };
-                (resource.meta.owner, resource.status) = (mesh.clone(), Some(Spec::of(registration)?));
+                (resource.meta.owner, resource.status) = (mesh.clone(), Some(Spec::from_typed(registration)?));
             }
             if let Some(grant) = is_new_from_kuma(state, stored).then(|| grant(state, stored, now)).flatten() {
                 let mut record = config(ImportedGrant::key(&stored.key), serde_json::to_string(&grant)?, now)?;
@@ -76,7 +76,12 @@ pub(super) fn proxy_metadata(state: &State, dataplane: &Resource) -> Option<Prox
 }
 
 fn config(key: Key, config: String, now: Timestamp) -> Result<Resource> {
-    Ok(Resource { key, meta: Meta { version: 1, ..Meta::new(now) }, spec: Spec::of(Config { config })?, status: None })
+    Ok(Resource {
+        key,
+        meta: Meta { version: 1, ..Meta::new(now) },
+        spec: Spec::from_typed(Config { config })?,
+        status: None,
+    })
 }
 
 /// The owner that this control plane would have given to a resource.
@@ -127,14 +132,14 @@ fn disconnect(resource: &mut Resource, site: &Site, now: Timestamp) -> Result<()
             .iter_mut()
             .filter(|it| it.is_online())
             .for_each(|it| it.disconnect_time = Some(now.into()));
-        resource.spec = Spec::of(insight)?;
+        resource.spec = Spec::from_typed(insight)?;
     } else if let Some(mut insight) = resource.spec::<ZoneInsight>().cloned() {
         insight
             .subscriptions
             .iter_mut()
             .filter(|it| it.is_online())
             .for_each(|it| it.disconnect_time = Some(now.into()));
-        resource.spec = Spec::of(ZoneInsight { envoy_admin_streams: None, kds_streams: None, ..insight })?;
+        resource.spec = Spec::from_typed(ZoneInsight { envoy_admin_streams: None, kds_streams: None, ..insight })?;
     }
     Ok(())
 }

@@ -87,7 +87,7 @@ pub(super) fn check(report: &mut ImportReport, state: &State, data: &KumaData) {
     for (kind, applies, message) in
         EVERYWHERE.iter().chain(on_kubernetes).chain(BEFORE_RELEASE.iter().filter(|_| is_early))
     {
-        state.of_kind(*kind).filter(|it| applies(it)).for_each(|it| report.difference(&it.key, *message));
+        state.list_kind(*kind).filter(|it| applies(it)).for_each(|it| report.difference(&it.key, *message));
     }
     for policy in state.iter().filter(|it| it.key.kind.is_policy) {
         let role = policy.label(labels::POLICY_ROLE);
@@ -107,7 +107,7 @@ pub(super) fn check(report: &mut ImportReport, state: &State, data: &KumaData) {
             );
         }
     }
-    for dataplane in state.of_kind(kinds::DATAPLANE).filter(|it| it.spec.json().contains("\"reachableBackends\"")) {
+    for dataplane in state.list_kind(kinds::DATAPLANE).filter(|it| it.spec.json().contains("\"reachableBackends\"")) {
         let message =
             "Calls to services outside of reachableBackends are refused, instead of passed through in plaintext";
         report.difference(format!("Mesh/{}", dataplane.key.mesh), message);

@@ -28,8 +28,8 @@ pub(super) fn has_zone_tokens(data: &KumaData) -> bool {
 pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, settings: &Settings) {
     let tree = &settings.tree;
     let (needs_tokens, gets_all_secrets) = (tree.text(ZONE_AUTH) != "none", tree.flag(SEND_ALL));
-    let secrets = SecretReferences::of(state.iter().map(Arc::as_ref));
-    for zone in state.of_kind(ZONE).map(|zone| &zone.key) {
+    let secrets = SecretReferences::from_resources(state.iter().map(Arc::as_ref));
+    for zone in state.list_kind(ZONE).map(|zone| &zone.key) {
         if !has_zone_tokens(data) && !tree.is_configured(ZONE_AUTH) {
             report.error(zone, NO_TOKENS);
         } else if needs_tokens && !gets_all_secrets && runs_kuma_on_universal(state, &zone.name) {
@@ -53,7 +53,7 @@ fn check_exchange(report: &mut ImportReport, state: &State, peer: &ZonePeer) {
     let is_withheld = |key: &Key| {
         state.get(key).is_some_and(|it| flow::to_zone(it, peer).is_none() && flow::to_zone(it, &as_kuma).is_some())
     };
-    for secret in state.of_kind(SECRET).filter(|secret| is_withheld(&secret.key)) {
+    for secret in state.list_kind(SECRET).filter(|secret| is_withheld(&secret.key)) {
         let message =
             format!("Zones no longer get Secrets that no global resource refers to, unless you set {SEND_ALL}");
         report.difference(&secret.key, message);

@@ -56,7 +56,7 @@ pub(crate) fn review(data: &mut KumaData, state: &State, settings: &Settings, no
 fn check_proxies(report: &mut ImportReport, state: &State, settings: &Settings) -> Result<()> {
     let of_proxies = settings.proxies("", None)?;
     let needs_grants = !of_proxies.trust_inline_dataplanes && settings.dp_server.authentication != "none";
-    for dataplane in state.of_kind(DATAPLANE) {
+    for dataplane in state.list_kind(DATAPLANE) {
         let inline = proxy_metadata(state, dataplane).and_then(|metadata| metadata.dataplane_resource);
         if let Some(Err(why)) = inline.map(|text| actors::check_inline_dataplane(&text, &of_proxies)) {
             report.error(
@@ -133,7 +133,7 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         let settings = Arc::new(settings.view(base));
         let view =
             |mesh: &str| MeshView::build(mesh, state.iter().filter(|it| MeshView::holds(mesh, &it.key)), &settings);
-        state.of_kind(MESH).flat_map(|mesh| unapplied_in(state, &view(&mesh.key.name))).collect()
+        state.list_kind(MESH).flat_map(|mesh| unapplied_in(state, &view(&mesh.key.name))).collect()
     };
     let mut items = unapplied(settings);
     for path in AS_KUMA.into_iter().filter(|path| !settings.tree.is_configured(path)) {

@@ -55,7 +55,7 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
         report.difference("access.static.writeResources", WRITES);
     }
     // `transparentProxying` in a Dataplane, or `transparentProxy` in the metadata of its proxy.
-    let mut proxies = state.of_kind(DATAPLANE).chain(state.of_kind(DATAPLANE_INSIGHT));
+    let mut proxies = state.list_kind(DATAPLANE).chain(state.list_kind(DATAPLANE_INSIGHT));
     if settings.mode != Mode::Global
         && !tree.is_configured(RESTRICT_OUTBOUND)
         && data.setting(RESTRICT_OUTBOUND) != Some(&Value::Bool(true))
@@ -103,10 +103,10 @@ fn wrong_site(data: &KumaData, state: &State, settings: &Settings) -> Vec<String
     if is_global {
         return wrong;
     }
-    let name = text("multizone.zone.name").or_else(|| state.of_kind(ZONE).next().map(|zone| &*zone.key.name));
+    let name = text("multizone.zone.name").or_else(|| state.list_kind(ZONE).next().map(|zone| &*zone.key.name));
     wrong.extend(name.filter(|name| *name != settings.site_name()).map(|name| format!("multizone.zone.name: {name}")));
     let address = text("multizone.zone.globalAddress");
-    let has_copies = || state.of_kind(MESH).any(|mesh| mesh.label(ORIGIN) == Some(ORIGIN_GLOBAL));
+    let has_copies = || state.list_kind(MESH).any(|mesh| mesh.label(ORIGIN) == Some(ORIGIN_GLOBAL));
     if address.map_or_else(has_copies, |it| !it.is_empty())
         && !settings.tree.is_configured("multizone.zone.globalAddress")
     {

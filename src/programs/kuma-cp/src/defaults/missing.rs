@@ -46,17 +46,17 @@ pub(super) fn that_is_needed(state: &State, settings: &Settings, ahead: &Arc<Key
     }
     missing.authority("inter-cp-ca", Authority::INTER_CP);
     if let Mode::Zone { name, .. } = &settings.mode {
-        missing.put(Key::global(ZONE, name), || Ok(Spec::of(Zone::default())?))?;
+        missing.put(Key::global(ZONE, name), || Ok(Spec::from_typed(Zone::default())?))?;
     }
     if !federated {
         missing.put(Key::global(CONFIG, CLUSTER_ID), || {
-            Ok(Spec::of(Config { config: uuid::Uuid::new_v4().to_string() })?)
+            Ok(Spec::from_typed(Config { config: uuid::Uuid::new_v4().to_string() })?)
         })?;
         if settings.own_namespace().is_none() {
             missing.meshes(settings.skip_mesh_creation)?;
         } else if !settings.skip_mesh_creation {
             // On Kubernetes, `kubernetes::mesh_defaults` creates the resources of every mesh.
-            missing.put(Key::global(MESH, DEFAULT_MESH), || Ok(Spec::of(Mesh::default())?))?;
+            missing.put(Key::global(MESH, DEFAULT_MESH), || Ok(Spec::from_typed(Mesh::default())?))?;
         }
     }
     if !settings.skip_hostname_generators {
@@ -64,7 +64,7 @@ pub(super) fn that_is_needed(state: &State, settings: &Settings, ahead: &Arc<Key
             // Only the labels that Kuma gives them: others would become part of their identifier.
             let key = Key::global(HOSTNAME_GENERATOR, &settings.stored_name(HOSTNAME_GENERATOR, generator.name));
             if state.get(&key).is_none() {
-                missing.add(key, generator.labels, Spec::of(generator.spec)?, None);
+                missing.add(key, generator.labels, Spec::from_typed(generator.spec)?, None);
             }
         }
     }
@@ -145,7 +145,7 @@ impl<'a> Missing<'a> {
         if self.state.get(&key).is_none() {
             self.keys.push(Box::new(move || {
                 let pair = generate_authority(subject, Timestamp::now())?;
-                Ok(vec![put(key, Labels::new(), Spec::of(Secret::new(pair.to_bundle()))?, None)])
+                Ok(vec![put(key, Labels::new(), Spec::from_typed(Secret::new(pair.to_bundle()))?, None)])
             }));
         }
     }
@@ -154,13 +154,13 @@ impl<'a> Missing<'a> {
     fn meshes(&mut self, skip_default: bool) -> Result<()> {
         let default = Key::global(MESH, DEFAULT_MESH);
         if !skip_default && self.state.get(&default).is_none() {
-            self.put(default.clone(), || Ok(Spec::of(Mesh::default())?))?;
+            self.put(default.clone(), || Ok(Spec::from_typed(Mesh::default())?))?;
             self.mesh_key(&default);
             for (kind, name, spec) in mesh_policies(DEFAULT_MESH, &[]) {
                 self.labelled(Key::new(kind, DEFAULT_MESH, &name), Labels::new(), spec, Some(default.clone()))?;
             }
         }
-        let meshes: Vec<Key> = self.state.of_kind(MESH).map(|mesh| mesh.key.clone()).collect();
+        let meshes: Vec<Key> = self.state.list_kind(MESH).map(|mesh| mesh.key.clone()).collect();
         meshes.iter().for_each(|mesh| self.mesh_key(mesh));
         Ok(())
     }
@@ -202,7 +202,7 @@ impl<'a> Missing<'a> {
 
     /// The newest key in a series of global secrets; `None` if there is none.
     fn newest_key(&self, ring: &KeyRing) -> Result<Option<SigningKey>, Unreadable> {
-        match latest_signing_key(ring, self.state.of_kind(GLOBAL_SECRET).map(|secret| &**secret)) {
+        match latest_signing_key(ring, self.state.list_kind(GLOBAL_SECRET).map(|secret| &**secret)) {
             Ok(key) => Ok(Some(key)),
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => {
@@ -219,7 +219,7 @@ struct Unreadable;
 /// A new signing key with number 1, and the secret for it.
 fn new_signing_key(secret: Key, owner: Option<Key>, ahead: &Keys) -> Result<(Put, SigningKey)> {
     let key = ahead.take()?;
-    let spec = Spec::of(Secret::new(key.to_pem()?))?;
+    let spec = Spec::from_typed(Secret::new(key.to_pem()?))?;
     Ok((put(secret, Labels::new(), spec, owner), SigningKey { id: "1".to_owned(), key }))
 }
 
@@ -227,5 +227,5 @@ fn admin_token(secret: Key, signing_key: &SigningKey) -> Result<Put> {
     let claims = UserClaims { name: ADMIN.to_owned(), groups: Some(vec![ADMIN.to_owned()]) };
     let validity = SignedDuration::from_hours(DEFAULT_VALIDITY_HOURS);
     let token = issue(&claims, validity, signing_key, Timestamp::now())?;
-    Ok(put(secret, Labels::new(), Spec::of(Secret::new(token))?, None))
+    Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?, None))
 }

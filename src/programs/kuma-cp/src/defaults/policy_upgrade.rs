@@ -32,7 +32,7 @@ pub(super) async fn run(store: &dyn Store, settings: &Settings, term: u64) -> Re
         store.commit(txn.put(policy.key.clone(), policy.meta.labels.clone(), spec.clone())).await?;
         tracing::info!(policy = %policy.key, "upgraded an unedited default policy");
     }
-    let version = Spec::of(Config { config: VERSION.to_string() })?;
+    let version = Spec::from_typed(Config { config: VERSION.to_string() })?;
     store.commit(Txn::new().require_term(term).put(marker, Labels::new(), version)).await?;
     Ok(())
 }

@@ -53,6 +53,6 @@ fn configured(settings: &Settings) -> BTreeSet<String> {
 }
 
 fn put(txn: Txn, ranges: BTreeSet<String>) -> Result<Txn> {
-    let spec = Spec::of(Config { config: Vec::from_iter(ranges).join(" ") })?;
+    let spec = Spec::from_typed(Config { config: Vec::from_iter(ranges).join(" ") })?;
     Ok(txn.put(Key::global(CONFIG, VIRTUAL_RANGES), Labels::new(), spec))
 }

@@ -41,11 +41,11 @@ pub(super) fn read(file: &Path) -> Result<KumaData> {
 
 fn check_complete(state: &State) -> Result<()> {
     // This key comes last, so a file that was cut off lacks it too.
-    let key = identity::token::latest_signing_key(&KeyRing::User, state.of_kind(GLOBAL_SECRET).map(|it| &**it));
+    let key = identity::token::latest_signing_key(&KeyRing::User, state.list_kind(GLOBAL_SECRET).map(|it| &**it));
     ensure!(key.is_ok(), "it lacks the signing keys, so all tokens and certificates would become invalid. {REMEDY}");
     let has_proxies = |status: &WorkloadStatus| status.dataplane_proxies.total > 0;
-    let counts_proxies = state.of_kind(WORKLOAD).any(|it| it.status().is_some_and(has_proxies));
-    let has_workloads = state.of_kind(DATAPLANE).any(|it| it.label(model::labels::WORKLOAD).is_some());
+    let counts_proxies = state.list_kind(WORKLOAD).any(|it| it.status().is_some_and(has_proxies));
+    let has_workloads = state.list_kind(DATAPLANE).any(|it| it.label(model::labels::WORKLOAD).is_some());
     if state.count(ZONE) == 0
         || counts_proxies && state.count(DATAPLANE) == 0
         || has_workloads && state.count(WORKLOAD) == 0

@@ -45,10 +45,10 @@ impl DraftAdmission {
 
     /// Returns the warnings.
     fn check(&self, state: &State, request: &AdmissionRequest) -> Result<Vec<String>, Refusal> {
-        let online = state.of_kind(ZONE_INSIGHT).filter(|insight| insight.spec().is_some_and(ZoneInsight::is_online));
+        let online = state.list_kind(ZONE_INSIGHT).filter(|insight| insight.spec().is_some_and(ZoneInsight::is_online));
         let with_proxies = state.first_in_each_mesh(DATAPLANE).map(|key| key.mesh.to_string()).collect();
         let cluster = ClusterState {
-            meshes: &state.of_kind(MESH).map(|mesh| (mesh.key.name.to_string(), String::new())).collect(),
+            meshes: &state.list_kind(MESH).map(|mesh| (mesh.key.name.to_string(), String::new())).collect(),
             dataplane_meshes: &BTreeMap::from([(String::new(), with_proxies)]),
             connected_zones: &online.map(|insight| insight.key.name.to_string()).collect(),
         };
@@ -96,5 +96,5 @@ impl ObjectAdmission for DraftAdmission {
 
 /// The API lists violations by their fields.
 fn with_fields(refusal: Refusal) -> ObjectRefusal {
-    if let Refusal::Invalid { faults, .. } = refusal { faults.into() } else { refusal.into() }
+    if let Refusal::Invalid { violations, .. } = refusal { violations.into() } else { refusal.into() }
 }

@@ -118,7 +118,7 @@ impl Mads {
     /// The assignments of a client and their version. Equal content has an equal version on every replica.
     fn assignments(&self, client: &str) -> (String, Vec<Value>) {
         let state = self.store.snapshot();
-        let views = state.of_kind(MESH).filter_map(|mesh| Some(self.proxies.view(&mesh.key.name)?.0));
+        let views = state.list_kind(MESH).filter_map(|mesh| Some(self.proxies.view(&mesh.key.name)?.0));
         let views: Vec<_> = views.collect();
         let resources = of_client(views.iter().map(|view| &**view), client);
         let digest = Sha256::digest(Value::from(resources.clone()).to_string());

@@ -32,7 +32,7 @@ pub(crate) fn add(scrape: &mut MetricScrape, api: &ApiState) {
 
 fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
     let mut versions = BTreeMap::new();
-    for mesh in state.of_kind(MESH).map(|mesh| &*mesh.key.name) {
+    for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name) {
         let (mut online, mut expiries) = (0_usize, Vec::new());
         for insight in state.in_mesh(DATAPLANE_INSIGHT, mesh).filter_map(|stored| stored.spec::<DataplaneInsight>()) {
             let Some(stream) = insight.subscriptions.iter().rfind(|stream| stream.is_online()) else { continue };
@@ -57,7 +57,7 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
 
 fn add_zones(scrape: &mut MetricScrape, state: &State, api: &ApiState) {
     let Some(zones) = &api.zones else { return };
-    for zone in state.of_kind(ZONE).filter(|zone| zone.spec::<Zone>().is_none_or(Zone::is_enabled)) {
+    for zone in state.list_kind(ZONE).filter(|zone| zone.spec::<Zone>().is_none_or(Zone::is_enabled)) {
         scrape.sample("kds_zone_active_connections", &[&zone.key.name], 0.0);
     }
     for (zone, vitals) in zones.vitals() {

@@ -40,14 +40,14 @@ pub(crate) fn changes_members(Change { key, before, after }: &Change) -> bool {
 
 /// All replicas, with the resources that hold them.
 pub(super) fn entries(state: &State) -> impl Iterator<Item = (Entry, &Resource)> {
-    let stored = state.of_kind(CONFIG).filter(|config| config.key.name.starts_with(PREFIX));
+    let stored = state.list_kind(CONFIG).filter(|config| config.key.name.starts_with(PREFIX));
     stored.filter_map(|config| Some((serde_json::from_str(&config.spec::<Config>()?.config).ok()?, &**config)))
 }
 
 /// Adds the replica at this address, or renews its entry.
 pub(super) async fn heartbeat(store: &dyn Store, address: &str) -> Result<()> {
     let entry = Entry { address: address.to_owned(), heartbeat: Timestamp::now().to_string() };
-    let spec = Spec::of(Config { config: serde_json::to_string(&entry)? })?;
+    let spec = Spec::from_typed(Config { config: serde_json::to_string(&entry)? })?;
     store.commit(Txn::new().put(key(address), Labels::new(), spec)).await?;
     Ok(())
 }

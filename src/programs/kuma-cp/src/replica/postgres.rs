@@ -32,7 +32,7 @@ fn adoption(state: &State, site: &Site) -> Result<Vec<Observation>> {
     let written =
         adopted.into_iter().map(|resource| Observation { key: resource.key.clone(), resource: Some(resource) });
     // Kuma may have changed the copies from other control planes, so these must send everything again.
-    let senders = state.of_kind(ZONE).map(|zone| Some(&*zone.key.name)).chain([None]);
+    let senders = state.list_kind(ZONE).map(|zone| Some(&*zone.key.name)).chain([None]);
     Ok(written.chain(senders.map(|zone| Observation { key: Position::key(zone), resource: None })).collect())
 }
 

@@ -56,7 +56,7 @@ impl GroupSettings {
 
     /// Stores the values, unless somebody has changed them since `state`.
     pub(crate) fn txn(&self, state: &State) -> Result<Txn> {
-        let spec = Spec::of(Config { config: serde_json::to_string(&self.0)? })?;
+        let spec = Spec::from_typed(Config { config: serde_json::to_string(&self.0)? })?;
         Ok(Txn::new().require_as_in(state, Self::key()).put(Self::key(), Labels::new(), spec))
     }
 
@@ -106,7 +106,7 @@ impl GroupSettings {
     /// version takes no defaults, because its other replicas may be configured with other values.
     pub(crate) fn completed(mut self, tree: &SettingsTree, state: &State) -> Self {
         // Zones have connected to it. A replica in another mode would delete them, so its configuration does not count.
-        if state.of_kind(ZONE).any(|zone| state.get(&Key::global(ZONE_INSIGHT, &zone.key.name)).is_some()) {
+        if state.list_kind(ZONE).any(|zone| state.get(&Key::global(ZONE_INSIGHT, &zone.key.name)).is_some()) {
             self.0.entry(MODE.to_owned()).or_insert_with(|| "global".into());
         }
         let is_new = state.revision() == Revision(0);
@@ -142,7 +142,7 @@ impl GroupSettings {
 /// The mode and the zone name, as far as the resources show them. A zone has one Zone, and an authority for Envoy's admin API.
 fn inferred(state: &State) -> Vec<(&'static str, Value)> {
     let has = |secret: &str| state.get(&Key::global(GLOBAL_SECRET, secret)).is_some();
-    let zones: Vec<_> = state.of_kind(ZONE).collect();
+    let zones: Vec<_> = state.list_kind(ZONE).collect();
     match (zones.as_slice(), has("envoy-admin-ca")) {
         ([], false) if has("inter-cp-ca") => vec![(MODE, "global".into())],
         ([zone], true) => vec![(MODE, "zone".into()), (ZONE_NAME, zone.key.name.to_string().into())],
@@ -166,7 +166,7 @@ mod tests {
     fn state(resources: &[(Kind, &str)]) -> State {
         let mut state = State::new();
         for (kind, name) in resources {
-            let txn = Txn::new().put(Key::global(*kind, name), Labels::new(), Spec::of(json!({})).unwrap());
+            let txn = Txn::new().put(Key::global(*kind, name), Labels::new(), Spec::from_typed(json!({})).unwrap());
             state.apply(&txn, Timestamp::now(), 1).unwrap();
         }
         state

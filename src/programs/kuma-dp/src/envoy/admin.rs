@@ -21,7 +21,7 @@ pub(crate) enum AdminAddress {
 
 impl AdminAddress {
     /// Reads the address out of a bootstrap; `None` when Envoy has no admin interface.
-    pub(crate) fn of(bootstrap: &Value) -> Option<Self> {
+    pub(crate) fn from_bootstrap(bootstrap: &Value) -> Option<Self> {
         let address = bootstrap.get("admin")?.get("address")?;
         if let Some(path) = address.pointer("/pipe/path").and_then(Value::as_str) {
             return Some(Self::Socket(path.to_owned()));
@@ -84,12 +84,12 @@ mod tests {
 
     #[test]
     fn the_admin_address_is_read_from_the_bootstrap() {
-        let of = |address| AdminAddress::of(&json!({"admin": {"address": address}}));
+        let of = |address| AdminAddress::from_bootstrap(&json!({"admin": {"address": address}}));
         assert_eq!(of(json!({"pipe": {"path": "/w/a.sock"}})), Some(AdminAddress::Socket("/w/a.sock".to_owned())));
         assert_eq!(
             of(json!({"socketAddress": {"address": "127.0.0.1", "portValue": 9901}})),
             Some(AdminAddress::Tcp { address: "127.0.0.1".to_owned(), port: 9901 })
         );
-        assert_eq!(AdminAddress::of(&json!({})), None);
+        assert_eq!(AdminAddress::from_bootstrap(&json!({})), None);
     }
 }

@@ -110,7 +110,7 @@ pub(super) async fn stop(state: &StateDir) -> Result<()> {
     if state.running_proxy()?.is_some() {
         println!("Draining the running proxy.");
     }
-    SystemdUnit::of(state).stop()?;
+    SystemdUnit::new(state).stop()?;
     let Some(process) = state.running_proxy()? else { return Ok(()) };
     match kill(process, Signal::SIGTERM) {
         Ok(()) | Err(Errno::ESRCH) => {}

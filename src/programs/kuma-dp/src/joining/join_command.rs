@@ -27,7 +27,7 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     let token = read_token(&flags)?;
     let state = StateDir::create(flags.state.state_dir.as_deref())?;
     let setup_lock = state.lock_setup()?;
-    let (unit, as_unit) = (SystemdUnit::of(&state), !flags.foreground && !flags.background && systemd::is_available());
+    let (unit, as_unit) = (SystemdUnit::new(&state), !flags.foreground && !flags.background && systemd::is_available());
     if as_unit {
         unit.check()?;
     }
@@ -137,7 +137,7 @@ async fn wait_for_other_process(
 }
 
 fn next_steps(state: &StateDir, proxy: &JoinedProxy) -> String {
-    let unit = SystemdUnit::of(state);
+    let unit = SystemdUnit::new(state);
     let log = if unit.installed().is_some() { format!("`journalctl -u {}`", unit.name) } else { "its log".to_owned() };
     let outage = if proxy.flags.transparent_proxy { " Until then, connections other than SSH can fail." } else { "" };
     format!("The proxy keeps trying; see {log}.{outage} You can repeat this command, or undo it with `kuma-dp leave`")

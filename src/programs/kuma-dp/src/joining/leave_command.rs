@@ -35,7 +35,7 @@ pub(crate) async fn run(flags: &LeaveFlags) -> Result<()> {
         }
     };
     agent::stop(&state).await?;
-    SystemdUnit::of(&state).remove()?;
+    SystemdUnit::new(&state).remove()?;
     if proxy.is_some_and(|proxy| proxy.flags.transparent_proxy) {
         redirect::remove()?;
     }

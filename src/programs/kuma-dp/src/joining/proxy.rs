@@ -114,13 +114,13 @@ impl JoinedProxy {
         for OutboundFlag { service, location, port, .. } in &flags.outbound {
             ensure!(destinations.insert((service, location, port)), "--outbound: {service}:{port} is given twice");
         }
-        if let Err(faults) = model::names::check_name(&self.name).into_result() {
-            bail!("the name {:?} is invalid, set another one with --name: {faults}", self.name);
+        if let Err(violations) = model::names::check_name(&self.name).into_result() {
+            bail!("the name {:?} is invalid, set another one with --name: {violations}", self.name);
         }
         let spec = DATAPLANE.codec.admit(json!({"networking": self.networking()}))?;
         let document = Document { mesh: self.mesh(), name: &self.name, labels: &Labels::new(), spec: &spec };
-        let faults = (DATAPLANE.codec.validate)(&document);
-        ensure!(faults.is_empty(), "these flags give an invalid Dataplane: {faults}");
+        let violations = (DATAPLANE.codec.validate)(&document);
+        ensure!(violations.is_empty(), "these flags give an invalid Dataplane: {violations}");
         Ok(())
     }
 

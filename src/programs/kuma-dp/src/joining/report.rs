@@ -125,7 +125,7 @@ async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port
 
 async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
     let bootstrap: Option<Value> = read_json(&state.work_dir().join("bootstrap.yaml"))?;
-    let admin = bootstrap.as_ref().and_then(AdminAddress::of);
+    let admin = bootstrap.as_ref().and_then(AdminAddress::from_bootstrap);
     let readiness = bind_address(admin.as_ref(), false, &proxy.address.to_string(), proxy.readiness_port);
     let client = crate::http::local_client_builder().timeout(REQUEST_TIMEOUT).build()?;
     let answer = client.get(format!("http://{readiness}/ready")).send().await.ok();

@@ -40,7 +40,7 @@ pub(super) fn is_available() -> bool {
 }
 
 impl SystemdUnit {
-    pub(super) fn of(state: &StateDir) -> Self {
+    pub(super) fn new(state: &StateDir) -> Self {
         let name = format!("{}.service", state.instance().replace("kuma-dp-", "kuma-dp@"));
         let directory = Path::new(DIRECTORY);
         Self { copy: directory.join(&name), drop_ins: directory.join(format!("{name}.d")), name }

@@ -25,7 +25,7 @@ pub(crate) struct Config {
 impl Default for Config {
     /// Before the control plane says anything: Envoy alone, its basic metrics.
     fn default() -> Self {
-        Self::of(Metrics::default())
+        Self::from_metrics(Metrics::default())
     }
 }
 
@@ -82,14 +82,14 @@ impl Config {
         self.exports.clone()
     }
 
-    fn of(metrics: Metrics) -> Self {
+    fn from_metrics(metrics: Metrics) -> Self {
         let sidecar = metrics.sidecar.unwrap_or_default();
         let exports = metrics.backends.into_iter().flatten().filter_map(|backend| backend.open_telemetry);
         let exports = exports
             .map(|export| (export.endpoint, export.refresh_interval.map_or(REFRESH_INTERVAL, GoDuration::to_std)));
         Self {
             applications: metrics.applications.unwrap_or_default(),
-            selection: Selection::of(&sidecar),
+            selection: Selection::from_sidecar(&sidecar),
             include_unused: sidecar.include_unused,
             extra_labels: metrics.extra_labels.unwrap_or_default(),
             exports: exports.collect(),
@@ -98,7 +98,7 @@ impl Config {
 
     pub(super) fn parse(body: &[u8]) -> Result<Self> {
         let document: Document = serde_json::from_slice(body).context("the configuration of metrics")?;
-        Ok(Self::of(document.observability.metrics))
+        Ok(Self::from_metrics(document.observability.metrics))
     }
 }
 

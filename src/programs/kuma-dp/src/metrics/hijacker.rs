@@ -33,7 +33,7 @@ async fn answer(State((scraper, scrapes)): State<(Arc<Scraper>, SharedScrapes)>,
     let body = if uri.path().starts_with(MESH_METRIC) {
         Body::from_stream(scrapes.get(async move { scraper.metrics().await }).await)
     } else {
-        scraper.of_proxy(uri.query().unwrap_or_default()).await.into()
+        scraper.scrape_proxy(uri.query().unwrap_or_default()).await.into()
     };
     let headers = HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE))]);
     (headers, body)

@@ -36,7 +36,7 @@ fn selected(dir: &Path, case: &str) -> Result<(), String> {
     let policy: Value = serde_saphyr::from_str(&read(&dir.join(format!("{case}.yaml")))).map_err(|e| e.to_string())?;
     let spec = policy.get("spec").unwrap_or(&policy);
     let sidecar = serde_json::from_value(spec["default"]["sidecar"].clone()).map_err(|e| e.to_string())?;
-    compare(&write(&Selection::of(&sidecar).apply(families)), &read(&dir.join(format!("{case}.golden"))))
+    compare(&write(&Selection::from_sidecar(&sidecar).apply(families)), &read(&dir.join(format!("{case}.golden"))))
 }
 
 /// The cases of a directory that have a file with this ending beside their input.

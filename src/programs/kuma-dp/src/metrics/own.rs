@@ -41,7 +41,7 @@ impl OwnMetrics {
 #[cfg(test)]
 impl OwnMetrics {
     /// Counts what this thread does, until the guard is dropped.
-    pub(crate) fn of_this_thread() -> (Self, impl Drop) {
+    pub(crate) fn for_this_thread() -> (Self, impl Drop) {
         let recorder: &'static _ = Box::leak(Box::new(MetricRegistry::new(MetricSource::Agent)));
         (Self(recorder.clone()), metrics::set_default_local_recorder(recorder))
     }

@@ -110,11 +110,11 @@ pub(super) struct Selection {
 impl Selection {
     /// The selection of a MeshMetric. A regular expression that cannot be read matches nothing; the
     /// control plane has refused it.
-    pub(super) fn of(sidecar: &Sidecar) -> Self {
+    pub(super) fn from_sidecar(sidecar: &Sidecar) -> Self {
         let profiles = sidecar.profiles.clone().unwrap_or_default();
         let named = profiles.append_profiles.unwrap_or_default();
         let matchers = |selectors: Option<Vec<Selector>>| {
-            selectors.unwrap_or_default().into_iter().filter_map(Matcher::of).collect::<Vec<_>>()
+            selectors.unwrap_or_default().into_iter().filter_map(Matcher::from_selector).collect::<Vec<_>>()
         };
         Self {
             profile: named.iter().map(|named| named.name).max().unwrap_or(Profile::Basic),
@@ -167,7 +167,7 @@ enum Matcher {
 }
 
 impl Matcher {
-    fn of(selector: Selector) -> Option<Self> {
+    fn from_selector(selector: Selector) -> Option<Self> {
         Some(match selector.kind {
             SelectorKind::Prefix => Self::Prefix(selector.text),
             SelectorKind::Regex => Self::Regex(metric_name_pattern(&selector.text).ok()?),

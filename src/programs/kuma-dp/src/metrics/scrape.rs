@@ -88,7 +88,7 @@ impl Scraper {
         let envoy = async {
             let unused = if config.include_unused { "" } else { "&usedonly=" };
             let path = format!("/stats?format=prometheus&text_readouts={unused}");
-            config.selection.apply(told("Envoy", self.of_envoy(&path).await))
+            config.selection.apply(told("Envoy", self.scrape_envoy(&path).await))
         };
         // All are asked at once: one that is slow must not use up the time of the others.
         let asked: Vec<_> = config.applications.iter().map(|application| self.ask(self.url(application))).collect();
@@ -107,15 +107,15 @@ impl Scraper {
     }
 
     /// Envoy's metrics as it tells them, with the clones of clusters joined.
-    pub(super) async fn of_proxy(&self, query: &str) -> String {
+    pub(super) async fn scrape_proxy(&self, query: &str) -> String {
         let given = if query.is_empty() { String::new() } else { format!("{query}&") };
         let path = format!("/stats?{given}format=prometheus&text_readouts=");
-        let mut families = told("Envoy", self.of_envoy(&path).await);
+        let mut families = told("Envoy", self.scrape_envoy(&path).await);
         clusters::merge(&mut families);
         exposition::write(&families)
     }
 
-    async fn of_envoy(&self, path: &str) -> Result<Vec<Family>> {
+    async fn scrape_envoy(&self, path: &str) -> Result<Vec<Family>> {
         let Some(envoy) = &self.envoy else { return Ok(Vec::new()) };
         let answer = tokio::time::timeout(TARGET_TIMEOUT, envoy.get(path)).await??;
         let mut families = families(answer, Limits::NONE).await?;

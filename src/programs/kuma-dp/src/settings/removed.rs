@@ -18,7 +18,7 @@ pub(super) const REMOVED: Successors = Successors(&[
 /// Adds the successor to the error about a removed flag.
 pub(crate) fn with_successor(mut error: clap::Error) -> clap::Error {
     if error.kind() == ErrorKind::UnknownArgument
-        && let Some(advice) = error.get(ContextKind::InvalidArg).and_then(|flag| REMOVED.of(&flag.to_string()))
+        && let Some(advice) = error.get(ContextKind::InvalidArg).and_then(|flag| REMOVED.find(&flag.to_string()))
     {
         error.remove(ContextKind::SuggestedArg);
         let tip = format!("removed in Kuma 3.0: {advice}");

@@ -1,4 +1,4 @@
-//! What settings must satisfy; all faults of one start in one message, in Kuma's words.
+//! What settings must satisfy; all violations of one start in one message, in Kuma's words.
 
 use anyhow::{Result, bail};
 
@@ -8,17 +8,17 @@ impl Settings {
     /// Checks the settings.
     ///
     /// # Errors
-    /// Every fault, joined by `; `.
+    /// Every violation, joined by `; `.
     pub(crate) fn validate(&self) -> Result<()> {
         if let removed @ ("ingress" | "egress") = self.dataplane.proxy_type.as_str() {
             bail!("invalid proxy type {removed:?}{}", model::input::kind_hint(&format!("zone-{removed}")));
         }
-        let mut faults = Vec::new();
+        let mut violations = Vec::new();
         let mut group = |name: &str, found: Vec<String>| {
-            faults.extend(found.into_iter().map(|fault| format!(".{name} is not valid: {fault}")));
+            violations.extend(found.into_iter().map(|violation| format!(".{name} is not valid: {violation}")));
         };
-        group("ControlPlane", self.control_plane_faults());
-        group("Dataplane", self.dataplane_faults());
+        group("ControlPlane", self.validate_control_plane());
+        group("Dataplane", self.validate_dataplane());
         let mut runtime = Vec::new();
         if self.dataplane_runtime.binary_path.is_empty() {
             runtime.push(".BinaryPath must be non-empty".to_owned());
@@ -29,8 +29,8 @@ impl Settings {
             dns.push(".ProxyPort has to be in (0, 65535] range".to_owned());
         }
         group("DNS", dns);
-        if !faults.is_empty() {
-            bail!("configuration validation failed: {}", faults.join("; "));
+        if !violations.is_empty() {
+            bail!("configuration validation failed: {}", violations.join("; "));
         }
         let proxy_type = &self.dataplane.proxy_type;
         if proxy_type != "dataplane" {
@@ -39,41 +39,41 @@ impl Settings {
         Ok(())
     }
 
-    fn control_plane_faults(&self) -> Vec<String> {
-        let mut faults = Vec::new();
+    fn validate_control_plane(&self) -> Vec<String> {
+        let mut violations = Vec::new();
         if self.control_plane.url.split(',').any(|url| reqwest::Url::parse(url).is_err()) {
-            faults.push(format!(
+            violations.push(format!(
                 ".Url is not valid: expected an absolute URL as https://localhost:5678, got {:?}",
                 self.control_plane.url
             ));
         }
         if self.control_plane.retry_backoff.is_zero() {
-            faults.push(".Retry is not valid: .Backoff must be a positive duration".to_owned());
+            violations.push(".Retry is not valid: .Backoff must be a positive duration".to_owned());
         }
-        faults
+        violations
     }
 
-    fn dataplane_faults(&self) -> Vec<String> {
+    fn validate_dataplane(&self) -> Vec<String> {
         let dataplane = &self.dataplane;
-        let mut faults = Vec::new();
+        let mut violations = Vec::new();
         if !self.has_resource() {
             if dataplane.proxy_type != "dataplane" {
-                faults.push(format!(".ProxyType {:?} is not supported", dataplane.proxy_type));
+                violations.push(format!(".ProxyType {:?} is not supported", dataplane.proxy_type));
             }
             if dataplane.mesh.is_empty() {
-                faults.push(".Mesh must be non-empty".to_owned());
+                violations.push(".Mesh must be non-empty".to_owned());
             }
             if dataplane.name.is_empty() {
-                faults.push(".Name must be non-empty".to_owned());
+                violations.push(".Name must be non-empty".to_owned());
             }
         }
         if dataplane.drain_time.is_zero() {
-            faults.push(".DrainTime must be positive".to_owned());
+            violations.push(".DrainTime must be positive".to_owned());
         }
         if !is_port(dataplane.readiness_port) {
-            faults.push(".ReadinessPort has to be in (0, 65535] range".to_owned());
+            violations.push(".ReadinessPort has to be in (0, 65535] range".to_owned());
         }
-        faults
+        violations
     }
 }
 

@@ -59,7 +59,8 @@ impl EventReader {
             }
             let chunk = timeout(SILENCE_TIMEOUT, self.response.chunk()).await.ok();
             let chunk = chunk.context("the control plane does not answer")?;
-            let chunk = chunk.map_err(|error| anyhow!("the connection was lost ({})", ConnectFailure::of(&error)))?;
+            let chunk =
+                chunk.map_err(|error| anyhow!("the connection was lost ({})", ConnectFailure::from_error(&error)))?;
             self.unread.extend(chunk.context("the connection was closed")?);
         }
     }

@@ -35,7 +35,7 @@ struct Group {
 }
 
 pub(crate) async fn run(flags: &Flags, end: End) -> Result<Value> {
-    let mut group = Group::of_three().await?;
+    let mut group = Group::start_three().await?;
     let mut samples = Vec::new();
     for n in 0..flags.times {
         let leader = group.replicas.leader().await?;
@@ -64,9 +64,9 @@ pub(crate) async fn run(flags: &Flags, end: End) -> Result<Value> {
 }
 
 impl Group {
-    async fn of_three() -> Result<Self> {
+    async fn start_three() -> Result<Self> {
         let sandbox = Sandbox::new().await?;
-        let replicas = Replicas::of_three(&sandbox, &[]).await?;
+        let replicas = Replicas::start_three(&sandbox, &[]).await?;
         let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build()?;
         Ok(Self { _sandbox: sandbox, replicas, http })
     }

@@ -28,7 +28,7 @@ const SNAPSHOT_AFTER: u64 = 300;
 
 pub(crate) async fn run(flags: &Flags) -> Result<Value> {
     let adapt = |settings| raft::RaftSettings { snapshot_after_entries: SNAPSHOT_AFTER, entries_kept: 50, ..settings };
-    let mut group = Group::of(3, &flags.disk, adapt).await?;
+    let mut group = Group::with_replicas(3, &flags.disk, adapt).await?;
     let leader = group.leader().await?.clone();
     for chunk in 0..flags.resources / 100 {
         let fill = (0..100).map(|n| write(chunk * 100 + n, n)).collect::<Result<Vec<_>>>()?;

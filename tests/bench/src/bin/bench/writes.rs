@@ -25,7 +25,7 @@ pub(crate) struct Flags {
 }
 
 pub(crate) async fn run(flags: &Flags) -> Result<Value> {
-    let group = Group::of(3, &flags.disk, |settings| settings).await?;
+    let group = Group::with_replicas(3, &flags.disk, |settings| settings).await?;
     let leader = group.leader().await?.clone();
     let before = fsyncs(group.dir.path())?;
     let one = measure(&leader, 1, flags.seconds).await?;

@@ -59,7 +59,7 @@ async fn measure(program: Option<&Path>, mesh: Mesh, workers: usize) -> Result<F
     target.store_dataplanes().await?;
     target.until_idle(|| 0).await?;
     let mut agent = start_agent(&target, workers).await?;
-    let usage = Usage::of(child_of(agent.id().context("kuma-dp has ended")?)?)?;
+    let usage = Usage::read(child_of(agent.id().context("kuma-dp has ended")?)?)?;
     let socket = target.sandbox.dir().join(NAME).join("kuma-envoy-admin.sock");
     let admin = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).unix_socket(socket).build()?;
     let get = async |path: &str| admin.get(format!("http://localhost/{path}")).send().await?.json::<Value>().await;

@@ -30,7 +30,7 @@ pub(crate) struct Target {
 impl Target {
     /// Starts `program`, or else the `kuma-cp` beside this program.
     pub(crate) async fn start(program: Option<&Path>, mesh: Mesh) -> Result<Self> {
-        let sandbox = Sandbox::of_control_planes()?;
+        let sandbox = Sandbox::for_control_planes()?;
         let program = program.map_or_else(|| sandbox.bin("kuma-cp"), Path::to_owned);
         let mut control_plane =
             ControlPlaneProcess::launch_kuma(&sandbox, &program, "kuma-cp", ControlPlaneSettings::default())?;
@@ -38,7 +38,7 @@ impl Target {
         control_plane.until(&format!("/meshes/{MESH}"), TIMEOUT, |_| true).await?;
         let pid = control_plane.process().id().context("the control plane has ended")?;
         let target = Self { control_plane, program, pid, mesh, sandbox };
-        target.apply_all(policies::of(mesh, sandbox::free_port()?)).await?;
+        target.apply_all(policies::generate(mesh, sandbox::free_port()?)).await?;
         target.control_plane.until(&format!("/meshes/{MESH}/meshtrusts"), TIMEOUT, |list| list["total"] == 1).await?;
         Ok(target)
     }
@@ -58,7 +58,7 @@ impl Target {
     }
 
     pub(crate) fn usage(&self) -> Result<Usage> {
-        Usage::of(self.pid).context("the control plane")
+        Usage::read(self.pid).context("the control plane")
     }
 
     /// Waits until the control plane is idle and the counter `activity` stands still. Returns the usage at that time.

@@ -24,7 +24,7 @@ pub(crate) struct Usage {
 
 impl Usage {
     /// Reads the current usage of a process.
-    pub(crate) fn of(pid: u32) -> Result<Self> {
+    pub(crate) fn read(pid: u32) -> Result<Self> {
         let status = read_to_string(format!("/proc/{pid}/status")).context("the process has ended")?;
         let mib = |field| {
             let kib = status.split_once(field).and_then(|(_, rest)| first_number(rest));

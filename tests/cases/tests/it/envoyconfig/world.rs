@@ -49,9 +49,10 @@ impl World {
         world.put(mesh).await?;
         for generator in model::defaults::hostname_generators(&world.settings().site) {
             let key = Key::global(registry::HOSTNAME_GENERATOR, generator.name);
-            world
-                .store
-                .commit_at(&Txn::new().put(key, generator.labels, Spec::of(generator.spec)?), Timestamp::now())?;
+            world.store.commit_at(
+                &Txn::new().put(key, generator.labels, Spec::from_typed(generator.spec)?),
+                Timestamp::now(),
+            )?;
         }
         world.put(identity(fleet.identity)).await?;
         let domain = format!("spiffe://{}.{ZONE}.mesh.local", fleet.mesh);
@@ -169,7 +170,7 @@ impl World {
         let mut reconcile_state = ReconcileState::default();
         for _ in 0..10 {
             let (state, mut work_set) = (self.store.snapshot(), WorkSet::default());
-            let index = Index::of(&state, &settings, &mut work_set);
+            let index = Index::from_state(&state, &settings, &mut work_set);
             let mut pass = Pass::new(state, index, work_set, Timestamp::now());
             reconcile_all(&mut pass, false, &settings, &mut reconcile_state);
             let term = self.store.leadership().borrow().term;

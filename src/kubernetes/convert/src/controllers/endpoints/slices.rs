@@ -50,7 +50,7 @@ impl<'a> Listed<'a> {
                 match target.map_or_else(|| by_address.get(&**address), |target| pods.get(&*target.name)) {
                     Some(pod) if pod.status.has_address(address) => {
                         let own = listed.by_pod.entry(&pod.metadata.name).or_default();
-                        own.extend(entries(service, pod, endpoint, &ports, excluded.of(pod)));
+                        own.extend(entries(service, pod, endpoint, &ports, excluded.for_pod(pod)));
                     }
                     None if target.is_none() => listed.foreign.push(endpoint),
                     // The watch of Pods is ahead or behind.

@@ -37,7 +37,7 @@ pub(super) enum RouteRole {
 }
 
 impl RouteRole {
-    pub(super) fn of(parent: &ParentObject, route_namespace: &str) -> Self {
+    pub(super) fn for_parent(parent: &ParentObject, route_namespace: &str) -> Self {
         if parent.namespace.as_deref().is_none_or(|own| own == route_namespace) {
             Self::Producer
         } else {
@@ -117,10 +117,10 @@ impl<'a> RouteFacts<'a> {
         let namespace = backend.namespace.as_deref().unwrap_or(route_namespace);
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
-        let nothing = |fault| (no_backend(route), Some(fault));
+        let nothing = |error| (no_backend(route), Some(error));
         if !matches!((group, kind), ("", "Service") | (KUMA_GROUP, "MeshService")) {
-            let fault = ReferenceError::new("InvalidKind", "backend reference must be Service or MeshService");
-            return nothing(fault);
+            let error = ReferenceError::new("InvalidKind", "backend reference must be Service or MeshService");
+            return nothing(error);
         }
         let name = format!("{namespace}/{}", backend.name);
         // A producer would call the backend with the identities of its clients. A consumer uses only its own.
@@ -150,10 +150,10 @@ impl<'a> RouteFacts<'a> {
             (service.display_name(), service.spec.port_by_number(port.into()).map(|found| found.section_name()))
         };
         let port = backend.port.unwrap_or_default();
-        let fault = section
+        let error = section
             .is_none()
             .then(|| ReferenceError::new("BackendNotFound", format!("{kind} {name:?} does not have a port {port}")));
-        (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), fault)
+        (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), error)
     }
 
     fn is_granted(&self, from: &HttpRouteView, namespace: &str, group: &str, kind: &str, name: &str) -> bool {

@@ -78,7 +78,7 @@ pub fn http_route(
     let (mut translations, mut statuses) = (BTreeMap::new(), Vec::new());
     for parent in &route.spec.parent_refs {
         let Some(attachment) = attach(parent, namespace, facts) else { continue };
-        let role = RouteRole::of(parent, namespace);
+        let role = RouteRole::for_parent(parent, namespace);
         let translation = &*translations.entry(role).or_insert_with(|| translate(route, facts, role));
         let mut status = ParentStatus {
             parent: parent.clone(),

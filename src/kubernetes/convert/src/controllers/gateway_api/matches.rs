@@ -8,7 +8,7 @@ use super::fields::{lower_name, object, objects_mut, without};
 const ANY: &str = "[^/]+";
 
 /// A match of an HTTPRoute.
-pub(super) fn of_http(own: &Value) -> Value {
+pub(super) fn convert_http(own: &Value) -> Value {
     let mut found = object(own);
     let kind = own["path"]["type"].as_str().unwrap_or("PathPrefix");
     let mut path = own["path"]["value"].as_str().unwrap_or("/");
@@ -29,7 +29,7 @@ pub(super) fn of_http(own: &Value) -> Value {
 }
 
 /// A match of a GRPCRoute. A gRPC call is an HTTP request for `/service/method`.
-pub(super) fn of_grpc(grpc: &Value) -> Value {
+pub(super) fn convert_grpc(grpc: &Value) -> Value {
     let part = |field: &str| grpc["method"][field].as_str().filter(|text| !text.is_empty());
     let (kind, path) = match (part("type").unwrap_or("Exact"), part("service"), part("method")) {
         // The prefix `/` would rank above the expressions below and hide them. The shortest expression ranks last.
@@ -48,7 +48,7 @@ pub(super) fn of_grpc(grpc: &Value) -> Value {
     http["path"] = without(&grpc["method"], &["service", "method"]);
     http["path"]["type"] = kind.into();
     http["path"]["value"] = path.into();
-    of_http(&http)
+    convert_http(&http)
 }
 
 /// In the middle of a path, anchors would never match.

@@ -30,14 +30,14 @@ impl Attachment<'_> {
 
     /// The ports on which the route has an effect, with their protocols; or why there is none.
     pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, String> {
-        let (mut found, mut fault) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
+        let (mut found, mut error) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
         for (number, _) in &self.ports {
             match facts.protocol(self.namespace, self.name, Some(*number)) {
                 Ok(protocol) => found.extend(protocol.is_http().then_some((*number, protocol))),
-                Err(missing) => fault = missing,
+                Err(missing) => error = missing,
             }
         }
-        if found.is_empty() { Err(fault.message) } else { Ok(found) }
+        if found.is_empty() { Err(error.message) } else { Ok(found) }
     }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn attach<'a>(
     if !parent.other.is_empty() {
         return Some(Err(ReferenceError::unsupported(unsupported("parentRef", &parent.other).to_string())));
     }
-    let role = RouteRole::of(parent, route_namespace);
+    let role = RouteRole::for_parent(parent, route_namespace);
     let infix = if kind == "Service" { "" } else { "meshservice-" };
     let id = format!("{infix}{}.{namespace}", parent.name);
     Some(Ok(Attachment { id, namespace, name: &parent.name, display_name, role, ports }))

@@ -23,7 +23,7 @@ pub(super) struct Translation {
     pub(super) has_missing_filter: bool,
     /// Whether the type of a filter is not supported. The specification then forbids `Accepted`.
     pub(super) has_unknown_filter: bool,
-    /// The first fault of a reference.
+    /// The first error of a reference.
     pub(super) unresolved: Option<ReferenceError>,
     /// The first backend with a TCP port. It cannot serve a parent that uses HTTP/1.
     pub(super) tcp_backend: Option<ReferenceError>,
@@ -82,8 +82,8 @@ impl Translator<'_> {
         let mut valid = Vec::new();
         for (index, own) in own.iter().enumerate() {
             let found = match self.route.kind {
-                GatewayRouteKind::Http => matches::of_http(own),
-                GatewayRouteKind::Grpc => matches::of_grpc(own),
+                GatewayRouteKind::Http => matches::convert_http(own),
+                GatewayRouteKind::Grpc => matches::convert_grpc(own),
             };
             let violations = validate(&json!({"matches": [found], "default": {}}), "matches[0]");
             valid.extend(violations.is_empty().then_some(found));
@@ -147,7 +147,7 @@ impl Translator<'_> {
                 "cors" => (without(&filter, &["type"]), "default"),
                 _ => (json!({"filters": [filter]}), "filters[0]"),
             };
-            let rule = json!({"matches": [matches::of_http(&Value::Null)], "default": conf});
+            let rule = json!({"matches": [matches::convert_http(&Value::Null)], "default": conf});
             self.violations.nest(&path, validate(&rule, part));
             // The MeshHTTPRoute may be in the system namespace, but its author has only the rights of a producer.
             if self.role == RouteRole::Producer {
@@ -190,18 +190,18 @@ impl Translator<'_> {
     /// The reference to a backend, and whether it exists and may be used.
     fn backend(&mut self, own: &BackendObject, path: &str) -> (Value, bool) {
         self.violations.append(unsupported(path, &own.other));
-        let (reference, fault) = self.facts.resolve(self.route, self.role, own);
-        let exists = fault.is_none();
-        let at_path = |fault: ReferenceError| ReferenceError::new(fault.reason, format!("{path}: {}", fault.message));
+        let (reference, error) = self.facts.resolve(self.route, self.role, own);
+        let exists = error.is_none();
+        let at_path = |error: ReferenceError| ReferenceError::new(error.reason, format!("{path}: {}", error.message));
         let namespace = own.namespace.as_deref().unwrap_or(&self.route.metadata.namespace);
-        let protocol = fault.map_or_else(|| self.facts.protocol(namespace, &own.name, own.port.map(u32::from)), Err);
+        let protocol = error.map_or_else(|| self.facts.protocol(namespace, &own.name, own.port.map(u32::from)), Err);
         match protocol {
             Ok(protocol) if protocol.is_http() => {}
             Ok(_) => {
                 self.result.tcp_backend.get_or_insert(at_path(ReferenceError::not_http(namespace, &own.name)));
             }
-            Err(fault) => {
-                self.result.unresolved.get_or_insert(at_path(fault));
+            Err(error) => {
+                self.result.unresolved.get_or_insert(at_path(error));
             }
         }
         (reference, exists)

@@ -34,8 +34,8 @@ impl RouteReport {
     /// The first reason why the route, or a part of it, is not in effect.
     pub fn error(&self) -> Option<&str> {
         self.0.iter().find_map(|status| {
-            let fault = status.refusal.as_ref().or(status.unresolved.as_ref());
-            fault.map(|fault| fault.message.as_str()).or(status.dropped.as_deref())
+            let error = status.refusal.as_ref().or(status.unresolved.as_ref());
+            error.map(|error| error.message.as_str()).or(status.dropped.as_deref())
         })
     }
 
@@ -70,8 +70,8 @@ impl ParentStatus {
             json!({"type": kind, "status": status, "reason": reason, "message": shortened(message.to_owned()),
                 "observedGeneration": route.metadata.generation, "lastTransitionTime": since.unwrap_or(now)})
         };
-        let true_unless = |kind: &str, fault: Option<&ReferenceError>, message: &str| match fault {
-            Some(fault) => condition(kind, "False", fault.reason, &fault.message),
+        let true_unless = |kind: &str, error: Option<&ReferenceError>, message: &str| match error {
+            Some(error) => condition(kind, "False", error.reason, &error.message),
             None => condition(kind, "True", kind, message),
         };
         let mut conditions = vec![

@@ -63,8 +63,8 @@ fn outcome(route: &Value) -> Converted {
         let codec = route.kind.codec;
         let spec = codec.admit(route.spec.clone()).unwrap_or_else(|error| panic!("{error}: {}", route.spec));
         let document = Document { mesh: "default", name: &route.name, labels: &Labels::new(), spec: &spec };
-        let faults = (codec.validate)(&document);
-        assert!(faults.is_empty(), "{faults}: {}", route.spec);
+        let violations = (codec.validate)(&document);
+        assert!(violations.is_empty(), "{violations}: {}", route.spec);
         assert_eq!(route.kind, registry::MESH_HTTP_ROUTE);
     }
     Converted { parents: outcome.report.parents(&route, NOW).unwrap_or_default(), routes: outcome.routes }

@@ -93,7 +93,7 @@ pub fn service_refusals(
     calls: &[OutsideCall<'_>],
     facts: &RefusalFacts<'_>,
 ) -> Vec<RefusedCallers> {
-    let of_pod = PodPorts::of(facts.pod);
+    let of_pod = PodPorts::new(facts.pod);
     let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX);
     let targets: Vec<_> = tcp.filter_map(|port| Some((port, of_pod.find(port)?.number))).collect();
     let all: BTreeSet<_> = targets.iter().map(|(_, target)| *target).collect();

@@ -49,7 +49,7 @@ pub fn service_warnings(service: &ServiceView, facts: &ServiceWarningFacts<'_>) 
 
 /// The ports of a Service that lead to an inbound, each with the port of that.
 fn proxied_ports<'a>(service: &'a ServiceView, facts: &ServiceWarningFacts<'_>) -> Vec<(&'a ServicePortView, u16)> {
-    let Some(of_pod) = facts.pod.map(PodPorts::of) else { return Vec::new() };
+    let Some(of_pod) = facts.pod.map(PodPorts::new) else { return Vec::new() };
     let tcp = service.spec.ports.iter().filter(|port| port.is_tcp()).take(PORTS_MAX);
     let found = tcp.filter_map(|port| Some((port, of_pod.find(port)?.number)));
     found.filter(|(_, target)| facts.inbound_ports.contains(&u32::from(*target))).collect()
@@ -132,7 +132,7 @@ fn ignored_annotation(service: &ServiceView) -> Option<String> {
 fn conflicting_protocols(service: &ServiceView, facts: &ServiceWarningFacts<'_>) -> Option<String> {
     let protocols = |service: &ServiceView| -> Vec<(u16, Protocol)> {
         let ports = proxied_ports(service, facts).into_iter().filter(|(port, _)| declared(service, port).count() > 0);
-        ports.map(|(port, target)| (target, protocol_of(service, port).of_service())).collect()
+        ports.map(|(port, target)| (target, protocol_of(service, port).to_service_protocol())).collect()
     };
     let on_the_wire = |protocol| if protocol == Protocol::Grpc { Protocol::Http2 } else { protocol };
     let (own, pod) = (BTreeMap::from_iter(protocols(service)), facts.pod?);

@@ -58,7 +58,7 @@ fn injected(spec: &Value, container: &Value) -> Value {
 }
 
 /// A field of the init container and of the sidecar.
-fn of_injected(pod: &Value, pointer: &str) -> [Value; 2] {
+fn read_injected(pod: &Value, pointer: &str) -> [Value; 2] {
     [0, 1].map(|i| pod["spec"]["initContainers"][i].pointer(pointer).cloned().unwrap_or_default())
 }
 
@@ -118,15 +118,15 @@ fn pod_security_needs_the_cni_plugin_and_a_user_namespace_the_init_container() {
 fn injected_containers_do_not_depend_on_the_user_and_the_token_of_the_pod() {
     let spec = json!({"securityContext": {"runAsNonRoot": true}, "automountServiceAccountToken": false});
     let pod = injected(&spec, &json!({}));
-    assert_eq!(of_injected(&pod, "/securityContext/runAsNonRoot")[0], false);
-    assert_eq!(of_injected(&pod, "/volumeMounts/2/name"), [Value::Null, json!("kuma-sidecar-token")]);
+    assert_eq!(read_injected(&pod, "/securityContext/runAsNonRoot")[0], false);
+    assert_eq!(read_injected(&pod, "/volumeMounts/2/name"), [Value::Null, json!("kuma-sidecar-token")]);
     assert_eq!(pod["spec"]["volumes"][3]["projected"]["sources"][0]["serviceAccountToken"]["path"], "token");
     assert_eq!(pod["spec"]["containers"], json!([{"name": "app"}]));
 }
 
 #[test]
 fn a_sidecar_that_sees_the_processes_of_its_node_signals_none() {
-    let hook = |spec| of_injected(&injected(&spec, &json!({})), "/lifecycle/preStop")[1].is_object();
+    let hook = |spec| read_injected(&injected(&spec, &json!({})), "/lifecycle/preStop")[1].is_object();
     assert_eq!([json!({"hostPID": true}), json!({"shareProcessNamespace": true})].map(hook), [false, true]);
 }
 
@@ -140,11 +140,11 @@ fn the_sidecar_leaves_the_declared_ports_to_the_application() {
         json!({"httpGet": {"path": "/tcp/9001", "port": 15101}})
     );
     assert_eq!(annotations["kuma.io/envoy-admin-port"], "15102");
-    assert_eq!(of_injected(&pod, "/readinessProbe/httpGet/port")[1], 15103);
+    assert_eq!(read_injected(&pod, "/readinessProbe/httpGet/port")[1], 15103);
     let redirect = &model::yaml::read(annotations[TRANSPARENT_PROXY_CONFIG].as_str().unwrap()).unwrap()["redirect"];
     assert_eq!(["inbound", "outbound", "dns"].map(|name| redirect[name]["port"].clone()), [15104, 15105, 15106]);
     assert_eq!(redirect["inbound"]["excludePorts"], json!([15101, 15103]));
-    let [_, variables] = of_injected(&pod, "/env");
+    let [_, variables] = read_injected(&pod, "/env");
     for (name, port) in [("KUMA_READINESS_PORT", "15103"), ("KUMA_DNS_PROXY_PORT", "15106")] {
         assert!(variables.as_array().unwrap().contains(&json!({"name": name, "value": port})), "{name}");
     }
@@ -171,13 +171,13 @@ fn resources_fit_the_quotas_and_limit_ranges() {
     ] {
         let namespace = Namespace { rules: ResourceConstraints::new(&quotas, &ranges), ..Namespace::default() };
         let pod = namespace.inject(&pod(&json!({}), &json!({"resources": {"limits": {"cpu": of_app}}})));
-        let [init, sidecar] = of_injected(&pod, "/resources");
+        let [init, sidecar] = read_injected(&pod, "/resources");
         let amounts = ["/requests/cpu", "/limits/cpu", "/requests/memory", "/limits/memory"];
         assert_eq!(amounts.map(|at| sidecar.pointer(at).and_then(Value::as_str).unwrap_or("-")).join(" "), expected);
         assert_eq!(init["limits"]["cpu"].is_null(), sidecar["limits"]["cpu"].is_null());
     }
     let shared = injected(&json!({"resources": {"limits": {"cpu": "1"}}}), &json!({}));
-    assert_eq!(of_injected(&shared, "/resources"), [json!({}), json!({})]);
+    assert_eq!(read_injected(&shared, "/resources"), [json!({}), json!({})]);
 }
 
 #[test]

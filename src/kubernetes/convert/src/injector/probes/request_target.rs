@@ -9,7 +9,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b',').remove(b'/').remove(b':').remove(b';').remove(b'=').remove(b'@');
 
 /// The path and query that the kubelet sends. It sends the result unchanged, also behind a prefix.
-pub(super) fn of(text: &str) -> String {
+pub(super) fn normalize(text: &str) -> String {
     let target = parse(text).unwrap_or_else(|| percent_encode(text.as_bytes(), ESCAPED).to_string());
     if target.starts_with('/') { target } else { format!("/{target}") }
 }
@@ -56,8 +56,8 @@ mod tests {
             ("http://localhost:8080/health", "/health"),
             ("/a\tb\n", "/a%09b%0A"),
         ] {
-            assert_eq!(of(path), sent, "{path}");
-            assert_eq!(of(&format!("/80{sent}")), format!("/80{sent}"));
+            assert_eq!(normalize(path), sent, "{path}");
+            assert_eq!(normalize(&format!("/80{sent}")), format!("/80{sent}"));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use api_types::{Caveat, ExplainedBackend, ExplainedRoute, ExplainedService, RequestExplanation, ScopeDecision};
 use model::registry::MESH_PASSTHROUGH;
 use serde_json::Value;
 use xds::ResourceType;
@@ -15,11 +16,8 @@ use crate::explain::endpoints::client_tls;
 use crate::explain::generated::{Configured, host_port, is_http, terminal_filter};
 use crate::explain::matching::SampleRequest;
 use crate::explain::names::ExplainError;
-use crate::explain::report::RequestVerdict::{Allowed, Denied, Unknown};
-use crate::explain::report::{
-    Caveat, EndpointGroup, ExplainedBackend, ExplainedRoute, ExplainedService, RequestExplanation, ScopeDecision,
-};
-use crate::explain::server::{ArrivingCall, ClientTls, Instance, ServerSide};
+use api_types::RequestVerdict::{Allowed, Denied, Unknown};
+use crate::explain::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group};
 use crate::explain::values;
 use crate::json::text;
 
@@ -96,8 +94,12 @@ impl Call<'_> {
             tls = client_tls(self.proxy, &cluster).map(|tls| ClientTls { accepted_ids, ..tls });
         } else {
             "the passthrough forwards it, without mTLS".clone_into(&mut route.message);
-            route.values =
-                self.proxy.rules(MESH_PASSTHROUGH).proxy.map(|conf| values::of_proxy(&conf)).unwrap_or_default();
+            route.values = self
+                .proxy
+                .rules(MESH_PASSTHROUGH)
+                .proxy
+                .map(|conf| values::collect_for_proxy(&conf))
+                .unwrap_or_default();
         }
         if cluster.is_null() {
             return Ok(self.refused(ExplainedRoute { status: action["directResponse"]["status"].as_u64(), ..route }));
@@ -189,7 +191,7 @@ impl Call<'_> {
             };
         }
         side.add(
-            EndpointGroup::new(facts.view, result.0, result.1),
+            empty_group(facts.view, result.0, result.1),
             self.address.to_owned(),
             owner.map(|it| it.name().to_string()),
         );

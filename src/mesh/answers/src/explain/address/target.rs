@@ -9,8 +9,7 @@ use xds::view::{Destination, Details, Port};
 
 use super::chains::ClientProtocol;
 use crate::explain::generated::{Configured, host_port};
-use crate::explain::names::{ExplainError, ambiguous, cluster_names, find_service};
-use crate::explain::report::ExplainedService;
+use crate::explain::names::{ExplainError, ambiguous, cluster_names, find_service, describe_port};
 
 /// What a request is sent to.
 pub(in crate::explain) enum Target<'a> {
@@ -81,7 +80,9 @@ impl<'a> Target<'a> {
     fn service(proxy: &Configured<'a>, name: &str) -> Result<Self, ExplainError> {
         match find_service(proxy.facts.view, proxy.entry, name)? {
             (service, [port]) => Ok(Self::Service(service, port)),
-            (service, ports) => Err(ambiguous(name, ports.iter().map(|port| ExplainedService::of(service, port).name))),
+            (service, ports) => {
+                Err(ambiguous(name, ports.iter().map(|port| describe_port(service, port).name)))
+            }
         }
     }
 }
@@ -103,12 +104,12 @@ fn services_at<'a>(proxy: &Configured<'a>, ip: Option<IpAddr>) -> impl Iterator<
 
 /// The address for the name of a headless Service, or for `POD.SERVICE`.
 fn pod_address(proxy: &Configured<'_>, host: &str) -> Result<Option<IpAddr>, ExplainError> {
-    let (view, own) = (proxy.facts.view, Kri::of(&proxy.entry.resource).namespace);
+    let (view, own) = (proxy.facts.view, Kri::from_resource(&proxy.entry.resource).namespace);
     let pods = view.destinations().filter(|it| is_headless(it)).filter_map(|service| {
         let Details::Service { selector, .. } = &service.details else { return None };
         let (entry, namespace) = (view.dataplane(&selector.dataplane_ref.as_ref()?.name)?, &service.kri.namespace);
         let of_service = service.labels.get(SERVICE_NAME)?;
-        let of_pod = format!("{}.{of_service}", Kri::of(&entry.resource).name);
+        let of_pod = format!("{}.{of_service}", Kri::from_resource(&entry.resource).name);
         let is_meant = |name: &str| {
             *namespace == own && name == host || cluster_names(name, namespace).iter().any(|it| it == host)
         };

@@ -156,7 +156,7 @@ const BEYOND_CALL: &[&str] = &["CEL", "COALESCE", "ENVIRONMENT"];
 /// Whether an operator with a parameter reads only the call. Nobody knows it of an operator that is not listed here; Envoy
 /// has one that reads files.
 pub(super) fn reads_only_call(operator: &str) -> bool {
-    !BEYOND_CALL.contains(&operator) && Usage::of(operator).is_some()
+    !BEYOND_CALL.contains(&operator) && Usage::for_operator(operator).is_some()
 }
 
 /// Operators whose value Envoy has checked as a header, or has made itself.
@@ -208,7 +208,7 @@ impl Usage {
         Self { takes_length, takes, expected }
     }
 
-    fn of(operator: &str) -> Option<Self> {
+    fn for_operator(operator: &str) -> Option<Self> {
         let is_given: fn(&str) -> bool = |parameter| !parameter.is_empty();
         Some(match operator {
             "REQ" | "REQUEST_HEADER" | "RESP" | "RESPONSE_HEADER" | "RESPONSE_TRAILER" | "TRAILER"
@@ -235,7 +235,7 @@ impl Usage {
 
 /// Checks the use of one operator; an empty parameter counts as none.
 pub(super) fn check(operator: &str, parameter: &str, has_length: bool) -> Result<(), FormatError> {
-    let Some(usage) = Usage::of(operator) else { return Err(FormatError::Unknown(operator.to_owned())) };
+    let Some(usage) = Usage::for_operator(operator) else { return Err(FormatError::Unknown(operator.to_owned())) };
     let why = if !(usage.takes)(parameter) {
         if parameter.is_empty() { MISSING } else { usage.expected }
     } else if has_length && !usage.takes_length {

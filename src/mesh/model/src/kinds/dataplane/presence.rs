@@ -27,7 +27,7 @@ pub enum Presence {
 
 impl Presence {
     /// The presence of a stored Dataplane.
-    pub fn of(dataplane: &Resource) -> Self {
+    pub fn from_dataplane(dataplane: &Resource) -> Self {
         dataplane.status::<Registration>().map(|status| status.presence).unwrap_or_default()
     }
 

@@ -87,19 +87,19 @@ impl EndpointState {
 impl ServiceEndpoints {
     /// The list of a MeshService that was generated in this cluster. Users can write the status of other MeshServices.
     /// Without a list, such as just after an upgrade from Kuma, the selector decides.
-    pub fn of(service: &Resource) -> Option<&Self> {
+    pub fn from_service(service: &Resource) -> Option<&Self> {
         let listed = service.status::<MeshServiceStatus>()?.endpoints.as_ref()?;
         (service.is_local() && service.label(MANAGED_BY) == Some("k8s-controller")).then_some(listed)
     }
 
     /// The names of the Dataplanes that a MeshService lists, in any state.
     pub fn dataplanes_of(service: &Resource) -> BTreeSet<&str> {
-        let pods = Self::of(service).into_iter().flat_map(|listed| &listed.pods);
+        let pods = Self::from_service(service).into_iter().flat_map(|listed| &listed.pods);
         pods.filter(|pod| !pod.without_sidecar).map(|pod| pod.name.as_str()).collect()
     }
 
     /// The endpoints of a port of the service, in any state, each with the port of its Pod.
-    pub fn of_port(&self, section: &str) -> impl Iterator<Item = (&PodEndpoint, u16)> {
+    pub fn list_for_port(&self, section: &str) -> impl Iterator<Item = (&PodEndpoint, u16)> {
         self.pods.iter().filter_map(move |pod| Some((pod, *pod.ports.get(section)?)))
     }
 }

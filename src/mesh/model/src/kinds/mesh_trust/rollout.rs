@@ -39,14 +39,14 @@ pub enum TrustStage {
 
 impl TrustStage {
     /// The stage of a MeshTrust; `None` if nothing is in progress.
-    pub fn of(trust: &Resource) -> Option<Self> {
+    pub fn from_trust(trust: &Resource) -> Option<Self> {
         let name = trust.label(STAGE)?;
         [Self::Distributing, Self::Issuing, Self::Removing].into_iter().find(|stage| stage.name() == name)
     }
 
     /// The same, unless the stage is acknowledged.
     pub fn pending(trust: &Resource) -> Option<Self> {
-        Self::of(trust).filter(|_| trust.label(ACKNOWLEDGED).is_none())
+        Self::from_trust(trust).filter(|_| trust.label(ACKNOWLEDGED).is_none())
     }
 
     /// Starts this stage in the labels of a MeshTrust.

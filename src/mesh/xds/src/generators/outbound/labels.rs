@@ -42,7 +42,7 @@ impl EndpointLabels {
     }
 
     /// Those by which a cluster chooses subsets and transport sockets.
-    pub(crate) fn of_cluster(cluster: &Cluster) -> Self {
+    pub(crate) fn for_cluster(cluster: &Cluster) -> Self {
         let mut labels = Self::default();
         let [balancing, socket] = &mut labels.0;
         if let Some(subsets) = &cluster.lb_subset_config {

@@ -13,7 +13,7 @@ use crate::envoy::{UInt32Value, duration};
 use crate::policies::client_routes::forwarding;
 use crate::policies::edit::clusters_of;
 use crate::policies::mesh_circuit_breaker::{default_threshold, effective_limit};
-use crate::policies::mesh_retry::retry_policy::{CONNECT_ATTEMPTS, of_unsent_requests, select_hosts};
+use crate::policies::mesh_retry::retry_policy::{CONNECT_ATTEMPTS, for_unsent_requests, select_hosts};
 use crate::resource_set::{Origin, ResourceSet};
 
 /// How often Envoy picks again to find an endpoint that a request has not tried. Then it takes the last pick.
@@ -42,7 +42,7 @@ pub(crate) fn use_other_endpoints(set: &mut ResourceSet) {
             let has_priorities = is_egress || clusters_of(route).iter().any(|name| multi_zone.contains(*name));
             let Some(action) = forwarding(route) else { continue };
             if is_egress {
-                action.retry_policy.get_or_insert_with(of_unsent_requests);
+                action.retry_policy.get_or_insert_with(for_unsent_requests);
             } else {
                 action.retry_policy.iter_mut().for_each(retry_marked);
             }

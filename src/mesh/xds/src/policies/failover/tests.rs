@@ -120,7 +120,7 @@ fn all_addresses_of_a_zone_are_endpoints() {
     let mut world = world(&[remote("http"), address("a", "10.9.0.1"), address("b", "10.9.0.2")]);
     let mut named = (*resource(&address("c", "west.example"))).clone();
     let found = [[10, 9, 0, 2].into(), [10, 9, 0, 3].into(), [10, 9, 0, 4].into()];
-    named.spec = model::Spec::of(named.spec::<MeshZoneAddress>().unwrap().resolved(&found)).unwrap();
+    named.spec = model::Spec::from_typed(named.spec::<MeshZoneAddress>().unwrap().resolved(&found)).unwrap();
     world.apply(named.key.clone(), Some(named.into()));
     let endpoints = get(&mut world, ResourceType::Endpoint, REMOTE);
     assert_eq!(endpoints["endpoints"][0]["lbEndpoints"].as_array().map(Vec::len), Some(4));

@@ -15,7 +15,7 @@ pub(super) const ROUTES_NAMESPACE: &str = "kuma.routes";
 pub(super) const ROUTE_KEY: &str = "route_kri";
 
 /// Selects the connections of a client; `None` selects all. Unknown match types select nothing.
-pub(super) fn of_client(matched: &Match) -> Option<AccessLogFilter> {
+pub(super) fn select_client(matched: &Match) -> Option<AccessLogFilter> {
     let mut terms = Vec::new();
     if let Some(id) = &matched.spiffe_id {
         let value = quoted(&id.value);
@@ -44,18 +44,18 @@ fn quoted(text: &str) -> String {
 }
 
 /// Selects requests whose route has no own loggers.
-pub(super) fn of_other_routes() -> AccessLogFilter {
-    of_route_value(true, MatchPattern::NullMatch(NullMatch {}))
+pub(super) fn select_other_routes() -> AccessLogFilter {
+    match_route_value(true, MatchPattern::NullMatch(NullMatch {}))
 }
 
 /// Selects requests of this route.
-pub(super) fn of_route(kri: &str) -> AccessLogFilter {
+pub(super) fn select_route(kri: &str) -> AccessLogFilter {
     let exact = string_matcher::MatchPattern::Exact(kri.to_owned());
     let matcher = StringMatcher { match_pattern: Some(exact), ..Default::default() };
-    of_route_value(false, MatchPattern::StringMatch(matcher))
+    match_route_value(false, MatchPattern::StringMatch(matcher))
 }
 
-fn of_route_value(match_if_key_not_found: bool, pattern: MatchPattern) -> AccessLogFilter {
+fn match_route_value(match_if_key_not_found: bool, pattern: MatchPattern) -> AccessLogFilter {
     specified(FilterSpecifier::MetadataFilter(MetadataFilter {
         match_if_key_not_found: Some(BoolValue { value: match_if_key_not_found }),
         matcher: Some(MetadataMatcher {

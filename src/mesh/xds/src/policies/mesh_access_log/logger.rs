@@ -43,7 +43,7 @@ pub(super) struct Loggers {
 
 impl Loggers {
     /// The loggers of a conf. Backends without an existing collector are left out.
-    pub(super) fn of(conf: &AccessLogConf, operators: &Operators, proxy: &ProxyTraits<'_>) -> Self {
+    pub(super) fn from_conf(conf: &AccessLogConf, operators: &Operators, proxy: &ProxyTraits<'_>) -> Self {
         let mut loggers = Self::default();
         for backend in conf.backends.iter().flatten() {
             loggers.add(backend, operators, proxy);

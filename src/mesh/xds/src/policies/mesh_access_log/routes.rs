@@ -7,7 +7,7 @@ use model::kinds::mesh_access_log::AccessLogConf;
 use model::{Kri, registry};
 use policy::ResourceRules;
 
-use super::filter::{ROUTE_KEY, of_other_routes, of_route};
+use super::filter::{ROUTE_KEY, select_other_routes, select_route};
 use super::format::Operators;
 use super::logger::Loggers;
 use crate::envoy::core::{DataSource, data_source::Specifier};
@@ -36,7 +36,7 @@ pub(super) fn log(
     proxy: &ProxyTraits<'_>,
     unapplied: &mut UnappliedPolicies,
 ) {
-    hcm.access_log.extend(shared.filtered(Some(&of_other_routes())));
+    hcm.access_log.extend(shared.filtered(Some(&select_other_routes())));
     let mut own: BTreeMap<String, Loggers> = BTreeMap::new();
     for route in routes_mut(hcm) {
         let Ok(kri) = route.name.parse::<Kri>() else { continue };
@@ -49,7 +49,7 @@ pub(super) fn log(
         let text = kri.with_section(&kri.section.replace('_', "")).to_string();
         let note = string_struct([(ROUTE_KEY, text.as_str())]);
         route.metadata.get_or_insert_default().filter_metadata.insert(LUA.to_owned(), note);
-        own.entry(text).or_insert_with(|| Loggers::of(&conf, operators, proxy));
+        own.entry(text).or_insert_with(|| Loggers::from_conf(&conf, operators, proxy));
     }
     if own.is_empty() {
         return;
@@ -60,6 +60,6 @@ pub(super) fn log(
     let lua = Lua { default_source_code: Some(source), ..Default::default() };
     add_http_filter_first(hcm, LUA, pack(&lua));
     for (kri, loggers) in own {
-        hcm.access_log.extend(loggers.filtered(Some(&of_route(&kri))));
+        hcm.access_log.extend(loggers.filtered(Some(&select_route(&kri))));
     }
 }

@@ -23,12 +23,13 @@ pub(super) fn keep(mut route: Route) -> Vec<Route> {
     let mut backends = Vec::new();
     for backend in &mut weighted.clusters {
         // A short identifier of a backend that does not depend on the other backends.
-        let pair = format!("{}-backend={:08x}", cookie.name, ContentHash::of(backend.name.as_bytes()).0 >> 32);
+        let pair =
+            format!("{}-backend={:08x}", cookie.name, ContentHash::from_content(backend.name.as_bytes()).0 >> 32);
         backends.push((backend.clone(), pair.clone()));
         backend.response_headers_to_add.push(set_cookie(&pair, &cookie));
     }
     let mut routes: Vec<_> =
-        backends.into_iter().map(|(cluster, pair)| of_backend(route.clone(), cluster, &pair)).collect();
+        backends.into_iter().map(|(cluster, pair)| pin_to_backend(route.clone(), cluster, &pair)).collect();
     routes.push(route);
     routes
 }
@@ -49,7 +50,7 @@ fn set_cookie(pair: &str, like: &hash_policy::Cookie) -> HeaderValueOption {
 }
 
 /// The route for requests with this cookie. It has only this backend.
-fn of_backend(mut route: Route, cluster: ClusterWeight, pair: &str) -> Route {
+fn pin_to_backend(mut route: Route, cluster: ClusterWeight, pair: &str) -> Route {
     let regex = format!("(?:.*; ?)?{}(?:;.*)?", regex::escape(pair));
     let pattern = MatchPattern::SafeRegex(RegexMatcher { regex, ..Default::default() });
     let cookie = header("cookie", HeaderMatchSpecifier::StringMatch(string(pattern)));

@@ -48,7 +48,7 @@ pub(super) struct Matchers {
 impl Matchers {
     /// Reads the matches. Also returns why some are not applied: matches of different policies can conflict, and then the
     /// first one wins.
-    pub(super) fn of(items: &[PassthroughMatch]) -> (Self, BTreeSet<String>) {
+    pub(super) fn from_matches(items: &[PassthroughMatch]) -> (Self, BTreeSet<String>) {
         let port_of = |item: &PassthroughMatch| item.port.and_then(|port| u16::try_from(port).ok()).filter(|p| *p > 0);
         let ports: BTreeSet<_> = items.iter().filter_map(port_of).collect();
         let read = items.iter().filter_map(|item| Some((item, target(item)?)));
@@ -182,7 +182,7 @@ mod tests {
 
     fn matchers(items: serde_json::Value) -> (Vec<String>, BTreeSet<String>) {
         let items: Vec<PassthroughMatch> = serde_json::from_value(items).unwrap();
-        let (matchers, refused) = Matchers::of(&items);
+        let (matchers, refused) = Matchers::from_matches(&items);
         let shown = matchers.list.iter().map(|m| {
             let value = match &m.target {
                 Target::WildcardDomain(v) | Target::Domain(v) | Target::Cidr(_, v) | Target::Ip(_, v) => v.clone(),

@@ -51,7 +51,7 @@ pub(super) struct Budget {
 
 impl Budget {
     /// The budget of a part with so many clusters and listeners.
-    pub(super) fn of(resources: usize) -> Self {
+    pub(super) fn for_resources(resources: usize) -> Self {
         let to_add = added_len_max(resources);
         Self {
             limit: to_add,

@@ -22,7 +22,7 @@ pub fn faults(spec: &MeshProxyPatch) -> Violations {
         // The rules of the kind say so.
         return faults;
     }
-    let budget = Budget::of(USUAL_RESOURCES);
+    let budget = Budget::for_resources(USUAL_RESOURCES);
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
         faults.nest(&format!("spec.default.appendModifications[{i}]"), unknown_origins(modification));
         let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {

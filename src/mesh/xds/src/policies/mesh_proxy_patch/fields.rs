@@ -18,12 +18,12 @@ pub(super) enum TouchedFields<'a> {
 
 impl<'a> TouchedFields<'a> {
     /// Those of a message that is merged into another.
-    pub(super) fn of_merge(change: &'a Value) -> Self {
+    pub(super) fn from_merge(change: &'a Value) -> Self {
         Self::Named(change.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect())
     }
 
     /// Those at which the pointers of the operations begin.
-    pub(super) fn of_operations(patches: &'a [JsonPatch]) -> Self {
+    pub(super) fn from_operations(patches: &'a [JsonPatch]) -> Self {
         let pointers = patches.iter().flat_map(|patch| patch.from.iter().chain([&patch.path]));
         let names = pointers.map(|pointer| pointer.split('/').nth(1).filter(|name| *name != "@type"));
         names.collect::<Option<_>>().map_or(Self::All, Self::Named)

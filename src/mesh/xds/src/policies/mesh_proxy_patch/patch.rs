@@ -56,7 +56,7 @@ impl<'a> Change<'a> {
     /// The value as a message, perhaps only the part of it that changes. `T` is the same in all calls.
     fn parse<T: Message + Name + Default>(&self) -> Result<&'a Parsed, String> {
         let parsed = self.parsed.0.get_or_init(|| {
-            let (json, budget) = (read_json(self.value.as_deref())?, Budget::of(USUAL_RESOURCES));
+            let (json, budget) = (read_json(self.value.as_deref())?, Budget::for_resources(USUAL_RESOURCES));
             budget.add("", &json)?;
             let message: T = from_json(&json).map_err(|e| e.to_string())?;
             Ok(Parsed {
@@ -90,8 +90,8 @@ impl<'a> Change<'a> {
     /// What [`Self::apply`] reads or changes.
     pub(super) fn fields<T: Message + Name + Default>(&self) -> Result<TouchedFields<'a>, String> {
         Ok(match self.json_patches {
-            Some(patches) => TouchedFields::of_operations(patches),
-            None => TouchedFields::of_merge(&self.parse::<T>()?.json),
+            Some(patches) => TouchedFields::from_operations(patches),
+            None => TouchedFields::from_merge(&self.parse::<T>()?.json),
         })
     }
 
@@ -115,9 +115,9 @@ impl<'a> Change<'a> {
         let mut reduced = filter.clone();
         let packed = reduced.config_mut().ok_or("the filter has no typedConfig")?;
         let (fields, change) = match self.json_patches {
-            Some(patches) => (TouchedFields::of_operations(patches), &Value::Null),
+            Some(patches) => (TouchedFields::from_operations(patches), &Value::Null),
             None => match self.spend::<T>()?.json.get("typedConfig") {
-                Some(change) => (TouchedFields::of_merge(change), change),
+                Some(change) => (TouchedFields::from_merge(change), change),
                 None => return Ok(reduced),
             },
         };

@@ -11,11 +11,11 @@ use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, ListenerResource, Origin, ResourceSet, route_config_mut};
 
 /// Whether an added resource with this name belongs to the set.
-type Takes<'a> = &'a dyn Fn(&str) -> bool;
+type NameFilter<'a> = &'a dyn Fn(&str) -> bool;
 
 pub(super) fn modify_clusters(
     conf: &ClusterMod,
-    takes: Takes<'_>,
+    takes: NameFilter<'_>,
     set: &mut ResourceSet,
     change: Change<'_>,
 ) -> Result<bool, String> {
@@ -49,7 +49,7 @@ pub(super) fn modify_clusters(
 
 pub(super) fn modify_listeners(
     conf: &ListenerMod,
-    takes: Takes<'_>,
+    takes: NameFilter<'_>,
     set: &mut ResourceSet,
     change: Change<'_>,
 ) -> Result<bool, String> {

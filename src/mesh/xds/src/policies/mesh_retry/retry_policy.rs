@@ -40,7 +40,7 @@ const UPDATE_FREQUENCY: i32 = 2;
 pub(crate) const CONNECT_ATTEMPTS: u32 = 5;
 
 /// The policy without a conf. No workload gets a request twice.
-pub(crate) fn of_unsent_requests() -> RetryPolicy {
+pub(crate) fn for_unsent_requests() -> RetryPolicy {
     let num_retries = Some(UInt32Value { value: CONNECT_ATTEMPTS - 1 });
     RetryPolicy { retry_on: NOTHING_SENT.to_owned(), num_retries, ..Default::default() }
 }

@@ -30,9 +30,9 @@ pub(super) fn protect(edit: &mut Edit<'_>, identity: &TlsIdentity, strict_ports:
         passthrough.chains.push(tunnel::server_chain(family.version(), identity, edit.proxy.upstream_tls));
         if is_permissive {
             wait_for_first_bytes(&mut passthrough);
-            let open = Chain::of(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, &name)))]);
+            let open = Chain::from_filters(vec![NetworkFilter::TcpProxy(Box::new(tcp_proxy(&name, &name)))]);
             // A call to a service that arrives before its inbound is closed, so that the caller tries again.
-            passthrough.chains.extend([open, matching(Chain::of(Vec::new()), "", &[MESH_ALPN])]);
+            passthrough.chains.extend([open, matching(Chain::from_filters(Vec::new()), "", &[MESH_ALPN])]);
         }
         edit.set.add_listener(passthrough);
     }

@@ -36,7 +36,7 @@ impl Tracer {
     ///
     /// # Errors
     /// When its URL is invalid.
-    pub(super) fn of(backend: &TraceBackend, proxy: &ProxyTraits<'_>) -> Result<Option<Self>, String> {
+    pub(super) fn for_backend(backend: &TraceBackend, proxy: &ProxyTraits<'_>) -> Result<Option<Self>, String> {
         match backend.kind {
             TraceBackendType::Zipkin => backend.zipkin.as_ref().map(|conf| Self::zipkin(conf, proxy)).transpose(),
             TraceBackendType::Datadog => backend.datadog.as_ref().map(|conf| Self::datadog(conf, proxy)).transpose(),

@@ -28,7 +28,7 @@ const EVERYONE: Ids<'static> = Ids { text: "spiffe://", is_exact: false };
 
 impl<'a> Ids<'a> {
     /// `None` for an unknown type.
-    fn of(matched: &'a Match) -> Option<Self> {
+    fn from_match(matched: &'a Match) -> Option<Self> {
         let Some(id) = &matched.spiffe_id else { return Some(EVERYONE) };
         match id.kind {
             SpiffeMatchType::Exact => Some(Self { text: &id.value, is_exact: true }),
@@ -83,9 +83,16 @@ pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> 
     for permission in &permissions.0 {
         let Some(conf) = &permission.conf else { return nobody() };
         allowed.extend(
-            conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten().filter(may_hold).filter_map(Ids::of),
+            conf.allow
+                .iter()
+                .chain(&conf.allow_with_shadow_deny)
+                .flatten()
+                .filter(may_hold)
+                .filter_map(Ids::from_match),
         );
-        denied.extend(conf.deny.iter().flatten().filter(holds).map(|matched| Ids::of(matched).unwrap_or(EVERYONE)));
+        denied.extend(
+            conf.deny.iter().flatten().filter(holds).map(|matched| Ids::from_match(matched).unwrap_or(EVERYONE)),
+        );
     }
     for list in [&mut allowed, &mut denied] {
         list.sort_unstable();

@@ -59,7 +59,11 @@ impl Permissions {
         let grants = self.0.iter().filter_map(|permission| {
             let conf = permission.conf.as_ref()?;
             let listed = conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten();
-            Some(on_match(any_of(listed.filter_map(predicate::of).collect())?, &permission.policy, Verdict::Allow))
+            Some(on_match(
+                any_of(listed.filter_map(predicate::from_match).collect())?,
+                &permission.policy,
+                Verdict::Allow,
+            ))
         });
         deny_by_default(denials.chain(grants).collect())
     }
@@ -69,7 +73,7 @@ impl Permissions {
         let confs = || self.0.iter().filter_map(|p| Some((p, p.conf.as_ref()?.allow_with_shadow_deny.as_ref()?)));
         confs().next()?;
         let denials = confs().filter_map(|(permission, matches)| {
-            let predicate = any_of(matches.iter().filter_map(predicate::of).collect())?;
+            let predicate = any_of(matches.iter().filter_map(predicate::from_match).collect())?;
             Some(on_match(predicate, &permission.policy, Verdict::Deny))
         });
         Some(deny_by_default(denials.collect()))
@@ -95,5 +99,5 @@ fn action(name: &str, verdict: Verdict) -> OnMatch {
 
 /// Matches denied clients. An unknown match type could mean anyone, so it denies everyone.
 fn any_denied(matches: &[Match]) -> Option<Predicate> {
-    any_of(matches.iter().map(|matched| predicate::of(matched).unwrap_or_else(everyone)).collect())
+    any_of(matches.iter().map(|matched| predicate::from_match(matched).unwrap_or_else(everyone)).collect())
 }

@@ -156,13 +156,13 @@ fn planned(
     uses: &Uses,
     proxy: &ProxyTraits<'_>,
 ) -> Planned {
-    let env_policy = collector.env.as_ref().map(EnvPolicy::of);
+    let env_policy = collector.env.as_ref().map(EnvPolicy::from_env);
     let plan = |signal| {
         let refresh_interval = *signals.get(&signal)?;
         let is_shared = uses.values().filter(|(_, signals)| signals.contains_key(&signal)).count() > 1;
         let inventory = proxy.metadata.otel_env_inventory.as_ref();
         let mut plan = inventory.map_or_else(SignalPlan::default, |inventory| {
-            SignalPlan::of(signal, inventory, env_policy.as_ref(), is_shared)
+            SignalPlan::new(signal, inventory, env_policy.as_ref(), is_shared)
         });
         if inventory.is_none() && env_policy.as_ref().is_some_and(EnvPolicy::is_required) {
             plan.blocked_reasons.push("RequiredEnvMissing");
@@ -184,7 +184,7 @@ fn planned(
 }
 
 impl EnvPolicy {
-    fn of(env: &Env) -> Self {
+    fn from_env(env: &Env) -> Self {
         Self {
             mode: env.mode.clone().unwrap_or(EnvMode::Optional),
             precedence: env.precedence.clone().unwrap_or(EnvPrecedence::EnvFirst),
@@ -202,7 +202,7 @@ impl EnvPolicy {
 }
 
 impl SignalPlan {
-    fn of(signal: Signal, inventory: &OtelEnvInventory, policy: Option<&EnvPolicy>, is_shared: bool) -> Self {
+    fn new(signal: Signal, inventory: &OtelEnvInventory, policy: Option<&EnvPolicy>, is_shared: bool) -> Self {
         let own = match signal {
             Signal::Traces => &inventory.traces,
             Signal::Logs => &inventory.logs,

@@ -33,7 +33,7 @@ pub(in crate::proxy_builder) fn pod_table(
             encode(ResourceType::ExtensionConfig, &shard.name, &shard)
         }))
     });
-    Keyed::renew(former, pods.hash, |key| shared.pod_tables.get_or_make(key, || Layer::of_ordered(shards.collect())))
+    Keyed::renew(former, pods.hash, |key| shared.pod_tables.get_or_make(key, || Layer::from_ordered(shards.collect())))
 }
 
 impl ProxyContext<'_> {

@@ -21,7 +21,7 @@ pub(crate) struct Affinity {
 
 impl Affinity {
     /// `None` without rules for load balancing.
-    pub(super) fn of(proxy: &ProxyContext<'_>) -> Option<Arc<Self>> {
+    pub(super) fn for_proxy(proxy: &ProxyContext<'_>) -> Option<Arc<Self>> {
         let rules = &proxy.rules.get(&MESH_LOAD_BALANCING_STRATEGY).filter(|rules| !rules.to.is_empty())?.to;
         let hash = proxy.view.policies().to_digest(rules);
         Some(proxy.shared().affinities.get_or_make(hash, || Self {

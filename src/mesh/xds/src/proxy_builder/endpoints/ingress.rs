@@ -81,7 +81,7 @@ impl ProxyContext<'_> {
         let listeners =
             self.view.zone_proxies().flat_map(|other| zone_listeners(&other.spec, ListenerType::ZoneIngress));
         let own_zone = |resource: &&Arc<Resource>| resource.label(ORIGIN) != Some(ORIGIN_GLOBAL);
-        let own = self.view.of_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone);
+        let own = self.view.list_kind(registry::MESH_ZONE_ADDRESS).filter(own_zone);
         let specs = own.filter_map(|resource| resource.spec::<MeshZoneAddress>());
         let public = specs.flat_map(MeshZoneAddress::endpoints).map(|(ip, port)| (ip.to_canonical(), port));
         listeners.filter_map(|listener| Some((canonical_ip(&listener.address)?, listener.port))).chain(public).collect()

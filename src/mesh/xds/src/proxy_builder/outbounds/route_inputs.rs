@@ -46,7 +46,7 @@ impl ProxyContext<'_> {
 fn backends(view: &MeshView, called: &Kri, items: &[&RuleOrigin]) -> InputsHash {
     let namespaces: BTreeSet<_> = items.iter().map(|item| &*item.policy.kri.namespace).collect();
     let mut hasher = InputsHasher::default();
-    for backend in items.iter().flat_map(|item| backend::of_route(&item.policy.spec.to[item.rule_index].conf)) {
+    for backend in items.iter().flat_map(|item| backend::list_in_route(&item.policy.spec.to[item.rule_index].conf)) {
         for namespace in &namespaces {
             let found =
                 view.settings().referrer(namespace, Some(called)).resolve(&backend, view.policies().destinations());

@@ -49,9 +49,9 @@ fn a_renewed_certificate_is_encoded_for_its_proxy_and_changes_its_secrets_only()
     world.renew("web", b"another chain");
     let after = world.config("web").unwrap();
     for ty in [ResourceType::Cluster, ResourceType::Endpoint, ResourceType::Listener] {
-        assert!(before.0.of(ty).is_same(after.of(ty)), "{ty:?}");
+        assert!(before.0.resources(ty).is_same(after.resources(ty)), "{ty:?}");
     }
-    assert_ne!(before.0.of(ResourceType::Secret), after.of(ResourceType::Secret));
+    assert_ne!(before.0.resources(ResourceType::Secret), after.resources(ResourceType::Secret));
     assert!(Arc::ptr_eq(&before.1, &world.config("web-2").unwrap()));
     let counters = world.view.counters();
     assert_eq!((counters.generated_outbounds, counters.matched), (before.2.generated_outbounds, before.2.matched));

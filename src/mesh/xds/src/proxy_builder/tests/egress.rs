@@ -79,7 +79,7 @@ fn callers_accept_no_id_that_an_egress_has_only_claimed() {
         world.put(&egress);
         let config = world.config("web").unwrap();
         let cluster =
-            config.of(ResourceType::Cluster).iter().find(|entry| entry.resource.name.contains("bank")).unwrap();
+            config.resources(ResourceType::Cluster).iter().find(|entry| entry.resource.name.contains("bank")).unwrap();
         let cluster = String::from_utf8_lossy(&cluster.bytes()).into_owned();
         assert!(cluster.contains("UpstreamTlsContext"), "it is called in plain text");
         assert_eq!(cluster.contains("/workload/egress"), is_accepted);

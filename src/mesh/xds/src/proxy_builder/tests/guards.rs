@@ -92,7 +92,7 @@ fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
     let metadata = ProxyMetadata::parse(&json!({"version": {"envoy": {"version": "1.39.0"}}})).unwrap().into();
     let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
     let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
-    let listeners = config.of(ResourceType::Listener).iter();
+    let listeners = config.resources(ResourceType::Listener).iter();
     let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
     assert!(text.contains("x_forwarded_client_cert") && text.contains("x-forwarded.client-cert"), "{text}");
     assert!(!text.contains("x-forwarded-client-cert") && !text.contains("header_mutation"), "{text}");
@@ -107,7 +107,7 @@ fn a_machine_without_ipv6_gets_no_such_endpoints() {
         let metadata = ProxyMetadata { ipv6_enabled: has_ipv6, ..(*world.inputs("web").metadata).clone() }.into();
         let inputs = ProxyInputs { metadata, ..world.inputs("web").clone() };
         let config = generate(&world.view, &inputs, &mut ProxyCache::default()).unwrap();
-        let mut sets = config.of(ResourceType::Endpoint).iter();
+        let mut sets = config.resources(ResourceType::Endpoint).iter();
         assert_eq!(sets.any(|set| String::from_utf8_lossy(&set.bytes()).contains("fd00::1")), has_ipv6);
     }
 }
@@ -122,7 +122,7 @@ fn no_cluster_keeps_the_session_tickets_of_its_servers() {
         "endpoints": [{"address": "bank.example", "port": 443}], "tls": {"enabled": true}}});
     let mut world = World::new(&[egress, service("api", "api", "241.0.0.1"), external, identity()]);
     let config = world.config("egress").unwrap();
-    let clusters = config.of(ResourceType::Cluster).iter();
+    let clusters = config.resources(ResourceType::Cluster).iter();
     let clusters = clusters.map(|cluster| Cluster::decode(&*cluster.bytes()).unwrap());
     let sockets = clusters.flat_map(|cluster| {
         let matched = cluster.transport_socket_matches.into_iter().filter_map(|matched| matched.transport_socket);

@@ -141,7 +141,7 @@ fn a_shared_listener_gets_a_new_version_only_with_a_value_that_it_has() {
         let before = world.config("web").unwrap();
         assert_eq!(cost_for(&mut world, &change, &["web"]).generated_outbounds, 0);
         let after = world.config("web").unwrap();
-        let names = after.of(ResourceType::Listener).differences(before.of(ResourceType::Listener));
+        let names = after.resources(ResourceType::Listener).differences(before.resources(ResourceType::Listener));
         assert_eq!(
             names.iter().map(|name| &***name).filter(|name| name.starts_with("kri_")).collect::<Vec<_>>(),
             expected

@@ -82,7 +82,7 @@ fn a_policy_changes_the_proxies_of_its_namespace_and_no_others() {
     let versions = |world: &mut World, client| -> Vec<_> {
         let config = world.config(client).unwrap();
         let types = [ResourceType::Cluster, ResourceType::Listener, ResourceType::Endpoint];
-        types.into_iter().flat_map(|ty| config.of(ty).iter().map(|entry| entry.version)).collect()
+        types.into_iter().flat_map(|ty| config.resources(ty).iter().map(|entry| entry.version)).collect()
     };
     for (kind, spec) in [
         ("MeshCircuitBreaker", to_bank(json!({"connectionLimits": {"maxRequests": 1}}))),

@@ -27,7 +27,7 @@ fn names_of_headless_services_resolve_without_a_listener() {
     for (proxy, count) in [("db", 0), ("web", 1)] {
         assert_eq!(outbounds(&mut world, proxy, ResourceType::Listener).len(), count);
         let config = world.config(proxy).unwrap();
-        let listeners = config.of(ResourceType::Listener).iter();
+        let listeners = config.resources(ResourceType::Listener).iter();
         let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
         assert!(text.contains("a.svc.mesh.local") && text.contains("b.svc.mesh.local"), "{proxy}");
     }
@@ -112,7 +112,7 @@ fn an_envoy_that_lets_requests_be_smuggled_upgrades_only_to_websocket() {
         let metadata = ProxyMetadata::parse(&json!({"version": {"envoy": {"version": version}}})).unwrap();
         let config =
             generate(&world.view, &ProxyInputs::new("web", metadata.into()), &mut ProxyCache::default()).unwrap();
-        let listeners = config.of(ResourceType::Listener).iter();
+        let listeners = config.resources(ResourceType::Listener).iter();
         let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
         assert_eq!(["websocket", "spdy/3.1"].map(|name| text.matches(name).count()), [2, generic], "{version}");
     }
@@ -125,7 +125,7 @@ fn a_new_service_is_not_called_in_plain_text() {
         pay["status"]["tls"] = tls;
         let config =
             World::new(&[dataplane("web", "10.0.0.2"), pay, crate::test_mesh::identity()]).config("web").unwrap();
-        let cluster = &config.of(ResourceType::Cluster).get("kri_msvc_m_east__pay_http").unwrap().resource;
+        let cluster = &config.resources(ResourceType::Cluster).get("kri_msvc_m_east__pay_http").unwrap().resource;
         assert_eq!(String::from_utf8_lossy(&cluster.body.bytes()).contains("UpstreamTlsContext"), is_encrypted);
     }
 }
@@ -159,7 +159,7 @@ fn no_endpoint_is_an_outbound_of_the_proxy_itself() {
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
-                let sets = config.of(ResourceType::Endpoint);
+                let sets = config.resources(ResourceType::Endpoint);
                 sets.iter().any(|set| String::from_utf8_lossy(&set.bytes()).contains(endpoint))
             };
             assert_eq!(["other", "same"].map(has_endpoint), [true, !is_loop], "{listener} {endpoint}");
@@ -195,7 +195,7 @@ fn no_caller_connects_to_what_only_its_machine_reaches() {
         for _ in ["in parts", "as a whole"] {
             let has_endpoint = |proxy| {
                 let config = world.config(proxy).unwrap();
-                let mut sets = config.of(ResourceType::Endpoint).iter();
+                let mut sets = config.resources(ResourceType::Endpoint).iter();
                 let has = sets.any(|set| String::from_utf8_lossy(&set.bytes()).contains(endpoint));
                 assert_ne!(
                     config.unapplied.iter().any(|problem| &*problem.key.name == "api"),
@@ -226,13 +226,13 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     for _ in ["in parts", "as a whole"] {
         let has_endpoint = |proxy| {
             let config = world.config(proxy).unwrap();
-            let sets = config.of(ResourceType::Endpoint);
+            let sets = config.resources(ResourceType::Endpoint);
             sets.iter().any(|set| String::from_utf8_lossy(&set.bytes()).contains("10.9.0.7"))
         };
         assert_eq!(["web", "plain"].map(has_endpoint), [true, false]);
         let refuses_them = |proxy| {
             let config = world.config(proxy).unwrap();
-            let mut clusters = config.of(ResourceType::Cluster).iter();
+            let mut clusters = config.resources(ResourceType::Cluster).iter();
             clusters.any(|cluster| String::from_utf8_lossy(&cluster.bytes()).contains("other_zones"))
         };
         assert_eq!(["web", "plain"].map(refuses_them), [false, true]);
@@ -241,7 +241,7 @@ fn a_proxy_without_an_identity_has_no_endpoints_in_other_zones() {
     let spec = json!({"address": "127.0.0.7", "port": 8080});
     world.put(&json!({"type": "MeshZoneAddress", "name": "west", "labels": of_west, "spec": spec}));
     let config = world.config("web").unwrap();
-    let mut sets = config.of(ResourceType::Endpoint).iter();
+    let mut sets = config.resources(ResourceType::Endpoint).iter();
     assert!(!sets.any(|set| String::from_utf8_lossy(&set.bytes()).contains("127.0.0.7")));
     assert_eq!(config.unapplied.iter().filter(|item| !item.reason.is_warning()).count(), 1);
 }

@@ -18,7 +18,7 @@ fn route_of_a_listener_that_is_gone_disturbs_nobody() {
     let mut session = settled(&config(&[(Cluster, "a", "1")]), &[]);
     let initial_versions = BTreeMap::from([("gone".into(), Some(ContentHash(7)))]);
     let request =
-        DeltaRequest { initial_versions, subscribe: names(&["gone"]), ..DeltaRequest::of(ResourceType::Route) };
+        DeltaRequest { initial_versions, subscribe: names(&["gone"]), ..DeltaRequest::for_type(ResourceType::Route) };
     heard(&mut session, request);
     session.offer(2, config(&[(Cluster, "a", "2")]));
     let log = accept_all(&mut session);
@@ -59,8 +59,8 @@ fn refused_cluster_leaves_the_endpoints_of_the_others_alone() {
 fn reconnect_with_old_versions_is_sent_the_newest() {
     let mut session = Session::new();
     session.offer(9, config(&[(Cluster, "a", "9")]));
-    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::of(b"1")))]);
-    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::of(Cluster) });
+    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::from_content(b"1")))]);
+    heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::for_type(Cluster) });
     assert_eq!(
         accept_all(&mut session),
         [(Cluster, list(&["+a=9"]))],

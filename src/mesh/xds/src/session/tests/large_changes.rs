@@ -114,9 +114,12 @@ fn endpoints_are_sent_again_if_the_stream_ended_after_their_cluster() {
     let endpoints = responses(&mut former)[0].upserts[0].version;
     for (cluster, is_sent_again) in [("1", false), ("2", true)] {
         let mut session = Session::new();
-        for (ty, version) in [(Cluster, ContentHash::of(cluster.as_bytes())), (Endpoint, endpoints)] {
+        for (ty, version) in [(Cluster, ContentHash::from_content(cluster.as_bytes())), (Endpoint, endpoints)] {
             let initial_versions = BTreeMap::from([("a".into(), Some(version))]);
-            heard(&mut session, DeltaRequest { initial_versions, subscribe: names(&["a"]), ..DeltaRequest::of(ty) });
+            heard(
+                &mut session,
+                DeltaRequest { initial_versions, subscribe: names(&["a"]), ..DeltaRequest::for_type(ty) },
+            );
         }
         session.offer(2, with(cluster));
         assert_eq!(said(&mut session).contains(&(Endpoint, list(&["+a=1"]))), is_sent_again);

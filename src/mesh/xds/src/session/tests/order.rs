@@ -119,8 +119,11 @@ fn new_stream_that_begins_with_endpoints_is_sent_them_all() {
     let newest = config(&[(Cluster, "a", "1"), (Endpoint, "a", "1")]);
     let mut session = Session::new();
     session.offer(7, newest);
-    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::of(b"1")))]);
-    heard(&mut session, DeltaRequest { initial_versions, subscribe: names(&["a"]), ..DeltaRequest::of(Endpoint) });
+    let initial_versions = BTreeMap::from([("a".into(), Some(ContentHash::from_content(b"1")))]);
+    heard(
+        &mut session,
+        DeltaRequest { initial_versions, subscribe: names(&["a"]), ..DeltaRequest::for_type(Endpoint) },
+    );
     assert_eq!(accept_all(&mut session), [(Endpoint, list(&["+a=1"]))], "it keeps silent about clusters that warm");
 }
 
@@ -267,7 +270,7 @@ fn clusters_from_kuma_outlast_their_listeners() {
             session.offer(1, config(&[]));
         }
         let initial_versions = BTreeMap::from([("kri_msvc_a_80".into(), None)]);
-        heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::of(Cluster) });
+        heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::for_type(Cluster) });
         session.offer(2, config(&[]));
         assert_eq!(accept_all(&mut session), [(Cluster, vec![])]);
         (0..3).for_each(|_| session.tick_retained_clusters());

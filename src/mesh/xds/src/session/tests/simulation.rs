@@ -302,7 +302,7 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
     }
     for (ty, of_envoy) in TYPES {
         let has = net.envoy.has(of_envoy);
-        for entry in config.of(ty).iter() {
+        for entry in config.resources(ty).iter() {
             let name = &entry.resource.name;
             let wants = matches!(ty, Cluster | Listener) || net.envoy.wanted(of_envoy).contains(name);
             if wants && !rejected.contains_key(&(ty, &**name)) {

@@ -21,7 +21,7 @@ pub(in crate::view) type Instance<'a> = (&'a DataplaneEntry, &'a HashedEndpoint)
 impl MeshView {
     /// The endpoints that Kubernetes lists for a service. They are no part of [`Destination`], whose changes cost more.
     pub(in crate::view) fn listed_endpoints(&self, service: &Destination) -> Option<&ServiceEndpoints> {
-        ServiceEndpoints::of(self.resources.get(&service.key)?)
+        ServiceEndpoints::from_service(self.resources.get(&service.key)?)
     }
 
     /// The inbound of a listed Pod; `None` if it has no sidecar, or its Dataplane lacks the address or the port.
@@ -32,7 +32,7 @@ impl MeshView {
 
     /// The state of the endpoints of a port that get calls, with or without sidecars; `None` if none does.
     pub(in crate::view) fn called_state(&self, service: &Destination, port: &Port) -> Option<EndpointState> {
-        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.of_port(&port.section));
+        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.list_for_port(&port.section));
         let usable = listed.filter(|(pod, port)| self.listed_instance(pod, *port).is_some());
         let usable = usable.chain(self.plaintext_pods(service, port));
         let selected = self.selected_instances(service, port).first().map(|_| EndpointState::Ready);
@@ -45,7 +45,7 @@ impl MeshView {
             return self.selected_instances(service, port);
         };
         let state = self.called_state(service, port);
-        let called = listed.of_port(&port.section).filter(|(pod, _)| Some(pod.state) == state);
+        let called = listed.list_for_port(&port.section).filter(|(pod, _)| Some(pod.state) == state);
         let mut called: Vec<_> = called.filter_map(|(pod, port)| self.listed_instance(pod, port)).collect();
         // A Pod has two entries while the ports of its Service change.
         called.dedup_by_key(|(_, (_, hash))| *hash);

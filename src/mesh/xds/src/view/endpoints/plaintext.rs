@@ -25,13 +25,13 @@ impl MeshView {
     /// The MeshTLS that forbids calls to these Pods; `None` also if there are no such Pods.
     pub(in crate::view) fn plaintext_forbidden_by(&self, service: &Destination) -> Option<&Policy> {
         self.pods_without_sidecar(service).next()?;
-        forbidding_policy(self.policies.of_kind(MESH_TLS)?, &self.settings.zone, &service.kri.namespace)
+        forbidding_policy(self.policies.for_kind(MESH_TLS)?, &self.settings.zone, &service.kri.namespace)
     }
 
     /// The Pods behind a port that may be called in plaintext, in any state, each with its own port.
     pub(in crate::view) fn plaintext_pods(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, u16)> {
         let listed = self.listed_endpoints(service).filter(|_| self.plaintext_forbidden_by(service).is_none());
-        let pods = listed.into_iter().flat_map(|listed| listed.of_port(&port.section));
+        let pods = listed.into_iter().flat_map(|listed| listed.list_for_port(&port.section));
         pods.filter(|(pod, port)| pod.without_sidecar && !self.has_got_sidecar(pod, *port)).collect()
     }
 

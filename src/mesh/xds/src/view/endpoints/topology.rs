@@ -102,7 +102,7 @@ impl MeshView {
 
     /// The listed Pods that can get calls, with and without sidecars.
     fn callable_pods(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, Endpoint)> {
-        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.of_port(&port.section));
+        let listed = self.listed_endpoints(service).into_iter().flat_map(|listed| listed.list_for_port(&port.section));
         let sidecars = listed.filter_map(|(pod, port)| Some((pod, self.listed_instance(pod, port)?.1.0.clone())));
         let all = sidecars.chain(self.plaintext_endpoints(service, port));
         all.filter(|(pod, _)| pod.state != EndpointState::NotReady).collect()

@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::ListenerType;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Key, Labels, sni};
-use policy::backend::of_route;
+use policy::backend::list_in_route;
 use policy::target_ref::service_kind;
 use policy::{InboundKey, Policy};
 
@@ -48,7 +48,7 @@ impl AccessTable {
             for entry in [before, view].into_iter().filter_map(|view| view.dataplanes.get(name)) {
                 stale.extend(view.destinations.candidates(name, &entry.labels).cloned());
                 if entry.spec.has_listener(ListenerType::ZoneEgress) {
-                    let external = view.destinations.of_kind(&view.mesh, MESH_EXTERNAL_SERVICE);
+                    let external = view.destinations.list_kind(&view.mesh, MESH_EXTERNAL_SERVICE);
                     stale.extend(external.map(|service| service.key.clone()));
                 }
             }
@@ -142,7 +142,7 @@ impl AccessTable {
             return view.possible_callers(labels);
         }
         let server_name = (key.kind == MESH_EXTERNAL_SERVICE).then(|| sni::server_name(&service.port_kri(port)).ok());
-        Callers::of(listeners.into_iter(), server_name.flatten())
+        Callers::from_listeners(listeners.into_iter(), server_name.flatten())
     }
 
     /// The rules of the listeners behind a port, ready or not; `None` where they are unknown or not enforced.
@@ -158,7 +158,8 @@ impl AccessTable {
                     let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
                     found.extend(inbounds.map(|inbound| rules(entry, &inbound.address, inbound.port)));
                 }
-                for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.of_port(&port.section)) {
+                for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.list_for_port(&port.section))
+                {
                     found.extend(view.listed_instance(pod, port).map(|(entry, _)| rules(entry, "", port.into())));
                     // Nothing enforces permissions there.
                     found.extend(pod.without_sidecar.then_some(None));
@@ -185,9 +186,9 @@ impl AccessTable {
 /// The backends of each destination with a route, whichever proxies the route selects.
 fn route_backends(view: &MeshView) -> BTreeMap<Key, BTreeSet<Key>> {
     let (targets, mut all) = (view.policies.destinations(), BTreeMap::<_, BTreeSet<_>>::new());
-    let routes = ROUTES.into_iter().filter_map(|kind| view.policies.of_kind(kind)).flat_map(|set| set.policies());
+    let routes = ROUTES.into_iter().filter_map(|kind| view.policies.for_kind(kind)).flat_map(|set| set.policies());
     for (route, item) in routes.flat_map(|route| route.spec.to.iter().map(move |item| (route, item))) {
-        let backends: Vec<_> = of_route(&item.conf).collect();
+        let backends: Vec<_> = list_in_route(&item.conf).collect();
         let called = match service_kind(&item.target_ref.kind) {
             Some(kind) => targets.select(kind, &item.target_ref.labels.clone().unwrap_or_default()),
             None => view.destinations().filter_map(|service| targets.get(&service.kri)).cloned().collect(),

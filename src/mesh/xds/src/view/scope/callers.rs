@@ -43,7 +43,10 @@ pub(super) enum Callers {
 
 impl Callers {
     /// The callers of a port with these listeners. `None` is a listener that does not enforce permissions.
-    pub(super) fn of<'a>(all: impl Iterator<Item = Option<&'a ListenerRules>>, server_name: Option<String>) -> Self {
+    pub(super) fn from_listeners<'a>(
+        all: impl Iterator<Item = Option<&'a ListenerRules>>,
+        server_name: Option<String>,
+    ) -> Self {
         let mut listeners = Vec::new();
         for rules in all {
             let Some(rules) = rules else { return Self::Anyone };
@@ -105,7 +108,7 @@ impl MeshView {
         /// With more, the permissions select by other labels, and together allow nearly all.
         const PERMISSIONS_MAX: usize = 32;
         let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
-            let all = self.policies.of_kind(kind).into_iter().flat_map(|set| set.policies());
+            let all = self.policies.for_kind(kind).into_iter().flat_map(|set| set.policies());
             all.filter(|policy| may_select(policy, labels)).map(|policy| &policy.spec.rules)
         });
         let mut modes = tls.flatten().filter_map(|rule| rule.conf.typed::<TlsConf>().ok());

@@ -40,7 +40,7 @@ pub(crate) struct PodTable {
 
 impl PodTable {
     /// Of two Pods with one address, the older one has released it.
-    fn of<'a>(entries: impl Iterator<Item = &'a PodEntry>) -> Arc<Self> {
+    fn from_entries<'a>(entries: impl Iterator<Item = &'a PodEntry>) -> Arc<Self> {
         let mut shards: [BTreeMap<IpAddr, &PodEntry>; SHARDS] = Default::default();
         for entry in entries {
             let owner = shards[entry.shard].entry(entry.pod.address).or_insert(entry);
@@ -65,7 +65,7 @@ impl MeshView {
     }
 
     pub(super) fn table_of_all_pods(&self) -> Arc<PodTable> {
-        Arc::clone(self.pods.table.get_or_init(|| PodTable::of(self.pods.by_dataplane.values())))
+        Arc::clone(self.pods.table.get_or_init(|| PodTable::from_entries(self.pods.by_dataplane.values())))
     }
 
     /// The Pods that these destinations select, ready or not.
@@ -75,7 +75,7 @@ impl MeshView {
             Details::Service { selector, .. } => self.selected_dataplanes(selector),
             Details::External(_) | Details::MultiZone(_) => Vec::new(),
         });
-        PodTable::of(selected.filter_map(|entry| self.pods.by_dataplane.get(entry.name())))
+        PodTable::from_entries(selected.filter_map(|entry| self.pods.by_dataplane.get(entry.name())))
     }
 
     fn pod_entry(&self, entry: &DataplaneEntry) -> Option<PodEntry> {

@@ -102,7 +102,7 @@ fn all_dataplanes(view: &MeshView) -> BTreeSet<Arc<str>> {
 }
 
 fn uses_permissions(view: &MeshView) -> bool {
-    let mut scopes = view.of_kind(MESH_SCOPE).filter_map(|scope| scope.spec::<MeshScope>());
+    let mut scopes = view.list_kind(MESH_SCOPE).filter_map(|scope| scope.spec::<MeshScope>());
     scopes.any(|scope| scope.default.mode == Some(ScopeMode::Permitted))
 }
 

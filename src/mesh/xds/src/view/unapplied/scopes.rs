@@ -7,14 +7,14 @@ use model::registry::MESH_SCOPE;
 use policy::Shadow;
 use policy::warnings::label_hint;
 
-use crate::view::reachable_backends::of_scope;
+use crate::view::reachable_backends::select_for_scope;
 use crate::view::{BackendSelector, MeshView};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
-    for scope in view.of_kind(MESH_SCOPE) {
+    for scope in view.list_kind(MESH_SCOPE) {
         let refs = scope.spec::<MeshScope>().into_iter().flat_map(|spec| spec.default.refs.iter().flatten());
         for (index, reference) in refs.enumerate() {
-            if !of_scope(reference).is_some_and(|selector| selects_a_port(view, &selector)) {
+            if !select_for_scope(reference).is_some_and(|selector| selects_a_port(view, &selector)) {
                 let hint = label_hint(&reference.labels);
                 let message = format!("spec.default.refs[{index}] matches no service or port{hint}");
                 found.push(Unapplied::new(&scope.key, NoMatch, message));

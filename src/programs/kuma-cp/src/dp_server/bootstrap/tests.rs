@@ -29,11 +29,9 @@ fn service() -> (tempfile::TempDir, Arc<BootstrapService>) {
     let store = MemoryStore::new();
     let dataplane = json!({"networking": {"address": "10.1.1.1", "inbound": [{"port": 80}]}});
     let labels = Labels::from([(WORKLOAD.to_owned(), "web".to_owned())]);
-    let txn = Txn::new().put(Key::global(MESH, "default"), Labels::new(), Spec::of(Mesh::default()).unwrap()).put(
-        Key::new(DATAPLANE, "default", "web-1"),
-        labels,
-        DATAPLANE.codec.admit(dataplane).unwrap(),
-    );
+    let txn = Txn::new()
+        .put(Key::global(MESH, "default"), Labels::new(), Spec::from_typed(Mesh::default()).unwrap())
+        .put(Key::new(DATAPLANE, "default", "web-1"), labels, DATAPLANE.codec.admit(dataplane).unwrap());
     store.commit_at(&txn, Timestamp::now()).unwrap();
     let variable = |_: &str| None;
     let settings = crate::settings::load(None, &variable).unwrap().settings;
@@ -188,7 +186,7 @@ async fn no_request_is_read_for_a_method_that_checks_no_token() {
 #[tokio::test]
 async fn a_dataplane_that_a_proxy_has_registered_is_in_no_bootstrap() {
     let (_dir, service) = service();
-    let status = Spec::of(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
+    let status = Spec::from_typed(Registration { token_id: "thief".to_owned(), ..Registration::default() }).unwrap();
     service.store.commit(Txn::new().put_status(Key::new(DATAPLANE, "default", "web-1"), status)).await.unwrap();
     let answer = service.bootstrap("localhost", request().to_string().into()).await;
     assert!(matches!(answer, Err(BootstrapError::NotFound)));

@@ -70,7 +70,7 @@ async fn a_taken_port_is_named() {
 
 #[tokio::test]
 async fn idle_connections_and_slow_resolvers_silence_nobody() {
-    let (metrics, _guard) = OwnMetrics::of_this_thread();
+    let (metrics, _guard) = OwnMetrics::for_this_thread();
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let settings = Dns { max_tcp_connections: 2, max_forwarded_queries: 1, ..settings() };
     let server = start_with(through(silent.local_addr().unwrap()), settings).await;
@@ -155,7 +155,7 @@ fn only_the_first_question_of_a_query_is_read() {
 
 #[tokio::test]
 async fn a_displaced_connection_stops_waiting_for_other_resolvers() {
-    let (metrics, _guard) = OwnMetrics::of_this_thread();
+    let (metrics, _guard) = OwnMetrics::for_this_thread();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (any, upstreams) = ([SocketAddr::from(([127, 0, 0, 1], 0))], through(silent.local_addr().unwrap()));
     let server =

@@ -10,7 +10,7 @@ pub(super) const PATCHED_BUFFER_BYTES: u32 = 65_000;
 pub(super) const PATCHED_FILTER: &str = "envoy.filters.http.cors";
 
 /// All policies of a mesh.
-pub(crate) fn of(mesh: Mesh, metrics_port: u16) -> Vec<Value> {
+pub(crate) fn generate(mesh: Mesh, metrics_port: u16) -> Vec<Value> {
     let mut policies = vec![identity()];
     if mesh.profile != Profile::Bare {
         policies.extend(telemetry(metrics_port));

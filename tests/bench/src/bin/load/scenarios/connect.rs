@@ -26,7 +26,7 @@ pub(crate) async fn connect(target: &Target, fleet: &mut Fleet, is_stored: bool)
         figures.add("Dataplanes stored per second", pods as f64 / start.elapsed().as_secs_f64());
         target.until_idle(|| 0).await?;
     }
-    let tool = Usage::of(std::process::id())?;
+    let tool = Usage::read(std::process::id())?;
     let stopwatch = Stopwatch::start(target, fleet)?;
     for pod in 0..pods {
         fleet.start(pod, is_stored);
@@ -47,7 +47,7 @@ pub(crate) async fn connect(target: &Target, fleet: &mut Fleet, is_stored: bool)
         figures.add(&format!("all connect: {ty:?}s sent to each, KB"), bytes as f64 / 1000.0 / pods as f64);
     }
     figures.add("all connect: failed streams", traffic.failed_streams as f64);
-    figures.add("all connect: CPU of this tool, ms", ms(Usage::of(std::process::id())?.cpu_since(&tool)));
+    figures.add("all connect: CPU of this tool, ms", ms(Usage::read(std::process::id())?.cpu_since(&tool)));
     for sample in fleet.board.samples().values() {
         figures.add("resources of a proxy, KB", sample.0.values().map(Vec::len).sum::<usize>() as f64 / 1000.0);
     }

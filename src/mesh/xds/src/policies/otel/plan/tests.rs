@@ -57,8 +57,8 @@ fn every_signal_of_a_collector_goes_through_one_socket() {
 
 fn plan(inventory: Value, env: Value) -> super::SignalPlan {
     let inventory: OtelEnvInventory = serde_json::from_value(inventory).expect("an inventory");
-    let policy = super::EnvPolicy::of(&serde_json::from_value(env).expect("a policy"));
-    super::SignalPlan::of(super::Signal::Traces, &inventory, Some(&policy), false)
+    let policy = super::EnvPolicy::from_env(&serde_json::from_value(env).expect("a policy"));
+    super::SignalPlan::new(super::Signal::Traces, &inventory, Some(&policy), false)
 }
 
 #[test]

@@ -38,9 +38,15 @@ fn a_new_pod_among_5000_changes_one_small_resource() {
     let after = world.config("web").unwrap();
     let changed = after.iter().filter(|it| before.get(it.resource.ty, &it.resource.name) != Some(*it));
     let changed: Vec<_> = changed.map(|it| (it.resource.ty, it.bytes().len())).collect();
-    println!("{changed:?} of {} bytes", after.of(ExtensionConfig).iter().map(|it| it.bytes().len()).sum::<usize>());
+    println!(
+        "{changed:?} of {} bytes",
+        after.resources(ExtensionConfig).iter().map(|it| it.bytes().len()).sum::<usize>()
+    );
     assert!(matches!(changed[..], [(ExtensionConfig, ..10_000)]), "{changed:?}");
-    assert!(world.config("db").unwrap().of(ExtensionConfig).is_same(after.of(ExtensionConfig)), "it is shared");
+    assert!(
+        world.config("db").unwrap().resources(ExtensionConfig).is_same(after.resources(ExtensionConfig)),
+        "it is shared"
+    );
 
     let mut unready = pod(5001);
     unready["spec"]["networking"]["inbound"][0]["state"] = json!("NotReady");
