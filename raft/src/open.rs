@@ -103,7 +103,7 @@ impl RaftStore {
             fsync: disk.fsync,
             timeout: settings.commit_timeout,
             leader_wait: settings.leader_wait(),
-            election_timeouts: ElectionTimeouts::of(&settings),
+            election_timeouts: ElectionTimeouts::from_settings(&settings),
             tls_timeout: settings.tls_timeout,
             removed,
             last_reports: LastReports::default(),
@@ -124,7 +124,7 @@ impl RaftStore {
             return Err(error);
         }
         if !address.is_empty() {
-            store.spawn(stopped, store.clone().announce_address(address));
+            Self::spawn("Raft address announcement", &stopped, store.clone().announce_address(address));
         }
         Ok(store)
     }
@@ -169,44 +169,48 @@ impl RaftStore {
         if !is_usable {
             return Err(unusable_authority());
         }
-        certificates.present(self).map_err(OpenError::Start)
+        certificates.present(self).map_err(|error| OpenError::Start(error.to_string()))
     }
 
     /// Serves other replicas until this one stops.
     fn serve(&self, listener: Listener, stopped: &watch::Receiver<bool>) -> Result<(), OpenError> {
         let Some(certificates) = self.certificates() else { return Ok(()) };
-        certificates.present(self).map_err(OpenError::Start)?;
+        certificates.present(self).map_err(|error| OpenError::Start(error.to_string()))?;
         let trust = certificates.trust();
         if trust.is_rotating() {
             tracing::warn!(?trust, "rotation of the certificate authority is not finished: run it again");
         }
         listener.serve(certificates.server(), stopped.clone());
-        self.spawn(stopped.clone(), certificates.clone().renew(self.clone()));
+        Self::spawn("Raft certificate renewal", stopped, certificates.clone().renew(self.clone()));
         Ok(())
     }
 
     /// Starts the background tasks.
     fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
         self.start_election_tasks(settings, stopped);
-        self.spawn(stopped.clone(), self.clone().promote_learners());
-        self.spawn(stopped.clone(), self.clone().remember_removed());
-        self.spawn(stopped.clone(), self.clone().obey_removal());
-        self.spawn(stopped.clone(), self.clone().gossip());
-        self.spawn(stopped.clone(), compact_by_size(self.raft().clone(), growth, settings.snapshot_after_bytes));
+        Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
+        Self::spawn("Raft removed members", stopped, self.clone().remember_removed());
+        Self::spawn("Raft own removal", stopped, self.clone().obey_removal());
+        Self::spawn("Raft gossip", stopped, self.clone().gossip());
+        Self::spawn(
+            "Raft compaction",
+            stopped,
+            compact_by_size(self.raft().clone(), growth, settings.snapshot_after_bytes),
+        );
     }
 
     /// Starts the tasks that decide when an election begins, see [`crate::election`].
     fn start_election_tasks(&self, settings: &RaftSettings, stopped: &watch::Receiver<bool>) {
-        self.spawn(stopped.clone(), self.clone().step_down_without_quorum());
+        Self::spawn("Raft quorum check", stopped, self.clone().step_down_without_quorum());
         let store = self.clone();
         let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
         let silence = campaign_on_silence(self.raft().clone(), self.inner().election_timeouts, ask);
-        self.spawn(stopped.clone(), async move { silence.await.unwrap_or_default() });
+        Self::spawn("Raft election", stopped, async move { silence.await.unwrap_or_default() });
         let (granted, lease) = (self.inner().granted.clone(), settings.election_timeout_max);
         let store = self.clone();
         let hands_over = move || store.proposal_lock().try_read().is_err();
         let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, lease, hands_over);
-        self.spawn(stopped.clone(), standing);
+        Self::spawn("Raft re-election", stopped, standing);
     }
 
     async fn found_or_resume(&self, pristine: bool, address: &str) -> Result<(), OpenError> {
@@ -225,7 +229,7 @@ impl RaftStore {
         let mut leadership = self.leadership();
         match tokio::time::timeout(READY_WAIT, leadership.wait_for(|now| now.leads)).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(OpenError::Start(self.fault())),
+            Ok(Err(_)) => Err(OpenError::Start(self.stop_reason())),
             Err(_) => Err(OpenError::Start(format!("no leader after {} s", READY_WAIT.as_secs()))),
         }
     }
@@ -292,7 +296,7 @@ async fn prepare_entry(settings: &RaftSettings) -> Result<(DataDir, GroupEntry),
         GroupEntry { join: settings.join.clone(), non_voting: settings.non_voting, ..GroupEntry::default() };
     if let Some(peers) = settings.peers.as_ref().filter(|_| !dir.admitted()) {
         let secret = peers.secret.trim().to_owned();
-        let derived = blocking(move || Pki::of_shared_secret(&secret).map_err(|e| OpenError::Start(e.to_string())));
+        let derived = blocking(move || Pki::from_shared_secret(&secret).map_err(|e| OpenError::Start(e.to_string())));
         let pki = derived.await?;
         // After a CA rotation the secret no longer gives the token of the group.
         let token = settings.join.as_ref().map_or_else(|| pki.token(), |join| join.token.clone());
@@ -329,7 +333,7 @@ pub(crate) fn read_disk(
     let path = dir.path().to_owned();
     let failed = |file: &Path| {
         let (path, file) = (path.clone(), file.to_owned());
-        move |error| OpenError::of(&path, &file, error)
+        move |error| OpenError::from_io(&path, &file, error)
     };
     let key_path = key_file.map_or_else(|| dir.keys(), Path::to_owned);
     let keys = read_keys(&dir, &key_path, entry.accepted.as_ref())?;
@@ -363,7 +367,7 @@ pub(crate) fn read_disk(
 /// The sealing keys: from the group to join, from the key file, or new ones for a new directory. An
 /// existing directory never gets new keys, because its secrets would be lost.
 pub(crate) fn read_keys(dir: &DataDir, path: &Path, accepted: Option<&JoinAccepted>) -> Result<ClusterKeys, OpenError> {
-    let failed = |error| OpenError::of(dir.path(), path, error);
+    let failed = |error| OpenError::from_io(dir.path(), path, error);
     if let Some(accepted) = accepted {
         let mut ring = Keyring::default();
         for (id, key) in &accepted.keys {
@@ -390,7 +394,7 @@ fn unusable_authority() -> OpenError {
 
 fn read_pki(dir: &DataDir, entry: &GroupEntry, listens: bool) -> Result<Option<Pki>, OpenError> {
     let path = dir.pki();
-    let failed = |error| OpenError::of(dir.path(), &path, error);
+    let failed = |error| OpenError::from_io(dir.path(), &path, error);
     if let Some(accepted) = &entry.accepted {
         let pki = Pki::parse(&accepted.pki).ok_or_else(unusable_authority)?;
         pki.save(&path).map_err(failed)?;

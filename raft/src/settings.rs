@@ -31,14 +31,14 @@ pub struct Peers {
     pub secret: String,
 }
 
-type Check = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync>;
+type Check = Arc<dyn Fn(&str) -> Result<(), Box<dyn std::error::Error>> + Send + Sync>;
 
 /// A condition on a `Config` resource of the group. It holds if no replica that answers has the resource.
 #[derive(Clone)]
 pub struct StartCheck {
     /// The name of the resource.
     pub config: &'static str,
-    /// Gets its content. An error says why the replica must not start.
+    /// Checks the content of the resource. An error keeps the replica from starting.
     pub check: Check,
 }
 

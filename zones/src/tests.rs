@@ -25,7 +25,9 @@ use tonic::service::Routes;
 use crate::global::{
     self, ConnectedZones, GlobalContext, GlobalInstances, GlobalSettings, LiveInstances, ZoneAuthentication,
 };
-use crate::zone::{AdminPage, ConfigQuestion, GlobalStatus, GlobalTrust, ZoneAnswers, ZoneFacts, ZoneSettings};
+use crate::zone::{
+    AdminPage, ConfigQuestion, GlobalStatus, GlobalTrust, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings,
+};
 
 /// How long anything may take.
 const SOON: Duration = Duration::from_secs(60);
@@ -41,26 +43,25 @@ enum Protocol {
 struct Answers;
 
 impl ZoneAnswers for Answers {
-    fn admin(&self, mesh: &str, dataplane: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let page =
-            if dataplane == "web" { Ok(format!("{mesh}/{dataplane}").into_bytes()) } else { Err("no".to_owned()) };
+    fn admin(&self, mesh: &str, dataplane: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        let page = if dataplane == "web" { Ok(format!("{mesh}/{dataplane}").into_bytes()) } else { Err("no".into()) };
         async { page }.boxed()
     }
 
-    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("not asked".to_owned()) }.boxed()
+    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("not asked".into()) }.boxed()
     }
 
-    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
         self.faults()
     }
 
-    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("not asked".to_owned()) }.boxed()
+    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("not asked".into()) }.boxed()
     }
 
-    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("not asked".to_owned()) }.boxed()
+    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("not asked".into()) }.boxed()
     }
 
     fn settled(&self) -> BoxFuture<'static, ()> {
@@ -175,7 +176,8 @@ fn connect_until(
     };
     let status = watch::Sender::new(GlobalStatus::default());
     let receiver = status.subscribe();
-    tokio::spawn(crate::zone::run(Arc::clone(store), Arc::new(settings), Arc::new(Answers), status, stop));
+    let connection = crate::zone::run(Arc::clone(store), Arc::new(settings), Arc::new(Answers), status);
+    tokio::spawn(stop.run_until_cancelled_owned(Box::pin(connection)));
     receiver
 }
 

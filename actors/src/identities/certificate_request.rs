@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controllers::identities::mesh_ca::{self, has_provider};
+use controllers::identities::mesh_ca::{self, MeshCaError, has_provider};
 use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
 use identity::x509::{LeafKey, authority_key, validity};
@@ -12,7 +12,7 @@ use model::kinds::mesh_tls::MeshTls;
 use model::kinds::mesh_trust::MeshTrust;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
 use model::registry::{MESH_IDENTITY, MESH_TLS, MESH_TRUST};
-use model::spiffe::SpiffeId;
+use model::spiffe::{SpiffeId, SpiffeIdError, SpiffeTemplateError};
 use model::{Kri, Resource};
 use store::State;
 use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
@@ -31,7 +31,6 @@ pub(crate) struct CertificateRequest {
     pub(crate) need: ContentHash,
     pub(crate) kri: Kri,
     pub(crate) spiffe_id: SpiffeId,
-    /// The type of key.
     pub(crate) leaf_key: LeafKey,
     pub(crate) validity: SignedDuration,
     /// The CA that signs it.
@@ -54,6 +53,17 @@ pub(crate) enum IdentityNeed {
     Unavailable(String),
 }
 
+/// Why a MeshIdentity cannot give a proxy an identity.
+#[derive(Debug, thiserror::Error)]
+enum IdentityError {
+    #[error(transparent)]
+    Template(#[from] SpiffeTemplateError),
+    #[error(transparent)]
+    SpiffeId(#[from] SpiffeIdError),
+    #[error(transparent)]
+    Ca(#[from] MeshCaError),
+}
+
 impl IdentityNeed {
     pub(crate) fn determine(state: &State, id: &ProxyId, settings: &ActorSettings, grants: &Grants) -> Self {
         let zone = &*settings.zone;
@@ -74,12 +84,12 @@ impl IdentityNeed {
         let Some(bundled) = mesh_ca::bundled(identity) else {
             return match spire(identity, dataplane, zone) {
                 Ok(workload) => workload.map_or(Self::Nothing, Self::Spire),
-                Err(why) => Self::Unavailable(why),
+                Err(error) => Self::Unavailable(error.to_string()),
             };
         };
-        match wanted(state, identity, bundled, dataplane, settings) {
-            Ok(wanted) => Self::Certificate(Box::new(wanted)),
-            Err(why) => Self::Unavailable(why),
+        match build_request(state, identity, bundled, dataplane, settings) {
+            Ok(request) => Self::Certificate(Box::new(request)),
+            Err(error) => Self::Unavailable(error.to_string()),
         }
     }
 }
@@ -91,26 +101,26 @@ pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
 }
 
 /// The identity of a proxy that uses SPIRE; `None` for other providers.
-fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option<WorkloadIdentity>, String> {
+fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option<WorkloadIdentity>, IdentityError> {
     let provider = identity.spec::<MeshIdentity>().and_then(|spec| spec.provider.as_ref());
     let Some(provider) = provider.filter(|provider| provider.kind == ProviderType::Spire) else { return Ok(None) };
-    let spiffe_id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, zone).map_err(|e| e.to_string())?;
+    let spiffe_id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, zone)?;
     let timeout = provider.spire.as_ref().and_then(|spire| spire.agent.as_ref()?.timeout.as_ref());
     let connect_timeout = timeout.map_or(SPIRE_TIMEOUT, |timeout| timeout.to_std());
     let source = IdentitySource::Spire { connect_timeout };
     Ok(Some(WorkloadIdentity { mesh_identity: Kri::from_resource(identity), spiffe_id, source }))
 }
 
-fn wanted(
+fn build_request(
     state: &State,
     identity: &Resource,
     bundled: &Bundled,
     dataplane: &Resource,
     settings: &ActorSettings,
-) -> Result<CertificateRequest, String> {
-    let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone).map_err(|e| e.to_string())?;
-    let spiffe_id = SpiffeId::parse(&id).map_err(|e| e.to_string())?;
-    let pair = mesh_ca::load(state, identity, bundled, &settings.local_sources).map_err(|e| e.to_string())?;
+) -> Result<CertificateRequest, IdentityError> {
+    let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone)?;
+    let spiffe_id = SpiffeId::parse(&id)?;
+    let pair = mesh_ca::load(state, identity, bundled, &settings.local_sources)?;
     let expiry = bundled.certificate_parameters.as_ref().and_then(|parameters| parameters.expiry.as_ref());
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
     let kri = Kri::from_resource(identity);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::Backoff;
 use futures::StreamExt;
 use http::uri::PathAndQuery;
 use store::MemoryStore;
@@ -25,9 +26,8 @@ use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
 use crate::settings::ActorSettings;
 
-/// The pause before the next connection. It doubles while no entry arrives, like that of Envoy.
-const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(250);
-const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pauses between connections. They grow while no entry arrives, like those of Envoy.
+const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
 /// How often a failed write is repeated.
 const SAVE_RETRY: Duration = Duration::from_secs(5);
@@ -38,10 +38,10 @@ pub trait GroupDialer: Send + Sync {
     /// A new connection that fails when its peer goes silent, and the current dataplane token.
     ///
     /// # Errors
-    /// One line for the log. The call is repeated.
-    async fn dial(&self) -> Result<(Channel, Option<String>), String>;
+    /// If no member is reachable. The error is logged, and the call is repeated.
+    async fn dial(&self) -> Result<(Channel, Option<String>), Box<dyn std::error::Error + Send + Sync>>;
 
-    /// Is told why each attempt has ended, and `Ok` when a stream has brought its first entry.
+    /// Called with the reason when an attempt ends, and with `Ok` when a stream delivers its first entry.
     fn observe(&self, _status: &Status) {}
 }
 
@@ -86,7 +86,7 @@ impl IngressReplica {
         };
         // The store stays empty: certificates, registration and the insight are up to the group.
         let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
-        shared.spawn(crate::insights::write(Arc::clone(&shared)));
+        shared.spawn(background::named("insight writer", crate::insights::write(Arc::clone(&shared))));
         let (envoys, log) = (watch::Sender::new(None), LogFile::at(log_file));
         let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false };
         if let Err(error) = replica.replay() {
@@ -112,7 +112,7 @@ impl IngressReplica {
 
     /// The discovery service for the local Envoy. It checks no token, so nobody else may reach it.
     pub fn ads(&self) -> AdsService {
-        AdsService::of_replica(Arc::clone(&self.shared), self.envoys.clone())
+        AdsService::for_replica(Arc::clone(&self.shared), self.envoys.clone())
     }
 
     /// Follows the group while Envoy is connected, so the group never takes a dead proxy for a live one. It blocks its thread
@@ -130,12 +130,12 @@ impl IngressReplica {
     }
 
     async fn stay_connected(&mut self, dialer: &dyn GroupDialer, envoy: &EnvoyStream) -> IngressReplicaError {
-        let mut pause = RECONNECT_PAUSE_MIN;
+        let mut backoff = RECONNECT_BACKOFF;
         loop {
             let start = self.position;
             let Err(status) = self.replicate(dialer, envoy).await;
             if self.position > start {
-                pause = RECONNECT_PAUSE_MIN;
+                backoff.reset();
                 info!(reason = status.message(), "the replica has lost its stream, and keeps serving the proxy");
             }
             let reason = status.message();
@@ -143,8 +143,7 @@ impl IngressReplica {
                 return IngressReplicaError::Unsupported(reason.to_owned());
             }
             dialer.observe(&status);
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RECONNECT_PAUSE_MAX);
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
 
@@ -209,9 +208,9 @@ async fn open_stream(
     envoy: &EnvoyStream,
     reports: watch::Receiver<ProgressReport>,
 ) -> Result<Streaming<WireEntry>, Status> {
-    let (channel, token) = dialer.dial().await.map_err(Status::unavailable)?;
+    let (channel, token) = dialer.dial().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let mut node = envoy.node.clone();
-    let encode = move |report| WireRequest::of_replica(node.take(), serde_json::to_vec(&report).unwrap_or_default());
+    let encode = move |report| WireRequest::for_replica(node.take(), serde_json::to_vec(&report).unwrap_or_default());
     let mut request = Request::new(WatchStream::new(reports).map(encode));
     if let Some(token) = token {
         let token = token.parse().map_err(|_| Status::unauthenticated("the dataplane token is malformed"))?;

@@ -27,7 +27,7 @@ struct Dialer(Option<Channel>);
 
 #[async_trait::async_trait]
 impl GroupDialer for Dialer {
-    async fn dial(&self) -> Result<(Channel, Option<String>), String> {
+    async fn dial(&self) -> Result<(Channel, Option<String>), Box<dyn std::error::Error + Send + Sync>> {
         Ok((self.0.clone().ok_or("down")?, None))
     }
 }

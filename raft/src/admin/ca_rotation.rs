@@ -12,10 +12,11 @@ use futures::future::join_all;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
+use crate::rpc::client::CallError;
 use crate::rpc::gossip::ReplicaReport;
 use crate::rpc::message::{Reply, Request};
-use crate::security::trust::{CaStatus, Pki, generation_after};
-use crate::security::trust_state::CaRotationStep;
+use crate::security::trust::{CaStatus, GenerationsExhausted, Pki, generation_after};
+use crate::security::trust_state::{CaRotationStep, CaStepError};
 
 /// How long one replica may take for a step.
 const STEP_MAX: Duration = Duration::from_secs(2);
@@ -33,6 +34,41 @@ enum Stage {
 
 const WHOLE: [Stage; 3] = [Stage::TrustNew, Stage::UseNew, Stage::DropOld];
 
+/// Why a rotation did not start or finish. The operator reads the message.
+#[derive(Debug, thiserror::Error)]
+enum RotationError {
+    #[error("replica {id} does not answer, bring it back or remove it: {source}; nothing was changed")]
+    Unreachable { id: ReplicaId, source: CallError },
+    #[error(
+        "replica {id} uses another certificate authority: remove it and let it join again with an empty directory; \
+         nothing was changed"
+    )]
+    ForeignCa { id: ReplicaId },
+    #[error("could not create a certificate authority: {0}")]
+    CreateCa(#[from] rcgen::Error),
+    #[error(transparent)]
+    JoinSecret(#[from] GenerationsExhausted),
+    #[error(
+        "{} ({source}). Bring that replica back or remove it, then run the same command again to finish",
+        describe_missed(*.stage, *.id)
+    )]
+    Missed { stage: Stage, id: ReplicaId, source: StepFailure },
+}
+
+/// How a step failed, on the leader or on another replica.
+#[derive(Debug, thiserror::Error)]
+enum StepFailure {
+    #[error(transparent)]
+    Leader(CaStepError),
+    #[error(transparent)]
+    Call(CallError),
+    /// The text of the other replica's [`CaStepError`].
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0:?}")]
+    UnexpectedReply(Box<Reply>),
+}
+
 impl RaftStore {
     /// Starts or continues a rotation; only the leader does.
     pub(crate) async fn rotate_ca_as_leader(&self) -> Reply {
@@ -48,30 +84,14 @@ impl RaftStore {
             );
         };
         let Some(term) = self.leading_term().await else { return Reply::NotLeader(None) };
-        let others = match self.others_that_follow().await {
-            Ok(others) => others,
-            Err(why) => return Reply::Refused(format!("{why}; nothing was changed")),
-        };
-        let stages = match stages(&pki.trust(), &others) {
-            Ok(stages) => stages,
-            Err(why) => return Reply::Refused(format!("{why}; nothing was changed")),
-        };
-        match self.order(pki, term, stages, &others).await {
-            Ok(reply) => reply,
-            Err(why) => Reply::Refused(why),
-        }
+        self.rotate_ca_in_term(pki, term).await.unwrap_or_else(|error| Reply::Refused(error.to_string()))
     }
 
-    /// Makes all replicas take the steps, one step after the other.
-    async fn order(
-        &self,
-        pki: &Pki,
-        term: u64,
-        stages: &[Stage],
-        others: &BTreeMap<ReplicaId, (String, ReplicaReport)>,
-    ) -> Result<Reply, String> {
-        let (authority, trust) =
-            pki.trust_step().map_err(|e| format!("could not create a certificate authority: {e}"))?;
+    /// Makes all replicas take the remaining steps, one step after the other.
+    async fn rotate_ca_in_term(&self, pki: &Pki, term: u64) -> Result<Reply, RotationError> {
+        let others = self.collect_reports().await?;
+        let stages = stages(&pki.trust(), &others)?;
+        let (authority, trust) = pki.trust_step()?;
         let generations = others.values().map(|(_, report)| report.join_secret);
         let generation = generation_after(generations.fold(pki.generation(), u64::max))?;
         for stage in stages {
@@ -84,9 +104,11 @@ impl RaftStore {
             if self.leading_term().await != Some(term) {
                 return Ok(Reply::NotLeader(None));
             }
+            let missed = |id, source| RotationError::Missed { stage: *stage, id, source };
+            let missed_by_leader = |error| missed(self.id(), StepFailure::Leader(error));
             // The leader takes `DropOld` last and the other steps first.
             if *stage != Stage::DropOld {
-                self.take_ca_step(term, step.clone()).await.map_err(|why| missed(*stage, self.id(), &why))?;
+                self.take_ca_step(term, step.clone()).await.map_err(missed_by_leader)?;
             }
             let request = Request::CaRotation { term, step: step.clone() };
             let taken = join_all(others.iter().map(|(id, (address, _))| {
@@ -94,15 +116,15 @@ impl RaftStore {
                 async move {
                     match self.call_replica(*id, address, request, STEP_MAX).await {
                         Ok(Reply::Done) => Ok(()),
-                        Ok(Reply::Refused(why)) => Err(missed(*stage, *id, &why)),
-                        Ok(other) => Err(missed(*stage, *id, &format!("{other:?}"))),
-                        Err(error) => Err(missed(*stage, *id, &error.to_string())),
+                        Ok(Reply::Refused(why)) => Err(missed(*id, StepFailure::Refused(why))),
+                        Ok(other) => Err(missed(*id, StepFailure::UnexpectedReply(Box::new(other)))),
+                        Err(error) => Err(missed(*id, StepFailure::Call(error))),
                     }
                 }
             }));
             taken.await.into_iter().collect::<Result<(), _>>()?;
             if *stage == Stage::DropOld {
-                self.take_ca_step(term, step).await.map_err(|why| missed(*stage, self.id(), &why))?;
+                self.take_ca_step(term, step).await.map_err(missed_by_leader)?;
             }
         }
         tracing::info!("certificate authority of the replicas was rotated");
@@ -118,38 +140,38 @@ impl RaftStore {
     }
 
     /// The reports of all other replicas. Fails if one does not answer.
-    async fn others_that_follow(&self) -> Result<BTreeMap<ReplicaId, (String, ReplicaReport)>, String> {
+    async fn collect_reports(&self) -> Result<BTreeMap<ReplicaId, (String, ReplicaReport)>, RotationError> {
         let others = self.members().into_iter().filter(|(id, _)| *id != self.id());
         let asked = others.map(|(id, address)| async move {
             match self.exchange_reports(id, &address).await {
                 Ok(report) => Ok((id, (address, report))),
-                Err(error) => Err(format!("replica {id} does not answer, bring it back or remove it: {error}")),
+                Err(source) => Err(RotationError::Unreachable { id, source }),
             }
         });
         join_all(asked).await.into_iter().collect()
     }
 
-    async fn take_ca_step(&self, term: u64, step: CaRotationStep) -> Result<(), String> {
-        let Some(certificates) = self.certificates().cloned() else {
-            return Err("this replica has no replica listener".to_owned());
-        };
+    async fn take_ca_step(&self, term: u64, step: CaRotationStep) -> Result<(), CaStepError> {
+        let certificates = self.certificates().cloned().ok_or(CaStepError::NoListener)?;
         let store = self.clone();
-        // This makes keys and waits for the disk.
-        let taken = tokio::task::spawn_blocking(move || certificates.take_step(&store, term, &step));
-        taken.await.map_err(|e| e.to_string())?
+        // This generates keys and waits for the disk.
+        tokio::task::spawn_blocking(move || certificates.take_step(&store, term, &step)).await?
     }
 
     /// Takes a step on request of the leader.
     pub(crate) async fn answer_ca_step(&self, term: u64, step: CaRotationStep) -> Reply {
         match self.take_ca_step(term, step).await {
             Ok(()) => Reply::Done,
-            Err(why) => Reply::Refused(why),
+            Err(error) => Reply::Refused(error.to_string()),
         }
     }
 }
 
 /// The steps that are still to be taken.
-fn stages(own: &CaStatus, others: &BTreeMap<ReplicaId, (String, ReplicaReport)>) -> Result<&'static [Stage], String> {
+fn stages(
+    own: &CaStatus,
+    others: &BTreeMap<ReplicaId, (String, ReplicaReport)>,
+) -> Result<&'static [Stage], RotationError> {
     let known =
         |shown: &String| *shown == own.shown || Some(shown) == own.next.as_ref() || Some(shown) == own.former.as_ref();
     let mut all_show = true;
@@ -157,9 +179,7 @@ fn stages(own: &CaStatus, others: &BTreeMap<ReplicaId, (String, ReplicaReport)>)
     for (id, (_, report)) in others {
         let trust = &report.trust;
         if !known(&trust.shown) {
-            return Err(format!(
-                "replica {id} uses another certificate authority: remove it and let it join again with an empty directory"
-            ));
+            return Err(RotationError::ForeignCa { id: *id });
         }
         all_show &= trust.shown == own.shown;
         is_unfinished |= trust.former.is_some();
@@ -169,9 +189,9 @@ fn stages(own: &CaStatus, others: &BTreeMap<ReplicaId, (String, ReplicaReport)>)
     Ok(if only_the_end { &WHOLE[2..] } else { &WHOLE })
 }
 
-/// The message for the operator when a replica did not take a step.
-fn missed(stage: Stage, id: ReplicaId, why: &str) -> String {
-    let so = match stage {
+/// The state of the group after a replica did not take a step.
+fn describe_missed(stage: Stage, id: ReplicaId) -> String {
+    match stage {
         Stage::TrustNew => {
             format!("the old certificate authority stays in use: replica {id} did not store the new one")
         }
@@ -181,8 +201,7 @@ fn missed(stage: Stage, id: ReplicaId, why: &str) -> String {
         Stage::DropOld => {
             format!("the new certificate authority is in use, but replica {id} still trusts the old one too")
         }
-    };
-    format!("{so} ({why}). Bring that replica back or remove it, then run the same command again to finish")
+    }
 }
 
 #[cfg(test)]
@@ -217,6 +236,6 @@ mod tests {
             assert_eq!(to_do(own, others).unwrap(), &WHOLE[3 - left..], "{own:?} {others:?}");
         }
         let untrusted = trust("c", "", "");
-        assert!(to_do(&trusting, [&trusting, &untrusted]).unwrap_err().contains("replica 2"));
+        assert!(to_do(&trusting, [&trusting, &untrusted]).unwrap_err().to_string().contains("replica 2"));
     }
 }

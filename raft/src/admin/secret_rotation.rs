@@ -37,9 +37,12 @@ impl RaftStore {
         // A replica ignores a secret that is not newer than its own.
         let reports = self.member_reports().await.into_iter().filter_map(|member| member.report.ok());
         let newest = reports.map(|report| report.join_secret).fold(pki.generation(), u64::max);
-        let take = |generation| self.take_secret(generation, rand::random()).map_err(|error| error.to_string());
-        if let Err(why) = generation_after(newest).and_then(take) {
-            return Reply::Refused(why);
+        let generation = match generation_after(newest) {
+            Ok(generation) => generation,
+            Err(error) => return Reply::Refused(error.to_string()),
+        };
+        if let Err(error) = self.take_secret(generation, rand::random()) {
+            return Reply::Refused(error.to_string());
         }
         let request = Request::secret(pki);
         for (replica, address) in self.members().into_iter().filter(|(replica, _)| *replica != self.id()) {

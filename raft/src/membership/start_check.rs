@@ -31,7 +31,7 @@ impl RaftStore {
             _ => None,
         });
         match copies.chain(self.stored_config(check.config)).max() {
-            Some((_, content)) => (check.check)(&content).map_err(OpenError::Refused),
+            Some((_, content)) => (check.check)(&content).map_err(|error| OpenError::Refused(error.to_string())),
             None => Ok(()),
         }
     }

@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
+use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
 use crate::rpc::server::STREAMS_MAX;
 
@@ -19,14 +20,37 @@ use crate::rpc::server::STREAMS_MAX;
 pub type AppHandler = Arc<dyn Fn(Value) -> BoxFuture<'static, Value> + Send + Sync>;
 
 /// The answer of one replica.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub struct AppReply {
-    /// The replica.
+    /// The replica that was asked.
     pub id: ReplicaId,
-    /// Its address.
+    /// `host:port` of its replica listener.
     pub address: String,
     /// The answer, or why there is none.
-    pub answer: Result<Value, String>,
+    pub answer: Result<Value, AppMessageError>,
+}
+
+/// Why a replica gave no answer to a message.
+#[derive(Debug, thiserror::Error)]
+pub enum AppMessageError {
+    /// The message was not sent.
+    #[error("too many questions to other replicas are open")]
+    TooManyOpen,
+    /// The replica was unreachable, or did not answer in time.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The replica refused the message with this text.
+    #[error("{0}")]
+    Refused(String),
+    /// The replica answered with a reply of another type.
+    #[error("{address}: unexpected answer {reply}")]
+    UnexpectedReply { address: String, reply: String },
+    /// The message or the answer is not valid JSON.
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    /// The thread that encodes or decodes the answer has failed.
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
 }
 
 /// Messages can wait long for their answer, and share their connections with Raft, which must always find a free stream.
@@ -79,24 +103,28 @@ impl RaftStore {
         others
             .map(|(id, address)| {
                 let (store, question) = (self.clone(), question.clone());
-                let said: BoxFuture<'static, AppReply> = Box::pin(async move {
+                let reply: BoxFuture<'static, AppReply> = Box::pin(async move {
                     let answer = store.question(id, &address, &question, timeout).await;
                     AppReply { id, address, answer }
                 });
-                said
+                reply
             })
             .collect()
     }
 
-    async fn question(&self, id: ReplicaId, address: &str, what: &Value, timeout: Duration) -> Result<Value, String> {
-        let open = self.last_reports().app_messages.open.try_acquire();
-        let _open = open.map_err(|_| "too many questions to other replicas are open")?;
-        let text = serde_json::to_vec(what).map_err(|e| e.to_string())?;
-        match self.call_replica(id, address, &Request::AppMessage(text.into()), timeout).await {
-            Ok(Reply::AppMessage(text)) => off_thread(move || serde_json::from_slice(&text)).await,
-            Ok(Reply::Refused(why)) => Err(why),
-            Ok(other) => Err(format!("{address}: unexpected answer {other:?}")),
-            Err(error) => Err(error.to_string()),
+    async fn question(
+        &self,
+        id: ReplicaId,
+        address: &str,
+        what: &Value,
+        timeout: Duration,
+    ) -> Result<Value, AppMessageError> {
+        let _open = self.last_reports().app_messages.open.try_acquire().map_err(|_| AppMessageError::TooManyOpen)?;
+        let request = Request::AppMessage(serde_json::to_vec(what)?.into());
+        match self.call_replica(id, address, &request, timeout).await? {
+            Reply::AppMessage(text) => off_thread(move || serde_json::from_slice(&text)).await,
+            Reply::Refused(why) => Err(AppMessageError::Refused(why)),
+            other => Err(AppMessageError::UnexpectedReply { address: address.to_owned(), reply: format!("{other:?}") }),
         }
     }
 
@@ -110,7 +138,7 @@ impl RaftStore {
         };
         match off_thread(move || serde_json::to_vec(&answer)).await {
             Ok(text) => Reply::AppMessage(text.into()),
-            Err(why) => Reply::Refused(why),
+            Err(error) => Reply::Refused(error.to_string()),
         }
     }
 }
@@ -118,6 +146,6 @@ impl RaftStore {
 /// Reads or writes an answer, which can have many megabytes, without delaying heartbeats.
 async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> serde_json::Result<T> + Send + 'static,
-) -> Result<T, String> {
-    tokio::task::spawn_blocking(work).await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+) -> Result<T, AppMessageError> {
+    Ok(tokio::task::spawn_blocking(work).await??)
 }

@@ -8,8 +8,9 @@ use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::client::Peers;
 use crate::rpc::server::ReloadingServer;
+use crate::security::tls::TlsError;
 use crate::security::trust::{CaStatus, Pki};
-use crate::security::trust_state::CaRotationStep;
+use crate::security::trust_state::{CaRotationStep, CaStepError};
 
 /// The TLS settings of connections in both directions. Clones share them.
 #[derive(Clone, Debug)]
@@ -46,17 +47,17 @@ impl Certificates {
     /// Uses a new certificate from now on, and trusts the certificate authorities of the group.
     ///
     /// # Errors
-    /// If no certificate can be made; the former one stays in use.
-    pub(crate) fn present(&self, store: &RaftStore) -> Result<(), String> {
+    /// If no certificate can be issued; the previous one stays in use.
+    pub(crate) fn present(&self, store: &RaftStore) -> Result<(), TlsError> {
         let _alone = self.term.lock().unwrap_or_else(PoisonError::into_inner);
         self.present_alone(store)
     }
 
-    fn present_alone(&self, store: &RaftStore) -> Result<(), String> {
+    fn present_alone(&self, store: &RaftStore) -> Result<(), TlsError> {
         // Read before the certificates: if a rotation step changes the list meanwhile, it presents again.
         let trusted = self.pki.trusted();
-        let client = self.pki.client_tls(self.id, self.renewal).map_err(|e| e.to_string())?;
-        let server = self.pki.server_tls(self.id, self.renewal).map_err(|e| e.to_string())?;
+        let client = self.pki.client_tls(self.id, self.renewal)?;
+        let server = self.pki.server_tls(self.id, self.renewal)?;
         self.server.open(store, server, trusted);
         self.peers.renew(client);
         Ok(())
@@ -64,14 +65,11 @@ impl Certificates {
 
     /// Takes a rotation step that the leader of `term` ordered. When it returns, the step is on disk and
     /// applies to all new connections.
-    ///
-    /// # Errors
-    /// Why the step was not taken.
-    pub(crate) fn take_step(&self, store: &RaftStore, term: u64, step: &CaRotationStep) -> Result<(), String> {
+    pub(crate) fn take_step(&self, store: &RaftStore, term: u64, step: &CaRotationStep) -> Result<(), CaStepError> {
         let mut newest = self.term.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = store.status().term.max(*newest);
-        if term < known {
-            return Err(format!("the request is from term {term}, but the current term is {known}"));
+        let current = store.status().term.max(*newest);
+        if term < current {
+            return Err(CaStepError::StaleTerm { term, current });
         }
         *newest = term;
         tracing::info!(term, ?step, "taking a step of the certificate authority rotation");
@@ -79,7 +77,7 @@ impl Certificates {
         // Before anything else: calls that are no longer trusted are rejected from here on.
         self.present_alone(store)?;
         crate::storage::fs::write_private(&store.dir().join_token(), self.pki.token().as_bytes())
-            .map_err(|e| format!("could not write the file with the join token: {e}"))
+            .map_err(CaStepError::WriteJoinToken)
     }
 
     /// Renews the certificate at a fixed interval.

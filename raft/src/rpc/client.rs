@@ -23,8 +23,8 @@ pub(crate) const INSTALL: &str = "/kuma.raft.v1.Replica/Install";
 pub(crate) const MESSAGE_BYTES_MAX: usize = RECORD_BYTES_MAX as usize + 64 * 1024;
 
 /// Why a call failed. Only after [`CallError::Lost`] it may have been executed.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum CallError {
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CallError {
     /// The replica was not reached, or refused the call.
     #[error("{0}")]
     NotSent(String),

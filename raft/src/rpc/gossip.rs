@@ -62,12 +62,12 @@ pub struct ReplicaReport {
 /// One member of the group and its report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberReport {
-    /// Its id.
+    /// The id of the member.
     pub id: ReplicaId,
-    /// Its address.
+    /// `host:port` of its replica listener.
     pub address: String,
     /// The report, or why there is none.
-    pub report: Result<ReplicaReport, String>,
+    pub report: Result<ReplicaReport, CallError>,
 }
 
 /// The last report of every other replica.
@@ -115,7 +115,6 @@ impl RaftStore {
     pub async fn member_reports(&self) -> Vec<MemberReport> {
         let asked = self.members().into_iter().map(|(id, address)| async move {
             let report = if id == self.id() { Ok(self.report()) } else { self.exchange_reports(id, &address).await };
-            let report = report.map_err(|error| error.to_string());
             MemberReport { id, address, report }
         });
         futures::future::join_all(asked).await

@@ -24,7 +24,7 @@ use crate::format::raft_types::ReplicaId;
 use crate::security::ca::{CaCertificate, CertificateAuthority, Fingerprint};
 use crate::security::join_token::join_token;
 use crate::security::tls::{ClientTls, TlsError, acceptor};
-use crate::security::trust_state::{CaRotationStep, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
+use crate::security::trust_state::{CaRotationStep, CaStepError, JoinSecret, OtherCa, PkiState, SECRET_BYTES};
 use crate::storage::fs::{invalid, write_private};
 
 /// How often the shared secret of peers is hashed. All replicas of a group need the same number: never change it.
@@ -128,8 +128,8 @@ impl Pki {
     ///
     /// # Errors
     /// If the step does not fit the current state, or the file cannot be written. Nothing is changed then.
-    pub(crate) fn take_step(&self, step: &CaRotationStep, file: &Path) -> Result<(), String> {
-        self.change(file, |state| state.after(step))?.map_err(|error| error.to_string())
+    pub(crate) fn take_step(&self, step: &CaRotationStep, file: &Path) -> Result<(), CaStepError> {
+        self.change(file, |state| state.after(step))?.map_err(CaStepError::WriteTrust)
     }
 
     /// Fingerprints of the trusted CAs.
@@ -235,14 +235,17 @@ impl Pki {
     }
 }
 
+/// The join secret has the highest possible generation. Only an attacker chooses it, to keep a secret from being replaced.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \
+     Move to a new group, as docs/operate/incidents.md describes for a stolen machine"
+)]
+pub(crate) struct GenerationsExhausted;
+
 /// The generation of the next join secret.
-///
-/// # Errors
-/// If there is none. Only an attacker chooses the last generation, so that his secret stays.
-pub(crate) fn generation_after(generation: u64) -> Result<u64, String> {
-    const TAMPERED: &str = "the join token cannot be replaced: somebody with the keys of a replica has tampered with this group. \
-                            Move to a new group, as docs/operate/incidents.md describes for a stolen machine";
-    generation.checked_add(1).ok_or_else(|| TAMPERED.to_owned())
+pub(crate) fn generation_after(generation: u64) -> Result<u64, GenerationsExhausted> {
+    generation.checked_add(1).ok_or(GenerationsExhausted)
 }
 
 #[cfg(test)]

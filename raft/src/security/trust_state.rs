@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::security::ca::{CaCertificate, CertificateAuthority, Fingerprint};
+use crate::security::tls::TlsError;
 
 pub(super) const SECRET_BYTES: usize = 32;
 
@@ -70,6 +71,31 @@ impl std::fmt::Debug for CaRotationStep {
     }
 }
 
+/// Why a replica did not take a step of a CA rotation.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CaStepError {
+    #[error("this replica has no replica listener")]
+    NoListener,
+    #[error("the request is from term {term}, but the current term is {current}")]
+    StaleTerm { term: u64, current: u64 },
+    #[error("the certificate or key is damaged")]
+    DamagedCa,
+    #[error("a former rotation is not finished")]
+    PreviousUnfinished,
+    #[error("the new certificate authority is not known")]
+    UnknownCa,
+    #[error("another certificate authority is in use")]
+    OtherCaInUse,
+    #[error(transparent)]
+    WriteTrust(std::io::Error),
+    #[error(transparent)]
+    Certificate(#[from] TlsError),
+    #[error("could not write the file with the join token: {0}")]
+    WriteJoinToken(#[source] std::io::Error),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
 impl PkiState {
     /// The trusted CA certificates; the one in use is first.
     pub(super) fn roots(&self) -> Vec<&CaCertificate> {
@@ -82,15 +108,14 @@ impl PkiState {
     }
 
     /// The state after a step. A repeated step changes nothing.
-    pub(super) fn after(&self, step: &CaRotationStep) -> Result<Self, String> {
+    pub(super) fn after(&self, step: &CaRotationStep) -> Result<Self, CaStepError> {
         let shown = self.current.fingerprint();
         match step {
             CaRotationStep::TrustNew { certificate, key } => {
-                let authority =
-                    CertificateAuthority::parse(certificate, key).ok_or("the certificate or key is damaged")?;
+                let authority = CertificateAuthority::parse(certificate, key).ok_or(CaStepError::DamagedCa)?;
                 match &self.other {
                     _ if authority.fingerprint() == shown => Ok(self.clone()),
-                    OtherCa::Former(_) => Err("a former rotation is not finished".to_owned()),
+                    OtherCa::Former(_) => Err(CaStepError::PreviousUnfinished),
                     // The new CA of an interrupted rotation can be replaced: no replica uses it yet.
                     OtherCa::None | OtherCa::Next(_) => Ok(Self { other: OtherCa::Next(authority), ..self.clone() }),
                 }
@@ -102,7 +127,7 @@ impl PkiState {
                         let other = OtherCa::Former(self.current.root().clone());
                         Self { current: next.clone(), other, ..self.clone() }
                     }
-                    _ => return Err("the new certificate authority is not known".to_owned()),
+                    _ => return Err(CaStepError::UnknownCa),
                 };
                 let newer = *generation > self.secret.generation;
                 let secret = if newer { JoinSecret::derive(&shows.current, *generation) } else { self.secret };
@@ -111,7 +136,7 @@ impl PkiState {
             CaRotationStep::DropOld { authority } if *authority == shown => {
                 Ok(Self { other: OtherCa::None, ..self.clone() })
             }
-            CaRotationStep::DropOld { .. } => Err("another certificate authority is in use".to_owned()),
+            CaRotationStep::DropOld { .. } => Err(CaStepError::OtherCaInUse),
         }
     }
 

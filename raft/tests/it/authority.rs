@@ -10,23 +10,24 @@ use raft::{ChangeError, Join, OpenError, RaftSettings, RaftStore, ReplicaId, Sta
 use store::{CommitError, Store};
 use store_conformance::fixture::{config, number, put};
 use tempfile::TempDir;
+use test_support::poll;
 
 use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until};
 use crate::members::{free_addresses, peer, soon};
 use crate::stolen_ca_key::Thief;
 
-/// Retries until the rotation is complete, because the leader may change.
-async fn rotated(store: &RaftStore) {
-    let done = async {
-        loop {
-            match store.rotate_ca().await {
-                Ok(()) => return,
-                Err(ChangeError::NoLeader { .. } | ChangeError::Unknown(_)) => {}
-                Err(error) => panic!("{error}"),
-            }
-        }
+/// Retries a rotation until its outcome is known, because the leader may change.
+async fn rotate(store: &RaftStore) -> Result<(), ChangeError> {
+    let is_final = |result: &Result<(), ChangeError>| {
+        !matches!(result, Err(ChangeError::NoLeader { .. } | ChangeError::Unknown(_)))
     };
-    tokio::time::timeout(TIMEOUT, done).await.expect("the authority is replaced");
+    poll("the outcome of a rotation", TIMEOUT, async || Ok(store.rotate_ca().await), is_final)
+        .await
+        .expect("it is known")
+}
+
+async fn rotated(store: &RaftStore) {
+    rotate(store).await.expect("the authority is replaced");
 }
 
 fn pki(dir: &TempDir) -> String {
@@ -74,7 +75,7 @@ async fn works(group: &Group) {
 /// The API has other threads than Raft. Here they end after the rotation, and with them all that was started there.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotation_leaves_no_server_on_the_threads_of_its_caller() {
-    let group = Group::of(2).await;
+    let group = Group::with_replicas(2).await;
     let leader = group.leader().await.clone();
     let rotate = move || tokio::runtime::Runtime::new().unwrap().block_on(rotated(&leader));
     tokio::task::spawn_blocking(rotate).await.unwrap();
@@ -128,7 +129,7 @@ async fn the_ca_is_rotated_during_writes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stolen_old_ca_key_is_useless() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let before = agreed(&group);
     let id = group.replicas[0].0.status().id;
     let mut open = Vec::new();
@@ -157,7 +158,7 @@ async fn a_stolen_old_ca_key_is_useless() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_rotation_succeeds_while_a_join_secret_cannot_be_replaced() {
-    let mut group = Group::of(3).await;
+    let mut group = Group::with_replicas(3).await;
     restart(&mut group, 2, |dir| {
         let text = std::fs::read_to_string(dir.join("cluster.pki")).unwrap();
         std::fs::write(dir.join("cluster.pki"), text.replacen('\n', &format!(" {}\n", u64::MAX), 1)).unwrap();
@@ -172,7 +173,7 @@ async fn no_rotation_succeeds_while_a_join_secret_cannot_be_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_ca_rotation_only_the_new_join_token_is_valid() {
-    let mut group = Group::of(2).await;
+    let mut group = Group::with_replicas(2).await;
     let former = group.invitation();
     rotated(&group.replicas[1].0).await;
     let dir = tempfile::tempdir().unwrap();
@@ -199,16 +200,7 @@ async fn a_ca_rotation_needs_all_replicas_in_the_new_version() {
     away.shutdown().await;
     drop(away);
     let refused = async |group: &Group, reason: &str| {
-        let asked = async {
-            loop {
-                match group.replicas[0].0.rotate_ca().await {
-                    Err(ChangeError::NoLeader { .. } | ChangeError::Unknown(_)) => {}
-                    Err(ChangeError::Refused(why)) => return why,
-                    Ok(()) => panic!("not all got it"),
-                }
-            }
-        };
-        let why = tokio::time::timeout(TIMEOUT, asked).await.expect("an answer");
+        let Err(ChangeError::Refused(why)) = rotate(&group.replicas[0].0).await else { panic!("not all got it") };
         assert!(why.contains(&format!("replica {id} {reason}")) && why.contains("nothing was changed"), "{why}");
     };
     refused(&group, "does not answer, bring it back or remove it").await;
@@ -243,7 +235,7 @@ fn held(from: &str, to: &str, steps: usize) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_ca_rotation_is_continued() {
     let mut group = Group::with(3, electing).await;
-    let foreign = Group::of(1).await;
+    let foreign = Group::with_replicas(1).await;
     for steps in [[1, 0, 0], [1, 1, 0], [1, 1, 1], [2, 1, 1], [1, 2, 2], [2, 2, 2], [2, 3, 2], [3, 2, 3]] {
         // Each time with another CA.
         rotated(&foreign.replicas[0].0).await;
@@ -272,7 +264,7 @@ async fn a_replica_that_missed_the_rotation_needs_the_file_of_another_one() {
     let reports = group.replicas[2].0.member_reports().await;
     let own = group.replicas[2].0.status().id;
     for member in reports.iter().filter(|member| member.id != own) {
-        let why = member.report.as_ref().unwrap_err();
+        let why = member.report.as_ref().unwrap_err().to_string();
         assert!(why.contains("UnknownIssuer"), "{why}");
     }
     restart(&mut group, 2, |dir| std::fs::write(dir.join("cluster.pki"), after).unwrap()).await;
@@ -310,7 +302,7 @@ async fn a_peer_without_disk_joins_again_with_the_new_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_concurrent_ca_rotations_both_succeed() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let before = agreed(&group);
     tokio::join!(rotated(&group.replicas[0].0), rotated(&group.replicas[2].0));
     assert_ne!(agreed(&group), before);
@@ -319,7 +311,7 @@ async fn two_concurrent_ca_rotations_both_succeed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_certificate_chain_is_refused_by_a_replica() {
-    let group = Group::of(1).await;
+    let group = Group::with_replicas(1).await;
     let (pki, store) = (agreed(&group), &group.replicas[0].0);
     for (intermediates, is_accepted) in [(4, true), (5, false)] {
         let is_believed =
@@ -333,7 +325,7 @@ async fn a_long_certificate_chain_is_refused_by_a_replica() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_headers_are_refused_by_a_replica() {
-    let group = Group::of(1).await;
+    let group = Group::with_replicas(1).await;
     let (pki, store) = (agreed(&group), &group.replicas[0].0);
     let mut connection = Thief::with(&pki, store.status().id).connect(store.address(), &pki).await.unwrap();
     assert!(connection.is_believed_with_header(1024).await);
@@ -342,7 +334,7 @@ async fn long_headers_are_refused_by_a_replica() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_replica_can_rotate_its_ca() {
-    let group = Group::of(1).await;
+    let group = Group::with_replicas(1).await;
     let before = agreed(&group);
     rotated(&group.replicas[0].0).await;
     assert_ne!(agreed(&group), before);
@@ -369,7 +361,7 @@ async fn renewed_certificates_are_signed_by_the_new_ca() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_joins_during_a_rotation_succeeds_or_gets_a_clear_error() {
-    let mut group = Group::of(2).await;
+    let mut group = Group::with_replicas(2).await;
     for _ in 0..6 {
         let dir = tempfile::tempdir().unwrap();
         let join = |join: Join| RaftStore::open(RaftSettings { join: Some(join), ..listening(dir.path()) });

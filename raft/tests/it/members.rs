@@ -19,7 +19,7 @@ pub(crate) async fn soon<T>(event: impl Future<Output = T>) -> T {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_replica_notices_and_cannot_come_back() {
-    let mut group = Group::of(3).await;
+    let mut group = Group::with_replicas(3).await;
     let gone = group.follower().await.status().id;
     group.leader().await.remove(gone).await.unwrap();
     let at = group.replicas.iter().position(|(store, _)| store.status().id == gone).unwrap();
@@ -42,7 +42,7 @@ async fn a_removed_replica_notices_and_cannot_come_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_returning_replica_learns_about_removals() {
-    let mut group = Group::of(4).await;
+    let mut group = Group::with_replicas(4).await;
     let leader = group.leader().await.status().id;
     let follows = |(store, _): &(RaftStore, TempDir)| store.status().id != leader;
     let at = group.replicas.iter().position(follows).unwrap();
@@ -53,12 +53,7 @@ async fn a_returning_replica_learns_about_removals() {
     group.leader().await.remove(gone).await.unwrap();
     let back = RaftStore::open(listening(dir.path())).await.unwrap();
     until(&back, |status| status.members.len() == 3).await;
-    soon(async {
-        while !back.report().removed.contains(&gone) {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await;
+    test_support::eventually("the removal is known", async || back.report().removed.contains(&gone)).await.unwrap();
 }
 
 /// Addresses that are not in use.
@@ -120,7 +115,7 @@ async fn peers_create_one_group_and_replace_a_peer_without_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_replica_does_not_answer_for_the_old_one_at_its_address() {
-    let mut group = Group::of(3).await;
+    let mut group = Group::with_replicas(3).await;
     let lost = group.follower().await.status().id;
     let at = group.replicas.iter().position(|(store, _)| store.status().id == lost).unwrap();
     let (store, _dir) = group.replicas.swap_remove(at);
@@ -136,7 +131,7 @@ async fn a_new_replica_does_not_answer_for_the_old_one_at_its_address() {
     let reached = leader.member_reports().await;
     let member = |id| &reached.iter().find(|member| member.id == id).unwrap().report;
     assert!(member(newcomer.status().id).is_ok());
-    let why = member(lost).as_ref().unwrap_err();
+    let why = member(lost).as_ref().unwrap_err().to_string();
     assert!(why.contains(&format!("replica {lost} is not at this address")), "{why}");
     let replicated = leader.status().members.iter().find(|m| m.id == lost).unwrap().replicated;
     assert!(replicated.is_none_or(|index| index < leader.status().last_log_index));
@@ -144,7 +139,7 @@ async fn a_new_replica_does_not_answer_for_the_old_one_at_its_address() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_rotation_only_the_new_join_token_is_valid() {
-    let mut group = Group::of(2).await;
+    let mut group = Group::with_replicas(2).await;
     let former = group.invitation();
     group.replicas[1].0.rotate_join_token().await.unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -156,7 +151,7 @@ async fn after_a_rotation_only_the_new_join_token_is_valid() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reports_are_exchanged_and_missing_ones_are_marked() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     group.replicas[2].0.set_note(serde_json::json!({"proxies": 7}));
     let follower = &group.replicas[1].0;
     let reports = follower.member_reports().await;
@@ -202,13 +197,14 @@ async fn renewed_certificates_replace_expired_ones() {
 /// Messages between control planes are not read by this crate.
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_reach_all_other_replicas_and_missing_answers_are_marked() {
-    let group = Group::of(3).await;
+    let group = Group::with_replicas(3).await;
     let [(first, _), (second, _), (third, _)] = &group.replicas[..] else { panic!("three") };
     let id = second.status().id;
     second.respond(std::sync::Arc::new(move |question| Box::pin(async move { serde_json::json!([id, question]) })));
     let question = serde_json::json!({"what": 1});
     let said = futures::future::join_all(first.ask_others(&question, TIMEOUT)).await;
-    let of = |id: u64| said.iter().find(|said| said.id == id).map(|said| said.answer.clone()).unwrap();
+    let of =
+        |id: u64| said.iter().find(|said| said.id == id).unwrap().answer.as_ref().cloned().map_err(ToString::to_string);
     assert_eq!((said.len(), of(id)), (2, Ok(serde_json::json!([id, question]))));
     assert_eq!(of(third.status().id), Err("this replica serves no proxies".to_owned()));
     third.shutdown().await;
@@ -218,30 +214,30 @@ async fn messages_reach_all_other_replicas_and_missing_answers_are_marked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn questions_that_wait_leave_streams_for_raft() {
-    let group = Group::of(2).await;
+    let group = Group::with_replicas(2).await;
     let (leader, follower) = (group.leader().await, group.follower().await);
     follower.respond(std::sync::Arc::new(|_| Box::pin(std::future::pending())));
     let questions = (0..1100).flat_map(|_| leader.ask_others(&serde_json::Value::Null, TIMEOUT));
     let mut open: tokio::task::JoinSet<_> = questions.collect();
-    assert!(open.join_next().await.unwrap().unwrap().answer.unwrap_err().contains("too many questions"));
+    assert!(open.join_next().await.unwrap().unwrap().answer.unwrap_err().to_string().contains("too many questions"));
     crate::fixture::surely(leader, store::Txn::new().delete(store_conformance::fixture::config("any"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_not_answered_on_the_threads_of_raft() {
-    let group = Group::of(2).await;
+    let group = Group::with_replicas(2).await;
     let of_api = tokio::runtime::Builder::new_multi_thread().worker_threads(1).thread_name("api").build().unwrap();
     let follower = group.follower().await.clone();
     let thread = |_| futures::FutureExt::boxed(std::future::ready(serde_json::json!(std::thread::current().name())));
     of_api.spawn(async move { follower.respond(std::sync::Arc::new(thread)) }).await.unwrap();
     let said = futures::future::join_all(group.leader().await.ask_others(&serde_json::Value::Null, TIMEOUT)).await;
     of_api.shutdown_background();
-    assert_eq!(said[0].answer, Ok("api".into()));
+    assert_eq!(said[0].answer.as_ref().unwrap(), "api");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_non_voting_replica_is_promoted_only_on_request() {
-    let (mut group, dir) = (Group::of(1).await, TempDir::new().unwrap());
+    let (mut group, dir) = (Group::with_replicas(1).await, TempDir::new().unwrap());
     let founding = RaftSettings { non_voting: true, ..listening(dir.path()) };
     assert!(matches!(RaftStore::open(founding.clone()).await, Err(OpenError::Settings(_))));
     let reader = RaftStore::open(RaftSettings { join: Some(group.invitation()), ..founding }).await.unwrap();

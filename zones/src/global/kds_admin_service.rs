@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument;
 use wire::kds::global_kds_service_server::{GlobalKdsService, GlobalKdsServiceServer};
 use wire::kds::{
     ClustersRequest, ClustersResponse, StatsRequest, StatsResponse, XdsConfigRequest, XdsConfigResponse,
@@ -24,7 +25,7 @@ use super::context::GlobalContext;
 use super::insight::{self, Missing};
 use super::kds_sync_service::{StreamField, note_stream, zone_of_kuma};
 use super::questions::Questions;
-use crate::kds::{self, AdminRequest, AdminResponse, QUEUE_LEN_MAX, StreamEnd};
+use crate::kds::{self, AdminAnswer, AdminRequest, AdminResponse, QUEUE_LEN_MAX, StreamEnd};
 
 pub(super) fn service(context: Arc<GlobalContext>) -> GlobalKdsServiceServer<impl GlobalKdsService> {
     let message_len_max = context.settings.message_len_max;
@@ -60,14 +61,15 @@ impl AdminService {
         let questions = questions.ok_or_else(|| self.context.refuse_name(&credential.zone))?;
         note_stream(&self.context, &credential, field).await?.keep();
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
-        let context = Arc::clone(&self.context);
-        tokio::spawn(async move {
+        let (context, span) = (Arc::clone(&self.context), credential.span());
+        let stream = async move {
             tokio::select! {
                 () = ask::<Q, R>(questions, credential.rate_limited(request.into_inner()), &requests) => {}
                 // The zone may have gone, or not read.
                 why = context.end(&credential) => drop(requests.try_send(Err(why))),
             }
-        });
+        };
+        tokio::spawn(stream.instrument(span));
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
     }
 }
@@ -103,11 +105,11 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
                 let Ok(id) = id.parse() else { continue };
                 let say = |outcome| Answer { id, outcome: Some(outcome) };
                 match page {
-                    Ok(page) => {
+                    AdminAnswer::Page(page) => {
                         open.answer(say(answer::Outcome::Body(page.into())));
                         open.answer(say(answer::Outcome::Body(Vec::new().into())));
                     }
-                    Err(why) => open.answer(say(answer::Outcome::Error(why))),
+                    AdminAnswer::Error(message) => open.answer(say(answer::Outcome::Error(message))),
                 }
             }
         }

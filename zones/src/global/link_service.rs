@@ -14,14 +14,14 @@ use wire::zone_link::{GlobalHello, GlobalMessage, ZoneHello, ZoneMessage, global
 
 use super::admission::ZoneCredential;
 use super::context::GlobalContext;
-use super::insight;
+use super::insight::{self, InsightError};
 use super::outgoing::Outgoing;
 use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
-use crate::link::{Caller, Inbox, Outbox, Position, Receiver, store_id};
+use crate::link::{Caller, Inbox, InboxError, Outbox, Position, PositionError, Receiver, store_id};
 
-/// The longest message. One has about 256 KiB, or one resource, and a store takes no resource that is as long.
+/// A message has about 256 KiB or a single resource, and no store accepts a resource of this size.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) fn service(context: Arc<GlobalContext>) -> ZoneLinkServer<impl ZoneLink> {
@@ -61,7 +61,7 @@ impl ZoneLink for LinkService {
         slot.status.send_modify(|status| status.version = server::limits::short_reason(&hello.version));
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
-            Status::unavailable(error)
+            Status::unavailable(error.to_string())
         })?;
         let (outgoing, changes, later) = Outgoing::open();
         let Opened { hello, inbox, outbox, subscription } = opened;
@@ -78,7 +78,7 @@ impl ZoneLink for LinkService {
     }
 }
 
-/// What a connection needs, and what the zone is told first.
+/// The state of a new connection, and the first message to the zone.
 struct Opened {
     hello: GlobalHello,
     inbox: Inbox,
@@ -86,34 +86,43 @@ struct Opened {
     subscription: Subscription,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum OpenLinkError {
+    #[error(transparent)]
+    Insight(#[from] InsightError),
+    #[error(transparent)]
+    StoreId(#[from] PositionError),
+    #[error(transparent)]
+    Inbox(#[from] InboxError),
+}
+
 impl LinkService {
-    /// Notes the connection, and finds where both sides go on.
-    async fn open(&self, credential: &ZoneCredential, of_zone: ZoneHello) -> Result<Opened, String> {
+    /// Records the connection in the ZoneInsight, and finds the positions at which both sides resume.
+    async fn open(&self, credential: &ZoneCredential, zone_hello: ZoneHello) -> Result<Opened, OpenLinkError> {
         let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
         let GlobalContext { store, settings, .. } = &*self.context;
         let introduction = ZoneIntroduction {
-            instance: of_zone.instance,
-            version: KumaCpVersion { version: of_zone.version, ..KumaCpVersion::default() },
-            config: of_zone.config,
+            instance: zone_hello.instance,
+            version: KumaCpVersion { version: zone_hello.version, ..KumaCpVersion::default() },
+            config: zone_hello.config,
             has_token,
             protocol: Protocol::Link,
         };
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
-        let entry =
-            insight::connected(store, zone, &mut subscription, kept).await.map_err(|error| error.to_string())?;
-        let own_id = settings.feed_id(&store_id(&**store).await.map_err(|error| error.to_string())?);
+        let entry = insight::connected(store, zone, &mut subscription, kept).await?;
+        let own_id = settings.feed_id(&store_id(&**store).await?);
         let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);
-        let caller = Caller::new(&of_zone.store, credential.token.as_deref());
-        inbox.begin_with(caller).await.map_err(|error| error.to_string())?;
-        let received = inbox.resumes_at().filter(|position| position.store == of_zone.store);
+        let caller = Caller::new(&zone_hello.store, credential.token.as_deref());
+        inbox.begin_with(caller).await?;
+        let received = inbox.resumes_at().filter(|position| position.store == zone_hello.store);
         let hello = GlobalHello {
             store: own_id.clone(),
             version: settings.version.clone(),
             instance: settings.instance_id.clone(),
             received: received.map(Into::into),
         };
-        let zone_has = of_zone.received.map(Position::from);
+        let zone_has = zone_hello.received.map(Position::from);
         let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
         entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })

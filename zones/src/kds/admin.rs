@@ -7,13 +7,17 @@ use wire::kds::{
 use wire::zone_link::admin_question::Page;
 use wire::zone_link::{AdminQuestion, Clusters, ConfigDump, Stats};
 
-/// The only proxies there are.
+/// The only resource type that has an Envoy.
 const DATAPLANE: &str = "Dataplane";
 
-/// What the admin API said, or why it said nothing.
-pub(crate) type AdminAnswer = Result<Vec<u8>, String>;
+/// The `result` that the responses of all streams have.
+pub(crate) enum AdminAnswer {
+    Page(Vec<u8>),
+    /// The message of the zone for the user.
+    Error(String),
+}
 
-/// The streams, by what is asked on them.
+/// The streams, one for each page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AdminStream {
     ConfigDumps,
@@ -112,15 +116,19 @@ impl AdminRequest for ClustersRequest {
 impl AdminResponse for XdsConfigResponse {
     fn answer(request_id: String, answer: AdminAnswer) -> Self {
         use xds_config_response::Result::{Config, Error};
-        Self { request_id, result: Some(answer.map_or_else(Error, Config)) }
+        let result = match answer {
+            AdminAnswer::Page(page) => Config(page),
+            AdminAnswer::Error(message) => Error(message),
+        };
+        Self { request_id, result: Some(result) }
     }
 
     fn read(self) -> (String, AdminAnswer) {
         use xds_config_response::Result::{Config, Error};
         let answer = match self.result {
-            Some(Config(page)) => Ok(page),
-            Some(Error(why)) => Err(why),
-            None => Ok(Vec::new()),
+            Some(Config(page)) => AdminAnswer::Page(page),
+            Some(Error(message)) => AdminAnswer::Error(message),
+            None => AdminAnswer::Page(Vec::new()),
         };
         (self.request_id, answer)
     }
@@ -129,15 +137,19 @@ impl AdminResponse for XdsConfigResponse {
 impl AdminResponse for StatsResponse {
     fn answer(request_id: String, answer: AdminAnswer) -> Self {
         use stats_response::Result::{Error, Stats};
-        Self { request_id, result: Some(answer.map_or_else(Error, Stats)) }
+        let result = match answer {
+            AdminAnswer::Page(page) => Stats(page),
+            AdminAnswer::Error(message) => Error(message),
+        };
+        Self { request_id, result: Some(result) }
     }
 
     fn read(self) -> (String, AdminAnswer) {
         use stats_response::Result::{Error, Stats};
         let answer = match self.result {
-            Some(Stats(page)) => Ok(page),
-            Some(Error(why)) => Err(why),
-            None => Ok(Vec::new()),
+            Some(Stats(page)) => AdminAnswer::Page(page),
+            Some(Error(message)) => AdminAnswer::Error(message),
+            None => AdminAnswer::Page(Vec::new()),
         };
         (self.request_id, answer)
     }
@@ -146,15 +158,19 @@ impl AdminResponse for StatsResponse {
 impl AdminResponse for ClustersResponse {
     fn answer(request_id: String, answer: AdminAnswer) -> Self {
         use clusters_response::Result::{Clusters, Error};
-        Self { request_id, result: Some(answer.map_or_else(Error, Clusters)) }
+        let result = match answer {
+            AdminAnswer::Page(page) => Clusters(page),
+            AdminAnswer::Error(message) => Error(message),
+        };
+        Self { request_id, result: Some(result) }
     }
 
     fn read(self) -> (String, AdminAnswer) {
         use clusters_response::Result::{Clusters, Error};
         let answer = match self.result {
-            Some(Clusters(page)) => Ok(page),
-            Some(Error(why)) => Err(why),
-            None => Ok(Vec::new()),
+            Some(Clusters(page)) => AdminAnswer::Page(page),
+            Some(Error(message)) => AdminAnswer::Error(message),
+            None => AdminAnswer::Page(Vec::new()),
         };
         (self.request_id, answer)
     }

@@ -12,7 +12,7 @@ mod stream;
 mod subscriber;
 mod view;
 
-pub(crate) use admin::{AdminRequest, AdminResponse, AdminStream};
+pub(crate) use admin::{AdminAnswer, AdminRequest, AdminResponse, AdminStream};
 pub(crate) use node::{HASH_SUFFIX, MULTI_ZONE_GENERATORS, NodeMetadata, PRODUCER_POLICIES};
 pub(crate) use publisher::{Answered, Publisher};
 pub(crate) use stream::{Exchanged, QUEUE_LEN_MAX, StreamEnd, publish, send, subscribe};

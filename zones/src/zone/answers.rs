@@ -1,12 +1,10 @@
 //! What a zone answers to questions of the global control plane.
 
 use futures::future::BoxFuture;
-use store::Revision;
-pub use wire::zone_link::ConfigQuestion;
-use wire::zone_link::admin_question;
+use wire::zone_link::request::Question;
 
-/// A page of the admin API of an Envoy.
-pub type AdminPage = admin_question::Page;
+/// Why a zone has no answer to a question. Its text is sent to the global control plane, which shows it to the user.
+pub type AnswerFailure = Box<dyn std::error::Error + Send + Sync>;
 
 /// What a zone tells of itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,23 +15,14 @@ pub struct ZoneFacts {
     pub proxies: u32,
 }
 
+/// An error of the implementation of [`ZoneAnswers`]. The global control plane receives only its message.
+pub type ZoneAnswerError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The part of a zone's control plane that knows its proxies.
 pub trait ZoneAnswers: Send + Sync + 'static {
-    /// Asks the Envoy of a Dataplane.
-    fn admin(&self, mesh: &str, dataplane: &str, page: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, String>>;
-
-    /// The configuration that a proxy should run, as JSON.
-    fn config(&self, question: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, String>>;
-
-    /// Answers a question that the REST API has encoded as JSON.
-    fn query(&self, query: String) -> BoxFuture<'static, Result<Vec<u8>, String>>;
-
-    /// What could not be applied to the proxies of the zone, and what their Envoys rejected, as JSON.
-    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>>;
-
-    /// Which proxies of the zone run a revision of the zone's own store, as JSON; without a revision, the newest.
-    /// The answer comes when all of them do, or after `wait_ms`.
-    fn propagation(&self, revision: Option<Revision>, wait_ms: u64) -> BoxFuture<'static, Result<Vec<u8>, String>>;
+    /// Answers a question, as `zone_link.proto` describes. The revision in a question about propagation has been replaced by
+    /// that of the zone's own store.
+    fn answer(&self, question: Question) -> BoxFuture<'static, Result<Vec<u8>, AnswerFailure>>;
 
     /// Ends when all proxies of the zone run everything that its store holds now, or one of them has refused
     /// something.

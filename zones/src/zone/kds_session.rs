@@ -23,11 +23,12 @@ use super::answers::ZoneAnswers;
 use super::dial::dial;
 use super::global_connection::GlobalStatus;
 use super::link_session::{LinkError, check_version, introduced};
+use super::replies::{ReplyError, turn_for_page};
 use super::settings::ZoneSettings;
 use crate::flow::{Direction, ZoneIdentity};
 use crate::kds::{
-    self, AdminRequest, AdminResponse, Answered, Exchanged, HASH_SUFFIX, NodeMetadata, Publisher, QUEUE_LEN_MAX,
-    StreamEnd, Subscriber,
+    self, AdminAnswer, AdminRequest, AdminResponse, Answered, Exchanged, HASH_SUFFIX, NodeMetadata, Publisher,
+    QUEUE_LEN_MAX, StreamEnd, Subscriber,
 };
 use crate::link::{Inbox, Receiver, Sender};
 
@@ -185,20 +186,24 @@ impl<'a> Session<'a> {
             let (id, AdminQuestion { mesh, dataplane, page }) = question.read();
             let (answers, responses) = (Arc::clone(answers), responses.clone());
             tokio::spawn(async move {
-                let turn = super::replies::turn_for_page().await;
-                let answer = match (page, &turn) {
-                    (Some(page), Ok(_)) => answers.admin(&mesh, &dataplane, page).await,
-                    (_, Err(why)) => Err(why.clone()),
-                    (None, _) => Err("the question is empty".to_owned()),
+                let read = async {
+                    let turn = turn_for_page().await?;
+                    let page = answers.admin(&mesh, &dataplane, page.ok_or(ReplyError::EmptyQuestion)?).await?;
+                    check_page_len(&page).map(|()| (page, turn))
+                };
+                // The turn is held until the page is queued.
+                let (answer, _turn) = match read.await {
+                    Ok((page, turn)) => (AdminAnswer::Page(page), Some(turn)),
+                    Err(error) => (AdminAnswer::Error(error.to_string()), None),
                 };
                 // The connection may have ended.
-                drop(responses.send(R::answer(id, answer.and_then(short_enough))).await);
+                drop(responses.send(R::answer(id, answer)).await);
             });
         }
         Err(ended(StreamEnd::Closed))
     }
 
-    /// Tells again and again that the zone lives.
+    /// Sends health checks at the interval that the global control plane asks for.
     async fn check_health(&self) -> Ended {
         let mut interval = HEALTH_CHECK_INTERVAL;
         loop {
@@ -222,11 +227,9 @@ fn duration(duration: ProtoDuration) -> Duration {
 }
 
 /// Kuma closes the connection when a message is too long, so a page that is too long is an error instead.
-fn short_enough(page: Vec<u8>) -> Result<Vec<u8>, String> {
-    if page.len() > PAGE_LEN_MAX {
-        return Err(format!("the page has {} bytes; Kuma takes no more than {PAGE_LEN_MAX}", page.len()));
-    }
-    Ok(page)
+fn check_page_len(page: &[u8]) -> Result<(), ReplyError> {
+    let (len, max) = (page.len(), PAGE_LEN_MAX);
+    if len > max { Err(ReplyError::PageTooLong { len, max }) } else { Ok(()) }
 }
 
 fn broken(status: Status) -> LinkError {

@@ -8,7 +8,7 @@ use model::kinds::secret::{Secret, ZONE_MEMBERSHIP};
 use model::registry::GLOBAL_SECRET;
 use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
-use store::{State, Store, Txn};
+use store::{CommitError, State, Store, Txn};
 
 /// The content of the GlobalSecret `zone-membership`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,13 +26,13 @@ pub struct ZoneMembership {
 }
 
 impl ZoneMembership {
-    /// That of a zone that is about to join.
+    /// Generates the secret for a zone that is about to join.
     pub fn generate() -> Self {
         let secret = MemberSecret::generate();
         Self { secret, used_join_tokens: BTreeSet::new(), global_address: String::new(), membership: None }
     }
 
-    /// The stored one.
+    /// Reads the Secret; `None` if it is missing or invalid.
     pub fn read(state: &State) -> Option<Self> {
         serde_json::from_slice(state.spec::<Secret>(&key())?.bytes()).ok()
     }
@@ -49,6 +49,17 @@ impl ZoneMembership {
 
 fn key() -> Key {
     Key::global(GLOBAL_SECRET, ZONE_MEMBERSHIP)
+}
+
+/// Why a renewed membership was not stored.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SaveError {
+    #[error("the zone has joined again")]
+    JoinedAgain,
+    #[error(transparent)]
+    Encode(#[from] serde_json::Error),
+    #[error(transparent)]
+    Commit(#[from] CommitError),
 }
 
 /// The source of the token and the CAs of a zone that has joined.
@@ -70,13 +81,14 @@ impl JoinedZone {
     }
 
     /// Stores a renewed membership, unless the zone has joined again meanwhile.
-    pub(super) async fn save(&self, renewed: Membership) -> Result<(), String> {
+    pub(super) async fn save(&self, renewed: Membership) -> Result<(), SaveError> {
         let state = self.0.snapshot();
         let is_current = |former: &Membership| former.join_token_id == renewed.join_token_id;
         let stored = ZoneMembership::read(&state).filter(|stored| stored.membership.as_ref().is_some_and(is_current));
-        let stored = stored.ok_or("the zone has joined again")?;
-        let txn = ZoneMembership { membership: Some(renewed), ..stored }.put(Txn::new(), &state);
-        self.0.commit(txn.map_err(|error| error.to_string())?).await.map(drop).map_err(|error| error.to_string())
+        let stored = stored.ok_or(SaveError::JoinedAgain)?;
+        let txn = ZoneMembership { membership: Some(renewed), ..stored }.put(Txn::new(), &state)?;
+        self.0.commit(txn).await?;
+        Ok(())
     }
 }
 

@@ -3,18 +3,18 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use server::limits::BlockingPool;
+use server::limits::{BlockingPool, PoolError};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc, watch};
 use tokio::time::Instant;
 use wire::zone_link::request::Question;
 use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneMessage, answer, zone_message};
 
-use super::answers::ZoneAnswers;
+use super::answers::{ZoneAnswerError, ZoneAnswers};
 use super::reports::ReceivedRevisions;
 
 /// An answer is sent in pieces of this length, so that changes do not wait for it.
 const PIECE_LEN: usize = 64 * 1024;
-/// How long a revision is waited for at least that was sent just before the question.
+/// The shortest wait for a revision, which may have been sent just before the question.
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Everybody can have the global control plane ask. So answers are computed off the threads that serve proxies.
@@ -24,12 +24,33 @@ static POOL: LazyLock<BlockingPool> = LazyLock::new(|| BlockingPool::new("reques
 static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
 static OPEN_LISTS: Semaphore = Semaphore::const_new(128);
 
+/// Why a question has no answer. The global control plane receives the message.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReplyError {
+    #[error("the zone is asked for too many pages at the same time")]
+    TooManyPages,
+    #[error("the zone has too many open questions")]
+    TooManyQuestions,
+    #[error("revision {0} has not arrived in the zone")]
+    RevisionMissing(u64),
+    #[error("this zone does not know the question: it is older")]
+    UnknownQuestion,
+    #[error("the question is empty")]
+    EmptyQuestion,
+    #[error("the page has {len} bytes; Kuma takes no more than {max}")]
+    PageTooLong { len: usize, max: usize },
+    #[error(transparent)]
+    Pool(#[from] PoolError),
+    #[error(transparent)]
+    Failed(#[from] ZoneAnswerError),
+}
+
 /// Waits until few pages and configurations are being made or sent.
-pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, String> {
+pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, ReplyError> {
     const WAIT_MAX: Duration = Duration::from_secs(5);
     static TURNS: Semaphore = Semaphore::const_new(8);
     let turn = tokio::time::timeout(WAIT_MAX, TURNS.acquire()).await;
-    turn.ok().and_then(Result::ok).ok_or_else(|| "the zone is asked for too many pages at the same time".to_owned())
+    turn.ok().and_then(Result::ok).ok_or(ReplyError::TooManyPages)
 }
 
 /// Answers a question. An error is an answer too; the connection goes on.
@@ -44,7 +65,7 @@ pub(super) async fn reply(
         outgoing.send(ZoneMessage { message: Some(message) }).await
     };
     let found = async {
-        let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| "the zone has too many open questions");
+        let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| ReplyError::TooManyQuestions);
         let (key, turn) = match &question {
             Some(Question::Admin(_) | Question::Config(_)) => ("pages", turn_for_page().await?),
             // A query for traffic is idle for seconds, and must not keep pages waiting.
@@ -53,12 +74,12 @@ pub(super) async fn reply(
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };
         let body = POOL.run_future(key, async move { find(&*answers, question, revisions).await }).await;
-        Ok::<_, String>((body.map_err(|error| error.to_string())??, turn))
+        Ok::<_, ReplyError>((body??, turn))
     };
     let (body, _turn) = match found.await {
         Ok(found) => found,
         // A closed connection needs no answer.
-        Err(why) => return drop(say(answer::Outcome::Error(why)).await),
+        Err(error) => return drop(say(answer::Outcome::Error(error.to_string())).await),
     };
     for piece in body.chunks(PIECE_LEN) {
         if say(answer::Outcome::Body(piece.to_vec().into())).await.is_err() {
@@ -72,8 +93,8 @@ async fn find(
     answers: &dyn ZoneAnswers,
     question: Option<Question>,
     mut revisions: watch::Receiver<ReceivedRevisions>,
-) -> Result<Vec<u8>, String> {
-    match question {
+) -> Result<Vec<u8>, ReplyError> {
+    let answer = match question {
         Some(Question::Admin(AdminQuestion { mesh, dataplane, page: Some(page) })) => {
             answers.admin(&mesh, &dataplane, page).await
         }
@@ -83,7 +104,7 @@ async fn find(
             // Changes are sent in their own order: the question may be faster than what it asks about.
             let arrived = revisions.wait_for(|revisions| revisions.newest() >= revision);
             if tokio::time::timeout(wait.max(ARRIVAL_MIN), arrived).await.is_err() {
-                return Err(format!("revision {revision} has not arrived in the zone"));
+                return Err(ReplyError::RevisionMissing(revision));
             }
             let own = if newest { None } else { revisions.borrow().own(revision) };
             let left = wait.saturating_sub(begun.elapsed());
@@ -92,6 +113,7 @@ async fn find(
         Some(Question::Config(question)) => answers.config(question).await,
         Some(Question::Query(query)) => answers.query(query).await,
         Some(Question::Faults(_)) => answers.faults().await,
-        Some(Question::Admin(_)) | None => Err("this zone does not know the question: it is older".to_owned()),
-    }
+        Some(Question::Admin(_)) | None => return Err(ReplyError::UnknownQuestion),
+    };
+    Ok(answer?)
 }

@@ -14,7 +14,7 @@ fn founded() -> (tempfile::TempDir, Pki) {
 }
 
 /// Takes a step and checks that the file has the new state.
-fn take(pki: &Pki, dir: &tempfile::TempDir, step: &CaRotationStep) -> Result<(), String> {
+fn take(pki: &Pki, dir: &tempfile::TempDir, step: &CaRotationStep) -> Result<(), CaStepError> {
     let file = dir.path().join("cluster.pki");
     let taken = pki.take_step(step, &file);
     if taken.is_ok() && file.exists() {

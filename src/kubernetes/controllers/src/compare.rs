@@ -1,16 +1,31 @@
-//! Resources as they should be, beside those that are stored.
+//! Compares the resources that controllers generate with the stored ones.
 
 use kubernetes_convert::controllers::{DataplaneSettings, DerivedObject};
 use kubernetes_convert::objects::{OwnerReference, read, stored_len};
 use model::crd::{self, KEPT_AS_ANNOTATIONS};
 use model::kinds::dataplane::Dataplane;
-use model::labels::{self, LabelSubject, Namespace};
-use model::{Document, Form, Key, Labels, Resource};
+use model::labels::{self, LabelSubject, MixedRoles, Namespace};
+use model::{DecodeError, Document, Form, Key, Labels, Resource, Violations};
 use serde_json::{Map, Value, json};
 
 /// The size of a generated object with addresses, in bytes. An object at the limit of etcd could be neither changed nor
 /// deleted. The API server keeps the keys of maps a second time.
 const STORED_LEN_MAX: usize = 320 << 10;
+
+/// Why a generated object cannot be stored.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidObject {
+    #[error(transparent)]
+    Spec(#[from] DecodeError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error(transparent)]
+    Labels(#[from] MixedRoles),
+    #[error(transparent)]
+    Fields(#[from] Violations),
+    #[error("it must not be larger than {STORED_LEN_MAX} bytes")]
+    TooLarge,
+}
 
 /// A resource as it should be stored.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,15 +37,12 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     /// Adds the labels that every resource has.
-    ///
-    /// # Errors
-    /// Why it cannot be a resource.
-    pub(crate) fn new(mut object: DerivedObject, settings: &DataplaneSettings) -> Result<Self, String> {
+    pub(crate) fn new(mut object: DerivedObject, settings: &DataplaneSettings) -> Result<Self, InvalidObject> {
         let kind = object.kind;
         let mut raw = object.spec.clone();
         (kind.codec.default)(&mut raw);
-        let spec = (kind.codec.decode)(raw).map_err(|error| error.to_string())?;
-        let written: Map<String, Value> = serde_json::from_str(spec.json()).map_err(|error| error.to_string())?;
+        let spec = (kind.codec.decode)(raw)?;
+        let written: Map<String, Value> = serde_json::from_str(spec.json())?;
         // Other fields belong to others.
         let own = |(field, _): &(String, Value)| object.spec.get(field).is_some();
         let own: Map<_, _> = written.into_iter().filter(own).collect();
@@ -39,7 +51,7 @@ impl Wanted {
             namespace: Some(Namespace { name: &object.namespace, is_system }),
             ..LabelSubject::new(kind, &spec, &object.mesh, &object.name)
         };
-        object.labels = labels::compute(&object.labels, &subject, &settings.site).map_err(|error| error.to_string())?;
+        object.labels = labels::compute(&object.labels, &subject, &settings.site)?;
         // The webhooks do not see what the control plane writes. Routes are checked where their author is told.
         let mut violations = labels::check_size(&object.labels);
         if let Some(networking) = spec.get::<Dataplane>().and_then(|dataplane| dataplane.networking.as_ref()) {
@@ -48,10 +60,10 @@ impl Wanted {
             let document = Document { mesh: &object.mesh, name: &object.name, labels: &object.labels, spec: &spec };
             violations.append((kind.codec.validate)(&document));
         }
-        violations.into_result().map_err(|violations| violations.to_string())?;
+        violations.into_result()?;
         object.spec = own.into();
         if !kind.is_policy && stored_len(&object.document()) > STORED_LEN_MAX {
-            return Err(format!("it must not be larger than {STORED_LEN_MAX} bytes"));
+            return Err(InvalidObject::TooLarge);
         }
         let key = Key::new(kind, &object.mesh, &format!("{}.{}", object.name, object.namespace));
         Ok(Self { key, object })
@@ -74,10 +86,10 @@ impl Wanted {
         self.object.document()
     }
 
-    /// Makes a stored object as it should be.
+    /// Updates a stored object to the wanted state.
     ///
     /// # Errors
-    /// [`NotOwned`] when somebody else made it.
+    /// [`NotOwned`] if no controller created it.
     pub(crate) fn apply(&self, object: &mut Value) -> Result<(), NotOwned> {
         let wanted = &self.object;
         let owners: Vec<OwnerReference> = read(&object["metadata"]["ownerReferences"]).unwrap_or_default();
@@ -113,7 +125,7 @@ impl Wanted {
         Ok(())
     }
 
-    /// Keeps nothing of an object that a user has made. With his finalizers, and large enough, it could not be deleted any more.
+    /// Replaces all of an object that a user created: with finalizers and a large size, it could never be deleted.
     fn replace_all_of(&self, object: &mut Value) {
         let mut stored = std::mem::replace(object, self.document());
         for field in ["uid", "resourceVersion"] {
@@ -123,8 +135,8 @@ impl Wanted {
         object["metadata"]["managedFields"] = json!([{}]);
     }
 
-    /// Whether a controller made an object. Dataplanes of Pods are nobody else's, and what stands for an HTTPRoute has a
-    /// label that names it.
+    /// Whether a controller created an object. That holds for all Dataplanes of Pods; a MeshHTTPRoute needs the label that names
+    /// its HTTPRoute.
     fn is_ours(&self, object: &Value, owners: &[OwnerReference]) -> bool {
         if self.object.kind == model::registry::MESH_HTTP_ROUTE {
             let owner = self.object.labels.get(labels::HTTP_ROUTE_OWNER);
@@ -178,7 +190,7 @@ mod tests {
         changed(port, |_| ()).unwrap()
     }
 
-    fn changed(port: u16, change: fn(&mut DerivedObject)) -> Result<Wanted, String> {
+    fn changed(port: u16, change: fn(&mut DerivedObject)) -> Result<Wanted, InvalidObject> {
         let settings = DataplaneSettings {
             site: Site::Zone { name: "east".to_owned(), federated: false, kubernetes: true },
             system_namespace: "kuma-system".to_owned(),
@@ -269,13 +281,13 @@ mod tests {
     #[test]
     fn generated_resources_have_the_limits_of_written_ones() {
         let ports = changed(80, |object| object.spec["ports"] = (1..=257).map(|port| json!({"port": port})).collect());
-        assert!(ports.unwrap_err().contains("at most 256"));
+        assert!(ports.unwrap_err().to_string().contains("at most 256"));
         let labels = changed(80, |object| object.labels = (0..129).map(|n| (format!("l{n}"), String::new())).collect());
-        assert!(labels.unwrap_err().contains("at most 128"));
+        assert!(labels.unwrap_err().to_string().contains("at most 128"));
         let selector = changed(80, |object| {
             let labels: Map<_, _> = (0..6000).map(|n| (format!("l{n:060}"), json!(""))).collect();
             object.spec["selector"] = json!({"dataplaneLabels": {"matchLabels": labels}});
         });
-        assert!(selector.unwrap_err().contains("larger than"));
+        assert!(selector.unwrap_err().to_string().contains("larger than"));
     }
 }

@@ -401,7 +401,7 @@ impl Planner<'_> {
                     changes.extend(Change::to(wanted, self.state));
                 }
                 Err(error) => {
-                    tracing::warn!(%kind, name, error, "a controller made a resource that cannot be stored");
+                    tracing::warn!(%kind, name, error = error.to_string(), "a controller made a resource that cannot be stored");
                     invalid = Some(format!("Failed to generate {kind} {name}: {error}"));
                 }
             }

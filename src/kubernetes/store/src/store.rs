@@ -90,9 +90,9 @@ impl KubernetesStore {
             tasks: TaskTracker::new(),
         });
         let (decided, decision) = oneshot::channel();
-        inner.tasks.spawn(candidate.run(decided, inner.stop.clone()));
+        inner.tasks.spawn(background::named("leader election", candidate.run(decided, inner.stop.clone())));
         for (kind, version) in versions {
-            inner.tasks.spawn(follow(Arc::clone(&inner), kind, version));
+            inner.tasks.spawn(background::named("Kubernetes watch", follow(Arc::clone(&inner), kind, version)));
         }
         inner.tasks.close();
         // An error says that the election has ended, and with it the store.
@@ -116,7 +116,7 @@ impl KubernetesStore {
     /// # Errors
     /// If its CRD has no status subresource, or the API server refuses the write.
     pub async fn set_ready(&self, policy: &PolicyObject, ready: &Condition) -> Result<(), StatusWriteError> {
-        policy.set_ready(&self.inner.api, &self.inner.locations.path(&ObjectId::of(&policy.key))?, ready).await
+        policy.set_ready(&self.inner.api, &self.inner.locations.path(&ObjectId::from_key(&policy.key))?, ready).await
     }
 
     /// Stops to follow the objects, and gives the leadership back.
@@ -159,18 +159,18 @@ impl Store for KubernetesStore {
     /// Reads the version of the object, and waits until the watch has delivered it.
     async fn consistent_for(&self, key: &Key) -> Result<Snapshot, ReadError> {
         const TIMEOUT: Duration = Duration::from_secs(5);
-        let Ok(path) = self.inner.locations.path(&ObjectId::of(key)) else { return Ok(self.snapshot()) };
+        let Ok(path) = self.inner.locations.path(&ObjectId::from_key(key)) else { return Ok(self.snapshot()) };
         let read = async {
             let permit = self.inner.single_reads.acquire().await;
-            let object = self.inner.api.find::<StoredObject>(&path).await.map_err(|error| error.to_string())?;
+            let object = self.inner.api.find::<StoredObject>(&path).await;
+            let object = object.map_err(|error| ReadError::Unavailable(error.to_string()))?;
             drop(permit);
             let version = object.filter(|it| it.is_resource(key.kind)).map(|it| it.metadata.resource_version);
             let version: u64 = version.and_then(|version| version.parse().ok()).unwrap_or_default();
             self.inner.mirror.reach(&ReadPosition::from([(key.kind.name.to_owned(), version)])).await;
-            Ok::<_, String>(self.snapshot())
+            Ok(self.snapshot())
         };
-        let state = tokio::time::timeout(TIMEOUT, read).await.unwrap_or_else(|_| Err("timeout".to_owned()));
-        state.map_err(ReadError::Unavailable)
+        tokio::time::timeout(TIMEOUT, read).await.unwrap_or_else(|_| Err(ReadError::Unavailable("timeout".to_owned())))
     }
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::go_template::{Data, GoTemplate};
+use model::go_template::{Data, GoTemplate, ParseError, RenderError};
 use model::kinds::hostname_generator::HostnameGenerator;
 use model::kinds::mesh_service::MeshServiceStatus;
 use model::kinds::selector::LabelSelector;
@@ -29,7 +29,19 @@ pub struct Generators {
 struct Generator {
     name: String,
     spec: HostnameGenerator,
-    template: Result<GoTemplate, String>,
+    template: Result<GoTemplate, ParseError>,
+}
+
+/// Why a generator gives a destination no hostname. The texts are Kuma's.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HostnameError {
+    #[error("failed compiling gotemplate error=\"{0}\"")]
+    Parse(#[from] ParseError),
+    #[error("pre evaluation of template with parameters failed with error=\"{0}\"")]
+    Render(#[from] RenderError),
+    /// `hostname` is truncated, because the error is kept for each destination.
+    #[error("generated hostname \"{hostname}\" is not a valid DNS name: {}", .violations.join(", "))]
+    NotDnsName { hostname: String, violations: Vec<String> },
 }
 
 impl Generators {
@@ -39,7 +51,6 @@ impl Generators {
         let read = |resource: &Arc<Resource>| {
             let spec = resource.spec::<HostnameGenerator>()?.clone();
             let template = GoTemplate::parse(&spec.template);
-            let template = template.map_err(|error| format!("failed compiling gotemplate error=\"{error}\""));
             Some(Generator { name: resource.key.name.to_string(), spec, template })
         };
         Self { in_order: all.into_iter().filter_map(read).collect(), zone: settings.zone.clone() }
@@ -57,7 +68,7 @@ impl Generators {
         };
         let selecting = self.in_order.iter().enumerate().filter(|(_, generator)| selects(generator));
         let render = |(rank, generator): (usize, &Generator)| {
-            let template = generator.template.as_ref().map_err(String::clone);
+            let template = generator.template.as_ref().map_err(|error| HostnameError::Parse(error.clone()));
             (rank, template.and_then(|template| render(template, destination, &self.zone)))
         };
         selecting.map(render).collect()
@@ -75,7 +86,7 @@ fn selector(generator: &HostnameGenerator, kind: Kind) -> Option<&LabelSelector>
     }
 }
 
-fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Result<String, String> {
+fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Result<String, HostnameError> {
     let label = |key: &str| destination.label(key).map(str::to_owned);
     let fields = BTreeMap::from([
         ("Name", destination.key.name.to_string()),
@@ -84,19 +95,17 @@ fn render(template: &GoTemplate, destination: &Resource, local_zone: &str) -> Re
         ("Mesh", destination.key.mesh.to_string()),
         ("Zone", label(ZONE).unwrap_or_else(|| local_zone.to_owned())),
     ]);
-    let hostname = template
-        .render(&Data { fields: &fields, label: &label })
-        .map_err(|error| format!("pre evaluation of template with parameters failed with error=\"{error}\""))?;
+    let hostname = template.render(&Data { fields: &fields, label: &label })?;
     let violations = model::names::dns_1123_subdomain(&hostname);
     if violations.is_empty() {
         Ok(hostname)
     } else {
-        Err(format!("generated hostname \"{hostname:.320}\" is not a valid DNS name: {}", violations.join(", ")))
+        Err(HostnameError::NotDnsName { hostname: format!("{hostname:.320}"), violations })
     }
 }
 
 /// The rank of a generator, with its hostname or its error.
-pub(crate) type Rendered = (usize, Result<String, String>);
+pub(crate) type Rendered = (usize, Result<String, HostnameError>);
 
 /// The claim of a destination to a hostname. The lowest wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,8 +12,21 @@ const VERSION: i64 = 1_710_856_785;
 /// Replicas may start together. The number is "kuma" in ASCII.
 const BEGIN_MIGRATION: &str = "BEGIN; SELECT pg_advisory_xact_lock(1802857825)";
 
-const NOT_MIGRATED: &str =
-    "database is not migrated. Run \"kuma-cp migrate up\" to update database to the newest schema";
+/// Why Kuma's tables cannot be used.
+#[derive(Debug, thiserror::Error)]
+enum VersionError {
+    #[error("database is not migrated. Run \"kuma-cp migrate up\" to update database to the newest schema")]
+    NotMigrated,
+    #[error("Kuma's migration {0} is in progress or has failed: complete it with Kuma")]
+    Unfinished(i64),
+    #[error("the schema is that of an older Kuma ({0}, expected {VERSION}): use \"kumactl convert\"")]
+    Older(i64),
+    #[error(
+        "the schema is that of a newer Kuma ({0}, expected {VERSION}): upgrade this control plane, or set \
+         store.postgres.tolerateNewerDBVersions"
+    )]
+    Newer(i64),
+}
 
 /// Creates the missing tables in one transaction, and returns whether there were any.
 ///
@@ -64,7 +77,8 @@ async fn is_extended(connection: &Connection) -> Result<bool, PostgresError> {
 
 /// Checks that Kuma's tables have the expected version.
 pub(crate) async fn check_kuma(connection: &Connection, settings: &PostgresSettings) -> Result<(), PostgresError> {
-    check_version(version(connection).await?, settings.tolerates_newer_schema).map_err(PostgresError::Setup)
+    check_version(version(connection).await?, settings.tolerates_newer_schema)
+        .map_err(|error| PostgresError::Setup(error.to_string()))
 }
 
 /// The last migration, and whether it is unfinished.
@@ -79,18 +93,11 @@ async fn version(connection: &Connection) -> Result<Option<(i64, bool)>, Postgre
     rows.first().map(|row| Ok((row.try_get(0)?, row.try_get(1)?))).transpose()
 }
 
-fn check_version(found: Option<(i64, bool)>, tolerates_newer: bool) -> Result<(), String> {
-    match found.ok_or(NOT_MIGRATED)? {
-        (version, true) => {
-            Err(format!("Kuma's migration {version} is in progress or has failed: complete it with Kuma"))
-        }
-        (version @ ..VERSION, _) => {
-            Err(format!("the schema is that of an older Kuma ({version}, expected {VERSION}): use \"kumactl convert\""))
-        }
+fn check_version(found: Option<(i64, bool)>, tolerates_newer: bool) -> Result<(), VersionError> {
+    match found.ok_or(VersionError::NotMigrated)? {
+        (version, true) => Err(VersionError::Unfinished(version)),
+        (version @ ..VERSION, _) => Err(VersionError::Older(version)),
         (version, _) if version == VERSION || tolerates_newer => Ok(()),
-        (version, _) => Err(format!(
-            "the schema is that of a newer Kuma ({version}, expected {VERSION}): upgrade this control plane, or set \
-             store.postgres.tolerateNewerDBVersions"
-        )),
+        (version, _) => Err(VersionError::Newer(version)),
     }
 }

@@ -140,7 +140,7 @@ impl Session<'_> {
     /// Prepares what another program has written, in the transaction of the reset.
     async fn adopt_rows(&self, head: &Head) -> Result<(), PostgresError> {
         let mut state = self.tables.mirror(&Head { adopted: 0, ..head.clone() }).await?.state;
-        let mut changes = (self.adopt)(&state).map_err(PostgresError::Setup)?;
+        let mut changes = (self.adopt)(&state).map_err(|error| PostgresError::Setup(error.to_string()))?;
         changes.extend(orphans(&state));
         let batch = state.observe(changes, Timestamp::now());
         tracing::info!(resources = state.len(), changed = batch.changes.len(), "adopting the data in the database");

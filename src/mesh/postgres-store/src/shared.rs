@@ -1,5 +1,6 @@
 //! What the store and its task exchange.
 
+use std::error::Error;
 use std::sync::Arc;
 
 use model::Timestamp;
@@ -11,7 +12,7 @@ use crate::mirror::RowFaults;
 
 /// Returns the changes that the data of another program needs before it is served, or why it must not be served. It is called
 /// each time that such a program has written to the database. The resources that it wrote last have the version 0.
-pub type AdoptionStep = Arc<dyn Fn(&State) -> Result<Vec<Observation>, String> + Send + Sync>;
+pub type AdoptionStep = Arc<dyn Fn(&State) -> Result<Vec<Observation>, Box<dyn Error>> + Send + Sync>;
 
 /// What the task publishes.
 #[derive(Debug)]

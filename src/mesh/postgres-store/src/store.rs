@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use model::{Labels, Spec, Timestamp, Unapplied};
+use model::{Key, Labels, Spec, Timestamp, Unapplied};
 use store::{
     CommitError, Committed, KindFilter, Leadership, Op, ReadError, Revision, Snapshot, StatusChange, Store, Txn, Watch,
 };
@@ -44,7 +44,7 @@ impl PostgresStore {
         let (requests, received) = mpsc::channel(QUEUE_LEN_MAX);
         let own = format!("{host}-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let worker = Worker { settings, shared: Arc::clone(&shared), own, adopt, stop: stop.clone() };
-        let worker = AbortOnDropHandle::new(tasks.spawn(worker.run(received)));
+        let worker = AbortOnDropHandle::new(tasks.spawn(background::named("PostgreSQL store", worker.run(received))));
         tasks.close();
         let mut health = shared.health.subscribe();
         let is_final = |link: &Link| {
@@ -109,7 +109,7 @@ impl Store for PostgresStore {
 
     async fn commit(&self, txn: Txn) -> Result<Committed, CommitError> {
         store::in_commit_span(async {
-            let bytes = checked_size(&txn).map_err(CommitError::Refused)?;
+            let bytes = checked_size(&txn).map_err(|error| CommitError::Refused(error.to_string()))?;
             let (reply, answer) = oneshot::channel();
             self.send(Request::Write(Write { txn, bytes, reply })).await;
             answer.await.map_err(|_| CommitError::Stopped(CLOSED.to_owned()))?
@@ -130,10 +130,19 @@ impl Store for PostgresStore {
     }
 }
 
-/// The size of a transaction in bytes, or why it does not fit into the table.
-fn checked_size(txn: &Txn) -> Result<usize, String> {
-    let of_labels = |labels: &Labels| labels.iter().map(|(label, value)| label.len() + value.len()).sum::<usize>();
-    let (of_spec, mut bytes) = (|spec: &Spec| spec.json().len(), 0);
+/// Why a transaction does not fit into Kuma's table.
+#[derive(Debug, thiserror::Error)]
+enum SizeError {
+    #[error("{key}: {field}: Kuma's schema for PostgreSQL allows at most {max} characters")]
+    Name { key: Key, field: &'static str, max: usize },
+    #[error("expected at most {TXN_BYTES_MAX} bytes, got {bytes}")]
+    Transaction { bytes: usize },
+}
+
+/// The size of a transaction in bytes.
+fn checked_size(txn: &Txn) -> Result<usize, SizeError> {
+    let labels_len = |labels: &Labels| labels.iter().map(|(label, value)| label.len() + value.len()).sum::<usize>();
+    let (spec_len, mut bytes) = (|spec: &Spec| spec.json().len(), 0);
     for op in &txn.ops {
         let key = op.key();
         bytes += key.mesh.len() + key.name.len();
@@ -141,17 +150,15 @@ fn checked_size(txn: &Txn) -> Result<usize, String> {
             Op::Put(put) => {
                 for (field, text, max) in [("name", &key.name, NAME_LEN_MAX), ("mesh", &key.mesh, MESH_LEN_MAX)] {
                     if text.chars().count() > max {
-                        return Err(format!(
-                            "{key}: {field}: Kuma's schema for PostgreSQL allows at most {max} characters"
-                        ));
+                        return Err(SizeError::Name { key: key.clone(), field, max });
                     }
                 }
-                let of_status = if let StatusChange::Set(status) = &put.status { of_spec(status) } else { 0 };
-                bytes += of_labels(&put.labels) + of_spec(&put.spec) + of_status;
+                let status_len = if let StatusChange::Set(status) = &put.status { spec_len(status) } else { 0 };
+                bytes += labels_len(&put.labels) + spec_len(&put.spec) + status_len;
             }
-            Op::PutStatus { status, .. } => bytes += of_spec(status),
+            Op::PutStatus { status, .. } => bytes += spec_len(status),
             Op::Delete(_) => {}
         }
     }
-    if bytes > TXN_BYTES_MAX { Err(format!("expected at most {TXN_BYTES_MAX} bytes, got {bytes}")) } else { Ok(bytes) }
+    if bytes > TXN_BYTES_MAX { Err(SizeError::Transaction { bytes }) } else { Ok(bytes) }
 }

@@ -18,27 +18,46 @@ pub const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 const SIGNATURE_LENGTHS: [usize; 3] = [342, 512, 683];
 
 /// Why a file cannot be used. It never quotes the content.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 #[error("{} {reason}", .path.display())]
 pub struct CredentialFileError {
     path: PathBuf,
-    reason: String,
+    reason: FileProblem,
+}
+
+/// Each message follows the path of the file.
+#[derive(Debug, thiserror::Error)]
+enum FileProblem {
+    #[error("could not be read: {0}")]
+    Read(#[source] std::io::Error),
+    #[error("cannot be updated ({0}): replace it with the current kuma-cp.crt")]
+    Update(#[source] std::io::Error),
+    #[error("is empty")]
+    Empty,
+    #[error("has control characters or line breaks within the token")]
+    ControlCharacters,
+    #[error("has no complete token")]
+    IncompleteToken,
+    #[error("has a private key and no certificate")]
+    OnlyPrivateKey,
+    #[error("has an incomplete certificate, or none")]
+    IncompleteCertificate,
 }
 
 /// A file and its last good value, which clones share.
 #[derive(Clone)]
 pub struct CredentialFile {
     path: PathBuf,
-    /// Makes the value from the text of the file and the former value.
-    parse: fn(&str, Option<&str>) -> Result<String, &'static str>,
+    /// Parses the text of the file, given the previous value.
+    parse: fn(&str, Option<&str>) -> Result<String, FileProblem>,
     last: Arc<Mutex<LastRead>>,
 }
 
 #[derive(Default)]
 struct LastRead {
     value: Option<String>,
-    /// So that it is logged once.
-    error: Option<CredentialFileError>,
+    /// The last error, so that it is logged only once.
+    error: Option<String>,
 }
 
 impl CredentialFile {
@@ -67,9 +86,9 @@ impl CredentialFile {
         if is_pipe && let Some(value) = &self.last().value {
             return Ok(value.clone());
         }
-        let text = tokio::fs::read_to_string(&self.path).await.map_err(|error| format!("could not be read: {error}"));
+        let text = tokio::fs::read_to_string(&self.path).await.map_err(FileProblem::Read);
         let mut last = self.last();
-        match text.and_then(|text| (self.parse)(&text, last.value.as_deref()).map_err(str::to_owned)) {
+        match text.and_then(|text| (self.parse)(&text, last.value.as_deref())) {
             Ok(value) => {
                 if last.error.is_some() || last.value.as_ref().is_some_and(|former| *former != value) {
                     tracing::info!("reloaded {}", self.path.display());
@@ -79,10 +98,11 @@ impl CredentialFile {
             }
             Err(reason) => {
                 let error = CredentialFileError { path: self.path.clone(), reason };
-                if last.value.is_some() && last.error.as_ref() != Some(&error) {
+                let message = Some(error.to_string());
+                if last.value.is_some() && last.error != message {
                     tracing::warn!("{error}; its former content stays in use until the file is written again");
                 }
-                last.error = Some(error.clone());
+                last.error = message;
                 last.value.clone().ok_or(error)
             }
         }
@@ -110,10 +130,7 @@ impl CredentialFile {
             tracing::info!("updated the CA of the control plane in {}", self.path.display());
             Ok(())
         };
-        write().map_err(|error| CredentialFileError {
-            path: self.path.clone(),
-            reason: format!("cannot be updated ({error}): replace it with the current kuma-cp.crt"),
-        })
+        write().map_err(|error| CredentialFileError { path: self.path.clone(), reason: FileProblem::Update(error) })
     }
 
     fn last(&self) -> MutexGuard<'_, LastRead> {
@@ -128,18 +145,18 @@ impl std::fmt::Debug for CredentialFile {
 }
 
 /// A client has no key to verify its token, so only the length of the signature shows that it was cut off.
-fn parse_token(text: &str, former: Option<&str>) -> Result<String, &'static str> {
+fn parse_token(text: &str, former: Option<&str>) -> Result<String, FileProblem> {
     let token = text.trim();
     if token.is_empty() {
-        return Err("is empty");
+        return Err(FileProblem::Empty);
     }
     if token.contains(char::is_control) {
-        return Err("has control characters or line breaks within the token");
+        return Err(FileProblem::ControlCharacters);
     }
     if let Some(former) = former.and_then(signature_len)
         && !signature_len(token).is_some_and(|len| len >= former || SIGNATURE_LENGTHS.contains(&len))
     {
-        return Err("has no complete token");
+        return Err(FileProblem::IncompleteToken);
     }
     Ok(token.to_owned())
 }
@@ -151,10 +168,10 @@ fn signature_len(token: &str) -> Option<usize> {
 }
 
 /// The client judges the first value: to `kuma-dp`, an empty file means the authorities of the system.
-fn parse_authorities(text: &str, former: Option<&str>) -> Result<String, &'static str> {
-    let pem = without_private_keys(text).ok_or("has a private key and no certificate")?;
+fn parse_authorities(text: &str, former: Option<&str>) -> Result<String, FileProblem> {
+    let pem = without_private_keys(text).ok_or(FileProblem::OnlyPrivateKey)?;
     if former.is_some_and(|former| former != pem) && server_verifier(&Trust::Pem(pem.clone())).is_err() {
-        return Err("has an incomplete certificate, or none");
+        return Err(FileProblem::IncompleteCertificate);
     }
     Ok(pem)
 }

@@ -49,7 +49,7 @@ pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, sett
                     names.insert(Arc::clone(&wanted.key.name));
                     plan.changes.extend(Change::to(wanted, state));
                 }
-                Err(error) => report.not_stored(&name, &error),
+                Err(error) => report.not_stored(&name, &error.to_string()),
             }
         }
         plan.status = Some((route, report));

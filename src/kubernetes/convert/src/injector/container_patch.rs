@@ -6,7 +6,7 @@ use json_patch::PatchOperation;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::error::InjectionError;
+use super::error::{ContainerPatchError, InjectionError};
 
 /// The spec of a ContainerPatch.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -18,17 +18,17 @@ pub struct ContainerPatchSpec {
     pub init_patch: Vec<JsonPatchBlock>,
 }
 
-/// One change, as RFC 6902 says; but its value is a text with JSON in it.
+/// An operation of RFC 6902, except that its value is a string with JSON.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct JsonPatchBlock {
     /// `add`, `remove`, `replace`, `move` or `copy`.
     pub op: String,
-    /// Where.
+    /// A JSON pointer to the target.
     pub path: String,
-    /// From where, for `move` and `copy`.
+    /// A JSON pointer to the source, for `move` and `copy`.
     pub from: Option<String>,
-    /// What, for `add` and `replace`.
+    /// The new value, for `add` and `replace`.
     pub value: Option<String>,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn find<'a>(
     if !missing.is_empty() {
         return Err(InjectionError::MissingPatches(missing));
     }
-    let of = |blocks: fn(&ContainerPatchSpec) -> &Vec<JsonPatchBlock>| {
+    let collect = |blocks: fn(&ContainerPatchSpec) -> &Vec<JsonPatchBlock>| {
         let mut patches = NamedPatches::default();
         for (name, patch) in names.iter().filter_map(|name| Some((name, known.get(name)?))) {
             if !blocks(patch).is_empty() {
@@ -58,11 +58,11 @@ pub(super) fn find<'a>(
         }
         patches
     };
-    Ok((of(|patch| &patch.sidecar_patch), of(|patch| &patch.init_patch)))
+    Ok((collect(|patch| &patch.sidecar_patch), collect(|patch| &patch.init_patch)))
 }
 
 impl NamedPatches<'_> {
-    /// Changes a container; all of them or none.
+    /// Applies all patches to a container, or none.
     pub(super) fn apply(&self, mut container: Value) -> Result<Value, InjectionError> {
         for block in &self.blocks {
             apply(&mut container, block)
@@ -72,22 +72,23 @@ impl NamedPatches<'_> {
     }
 }
 
-fn apply(container: &mut Value, block: &JsonPatchBlock) -> Result<(), String> {
+fn apply(container: &mut Value, block: &JsonPatchBlock) -> Result<(), ContainerPatchError> {
     let mut operation = json!({"op": block.op, "path": block.path});
     if let Some(from) = &block.from {
         operation["from"] = from.as_str().into();
     }
     if let Some(value) = &block.value {
-        operation["value"] = serde_json::from_str(value).map_err(|error| format!("value {value:?}: {error}"))?;
+        operation["value"] =
+            serde_json::from_str(value).map_err(|error| ContainerPatchError::Value(value.clone(), error))?;
     }
-    let operation: PatchOperation = serde_json::from_value(operation).map_err(|error| error.to_string())?;
+    let operation: PatchOperation = serde_json::from_value(operation)?;
     if block.op == "add" {
         add_parents(container, &block.path);
     }
-    json_patch::patch(container, &[operation]).map_err(|error| error.to_string())
+    Ok(json_patch::patch(container, &[operation])?)
 }
 
-/// Makes the objects and lists in which something is added.
+/// Creates the missing objects and lists on the path of an `add`.
 fn add_parents(container: &mut Value, path: &str) {
     let parts: Vec<_> = path.split('/').skip(1).map(|part| part.replace("~1", "/").replace("~0", "~")).collect();
     let mut at = container;

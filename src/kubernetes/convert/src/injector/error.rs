@@ -9,6 +9,34 @@ use crate::objects::BadObject;
 /// The remedy that always works.
 const OPT_OUT: &str = "label the Pod kuma.io/sidecar-injection: disabled";
 
+/// Why the annotation `kuma.io/reachable-backends` is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum ReachableBackendsError {
+    /// It is not YAML.
+    #[error(transparent)]
+    Yaml(#[from] model::yaml::BadYaml),
+    /// A field has the wrong type.
+    #[error(transparent)]
+    Type(#[from] serde_json::Error),
+    /// Fields are unknown or have invalid values.
+    #[error(transparent)]
+    Fields(#[from] model::Violations),
+}
+
+/// Why an operation of a ContainerPatch cannot be applied.
+#[derive(Debug, thiserror::Error)]
+pub enum ContainerPatchError {
+    /// Its value is not JSON.
+    #[error("value {0:?}: {1}")]
+    Value(String, #[source] serde_json::Error),
+    /// It is not an operation of RFC 6902.
+    #[error(transparent)]
+    Operation(#[from] serde_json::Error),
+    /// It does not fit the container.
+    #[error(transparent)]
+    Apply(#[from] json_patch::PatchError),
+}
+
 /// Why a Pod is refused. Whoever creates it reads this text.
 #[derive(Debug, thiserror::Error)]
 pub enum InjectionError {
@@ -20,7 +48,7 @@ pub enum InjectionError {
     Annotation(#[from] AnnotationError),
     /// Its list of reachable services is invalid.
     #[error("annotation \"kuma.io/reachable-backends\": {0}")]
-    ReachableBackends(String),
+    ReachableBackends(ReachableBackendsError),
     /// Its mesh does not exist.
     #[error("meshes.kuma.io {0:?} not found")]
     MeshNotFound(String),
@@ -88,7 +116,7 @@ pub enum InjectionError {
         /// All patches of the container.
         names: Vec<String>,
         /// What is wrong.
-        reason: String,
+        reason: ContainerPatchError,
     },
     /// The volume with the token is none of the Pod.
     #[error("volume ({0}) specified for kuma.io/service-account-token-volume but volume does not exist in pod spec")]

@@ -20,14 +20,14 @@ mod traffic;
 
 pub use container_patch::{ContainerPatchSpec, JsonPatchBlock};
 pub use decision::{SkipReason, skip_warning};
-pub use error::InjectionError;
-pub use inject::{Injection, InjectionFacts, inject};
+pub use error::{ContainerPatchError, InjectionError, ReachableBackendsError};
+pub use inject::{Injection, InjectionFacts, find_skip_reason, inject};
 pub use names::INJECTED_CONTAINERS;
 pub(crate) use names::{INIT, SIDECAR, VALIDATION};
 pub use network_setup::{BadPodNetwork, NetworkSetup, network_setup};
 pub use pod_fields::resources::ResourceConstraints;
 pub use settings::{
     BuiltinDnsSettings, ContainerResources, InitContainerSettings, InjectionExceptions, InjectorSettings,
-    ProbeSettings, ProxyDefaults, Quantity, ResourceAmounts, SidecarSettings, SidecarTrafficSettings, SpireSettings,
+    ProbeSettings, ProxyDefaults, ResourceAmounts, SidecarSettings, SidecarTrafficSettings, SpireSettings,
     ValidationContainerSettings, has_native_sidecars,
 };

@@ -4,22 +4,22 @@ use model::kinds::dataplane::ReachableBackendRefs;
 use model::registry::DATAPLANE;
 use serde_json::json;
 
-use super::error::InjectionError;
+use super::error::{InjectionError, ReachableBackendsError};
 use crate::annotations::Annotations;
 
 pub(super) fn check(annotations: Annotations<'_>) -> Result<(), InjectionError> {
     annotations.text("kuma.io/reachable-backends").map_or(Ok(()), validate).map_err(InjectionError::ReachableBackends)
 }
 
-fn validate(text: &str) -> Result<(), String> {
-    let backends = model::yaml::read(text).map_err(|error| error.to_string())?;
+fn validate(text: &str) -> Result<(), ReachableBackendsError> {
+    let backends = model::yaml::read(text)?;
     let dataplane = json!({"networking": {"transparentProxying": {"reachableBackends": backends}}});
     let mut violations = model::input::unknown_fields(DATAPLANE, &dataplane);
-    let backends: Option<ReachableBackendRefs> = serde_json::from_value(backends).map_err(|error| error.to_string())?;
+    let backends: Option<ReachableBackendRefs> = serde_json::from_value(backends)?;
     for (i, reference) in backends.unwrap_or_default().refs.iter().enumerate() {
         violations.nest(&format!("refs[{i}]"), reference.violations());
     }
-    violations.into_result().map_err(|violations| violations.to_string())
+    Ok(violations.into_result()?)
 }
 
 #[cfg(test)]
@@ -29,7 +29,7 @@ mod tests {
     #[test]
     fn backends_are_selected_only_by_labels() {
         for valid in ["", "{}", "refs: []", "refs: [{kind: MeshService, labels: {app: db}, port: 80}]"] {
-            assert_eq!(validate(valid), Ok(()));
+            assert!(validate(valid).is_ok(), "{valid}");
         }
         for (text, remedy) in [
             ("refs: [{kind: MeshService, name: db}]", "kuma.io/display-name"),
@@ -37,7 +37,7 @@ mod tests {
             ("refs: [{kind: Service, labels: {app: db}}]", "MeshService"),
             ("ref: []", "refs"),
         ] {
-            assert!(validate(text).unwrap_err().contains(remedy), "{text}");
+            assert!(validate(text).unwrap_err().to_string().contains(remedy), "{text}");
         }
     }
 }

@@ -46,7 +46,28 @@ pub enum MeshCaError {
     Stored { secret: String },
     /// A data source cannot be used.
     #[error("{field}: {reason}")]
-    Source { field: &'static str, reason: String },
+    Source { field: &'static str, reason: CaSourceError },
+}
+
+/// Why a data source gives no certificate or key. Everybody may read the message, so it does not reveal whether the source is
+/// missing, forbidden or holds something else.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CaSourceError {
+    #[error("secret {name} not found, or it does not hold {}", .expected.name())]
+    Secret { name: String, expected: Material },
+    #[error("files are not read, because general.dataSourceDirectory names no directory")]
+    FilesDisabled,
+    #[error(
+        "the file must be a regular one below general.dataSourceDirectory, have at most {FILE_LEN_MAX} bytes, and hold {}",
+        .expected.name()
+    )]
+    File { expected: Material },
+    #[error("the environment variable must be defined, not begin with KUMA_, and hold {}", .expected.name())]
+    Variable { expected: Material },
+    #[error("the value must hold {}", .expected.name())]
+    Inline { expected: Material },
+    #[error("unknown type {0}")]
+    UnknownType(String),
 }
 
 /// The settings of the bundled provider; `None` for other providers.
@@ -101,8 +122,7 @@ pub(super) fn next_authority(state: &State, identity: &Resource) -> Option<Certi
     Some(CertificatePair { certificate_pem: take(Material::Certificates)?, key_pem: take(Material::PrivateKey)? })
 }
 
-/// The CA of an identity with the bundled provider: certificates and a key, and nothing else that
-/// stands beside them in their sources.
+/// Loads the CA of an identity with the bundled provider. Only certificates and the key are taken from the sources.
 ///
 /// # Errors
 /// When it does not exist or cannot be read.
@@ -124,7 +144,7 @@ pub fn load(
     Ok(CertificatePair { certificate_pem: read(Material::Certificates)?, key_pem: read(Material::PrivateKey)? })
 }
 
-/// The authority that was made for an identity.
+/// The CA that the control plane generated for an identity.
 fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, MeshCaError> {
     // Kubernetes replaces the two Secrets one after the other, so they may not belong together at this point.
     if trust_of(state, identity).is_some_and(|trust| distributes_next(trust) && TrustStage::pending(trust).is_none())
@@ -151,41 +171,38 @@ fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, Mesh
     }
 }
 
-/// Reads a data source of a resource in `mesh`. Everybody may read the message, so that it is the same
-/// whether the source does not exist, may not be used or holds something else.
-fn read_source(state: &State, mesh: &str, field: &SourceField<'_>, local: &LocalSources) -> Result<String, String> {
-    let (source, holds) = (field.source, field.takes.name());
-    let (value, must) = match &source.kind {
+/// Reads a data source of a resource in `mesh`.
+fn read_source(
+    state: &State,
+    mesh: &str,
+    field: &SourceField<'_>,
+    local: &LocalSources,
+) -> Result<String, CaSourceError> {
+    let (source, expected) = (field.source, field.takes);
+    let (value, error) = match &source.kind {
         DataSourceType::Secret => {
             let name = source.secret_ref.as_ref().map_or("", |r| r.name.as_str());
             let secret = state.get(&Key::new(SECRET, mesh, name));
             let secret = secret.filter(|secret| !is_own_secret(secret, state.in_mesh(MESH_IDENTITY, mesh)));
-            let taken = secret.and_then(|secret| secret.spec::<Secret>()?.material(field.takes));
-            return taken
+            let material = secret.and_then(|secret| secret.spec::<Secret>()?.material(expected));
+            return material
                 .map(str::to_owned)
-                .ok_or_else(|| format!("secret {name} not found, or it does not hold {holds}"));
+                .ok_or_else(|| CaSourceError::Secret { name: name.to_owned(), expected });
         }
-        DataSourceType::File if !local.reads_files() => {
-            (None, "files are not read, because general.dataSourceDirectory names no directory".to_owned())
-        }
+        DataSourceType::File if !local.reads_files() => (None, CaSourceError::FilesDisabled),
         DataSourceType::File => {
             let path = source.file.as_ref().map_or("", |f| f.path.as_str());
-            let must = format!(
-                "the file must be a regular one below general.dataSourceDirectory, have at most {FILE_LEN_MAX} bytes, \
-                 and hold {holds}"
-            );
-            (local.file(path).map(|content| content.to_vec()), must)
+            (local.file(path).map(|content| content.to_vec()), CaSourceError::File { expected })
         }
         DataSourceType::EnvVar => {
             let name = source.env_var.as_ref().map_or("", |v| v.name.as_str());
-            let must = format!("the environment variable must be defined, not begin with KUMA_, and hold {holds}");
-            (local.variable(name).map(String::into_bytes), must)
+            (local.variable(name).map(String::into_bytes), CaSourceError::Variable { expected })
         }
         DataSourceType::InsecureInline => {
             let inline = source.insecure_inline.as_ref().map(|inline| inline.value.clone().into_bytes());
-            (inline, format!("the value must hold {holds}"))
+            (inline, CaSourceError::Inline { expected })
         }
-        DataSourceType::Unknown(kind) => (None, format!("unknown type {kind}")),
+        DataSourceType::Unknown(kind) => (None, CaSourceError::UnknownType(kind.to_string())),
     };
-    value.and_then(|value| field.takes.take(&value)).ok_or(must)
+    value.and_then(|value| expected.take(&value)).ok_or(error)
 }

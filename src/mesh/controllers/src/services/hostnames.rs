@@ -11,7 +11,8 @@ use model::kinds::mesh_service::MeshServiceStatus;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Key, Resource};
 
-use super::super::pass::Pass;
+use crate::hostname_claims::HostnameError;
+use crate::pass::Pass;
 
 /// Results for one destination, by name of the generator.
 type Made = BTreeMap<String, (Option<String>, Condition)>;
@@ -26,7 +27,7 @@ pub fn reconcile(pass: &mut Pass) {
         };
         let judged = claims.for_destination(&key).iter().map(|(rank, rendered)| {
             let wins = rendered.as_ref().is_ok_and(|hostname| claims.wins(&key, *rank, hostname));
-            (generators.name(*rank).to_owned(), judge(rendered.clone(), wins, &key))
+            (generators.name(*rank).to_owned(), judge(rendered.as_deref(), wins, &key))
         });
         let made = judged.collect();
         record(pass, &destination, made);
@@ -34,10 +35,10 @@ pub fn reconcile(pass: &mut Pass) {
 }
 
 /// The hostname if the destination gets it, and the condition that explains the result.
-fn judge(rendered: Result<String, String>, wins: bool, destination: &Key) -> (Option<String>, Condition) {
+fn judge(rendered: Result<&str, &HostnameError>, wins: bool, destination: &Key) -> (Option<String>, Condition) {
     match rendered {
-        Err(message) => (None, Condition::fails("Generated", "TemplateError", message)),
-        Ok(hostname) if wins => (Some(hostname), Condition::holds("Generated", "Generated", "")),
+        Err(error) => (None, Condition::fails("Generated", "TemplateError", error.to_string())),
+        Ok(hostname) if wins => (Some(hostname.to_owned()), Condition::holds("Generated", "Generated", "")),
         Ok(_) => {
             let (kind, name) = (destination.kind, &destination.name);
             (None, Condition::fails("Generated", "Collision", format!("Hostname collision with {kind}: {name}")))

@@ -10,7 +10,7 @@ use super::selector::LabelSelector;
 use crate::codec::Codec;
 use crate::identifiers::names::dns_1123_subdomain;
 use crate::schema::derive_schema;
-use crate::templates::go_template::{Data, GoTemplate};
+use crate::templates::go_template::{Data, GoTemplate, ParseError, RenderError};
 use crate::violation::Violations;
 use std::collections::BTreeMap;
 
@@ -52,8 +52,8 @@ impl SpecType for HostnameGenerator {
         if defined.iter().filter(|selector| selector.is_some()).count() != 1 {
             violations.add("spec.selector", "exact one selector (meshService, meshExternalService) must be defined");
         }
-        if let Err(message) = check_template(&self.template) {
-            violations.add("spec.template", message);
+        if let Err(error) = check_template(&self.template) {
+            violations.add("spec.template", error.to_string());
         }
         if self.extension.as_ref().is_some_and(|extension| extension.kind.is_empty()) {
             violations.add("spec.extension.type", MUST_NOT_BE_EMPTY);
@@ -61,20 +61,29 @@ impl SpecType for HostnameGenerator {
     }
 }
 
-/// Renders the template with values that stand for real ones, and checks the hostname.
-fn check_template(text: &str) -> Result<(), String> {
+#[derive(Debug, thiserror::Error)]
+enum InvalidTemplate {
+    #[error("{MUST_NOT_BE_EMPTY}")]
+    Empty,
+    #[error("couldn't parse template: {0}")]
+    Parse(#[from] ParseError),
+    #[error("couldn't render template with stub values: {0}")]
+    Render(#[from] RenderError),
+    #[error("template renders to {hostname:?} which is not a valid DNS name: {}", .violations.join(", "))]
+    NotDnsName { hostname: String, violations: Vec<String> },
+}
+
+/// Renders the template with placeholder values, and checks the hostname.
+fn check_template(text: &str) -> Result<(), InvalidTemplate> {
     if text.is_empty() {
-        return Err(MUST_NOT_BE_EMPTY.to_owned());
+        return Err(InvalidTemplate::Empty);
     }
-    let template = GoTemplate::parse(text).map_err(|why| format!("couldn't parse template: {why}"))?;
+    let template = GoTemplate::parse(text)?;
     let fields = ["Name", "DisplayName", "Namespace", "Mesh", "Zone"].map(|field| (field, field.to_lowercase()));
     let data = Data { fields: &BTreeMap::from(fields), label: &|_| Some("label".to_owned()) };
-    let hostname = template.render(&data).map_err(|why| format!("couldn't render template with stub values: {why}"))?;
-    let messages = dns_1123_subdomain(&hostname);
-    if messages.is_empty() {
-        return Ok(());
-    }
-    Err(format!("template renders to {hostname:?} which is not a valid DNS name: {}", messages.join(", ")))
+    let hostname = template.render(&data)?;
+    let violations = dns_1123_subdomain(&hostname);
+    if violations.is_empty() { Ok(()) } else { Err(InvalidTemplate::NotDnsName { hostname, violations }) }
 }
 
 pub(crate) const CODEC: Codec = plain::<HostnameGenerator>();

@@ -14,7 +14,7 @@ use crate::codec::Codec;
 mod collector_url;
 mod rules;
 
-pub use collector_url::CollectorUrl;
+pub use collector_url::{CollectorUrl, CollectorUrlError};
 
 /// Sends traces of HTTP requests to Zipkin, Datadog or an OpenTelemetry collector.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

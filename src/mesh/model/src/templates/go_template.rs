@@ -17,14 +17,14 @@ pub struct ParseError {
     reason: String,
 }
 
-/// A template that cannot be rendered with the given data. Names are cut, because the text is stored for each service.
+/// A template that cannot be rendered with the given data. Names are truncated, because the error is kept for each service.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenderError {
     /// The data has no such field.
-    #[error("can't evaluate field {0:.320}")]
+    #[error("can't evaluate field {0}")]
     NoField(String),
     /// `label` was asked for a label that is absent.
-    #[error("label {0:.320} not found")]
+    #[error("label {0} not found")]
     NoLabel(String),
     /// A function got the wrong number of arguments.
     #[error("wrong number of args for {function}: want {want} got {got}")]
@@ -125,7 +125,7 @@ impl Function {
         Ok(match self {
             Self::Label => {
                 want("label", 1)?;
-                (data.label)(&arguments[0]).ok_or_else(|| RenderError::NoLabel(arguments[0].clone()))?
+                (data.label)(&arguments[0]).ok_or_else(|| RenderError::NoLabel(format!("{:.320}", arguments[0])))?
             }
             Self::Print => arguments.concat(),
             Self::Printf => format_text(arguments),
@@ -253,7 +253,7 @@ impl Renderer<'_> {
             Operand::Text(text) => text.clone(),
             Operand::Field(name) => {
                 let field = self.data.fields.get(name.as_str());
-                field.cloned().ok_or_else(|| RenderError::NoField(name.clone()))?
+                field.cloned().ok_or_else(|| RenderError::NoField(format!("{name:.320}")))?
             }
             Operand::Nested(pipeline) => return self.evaluate(pipeline),
             Operand::Call(function) => return self.call(*function, &[]),

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow, bail};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use credential_files::CredentialFile;
@@ -31,19 +31,19 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
     };
     let file = CredentialFile::token(path);
     let token = file.read().await.map_err(|cause| anyhow!("{ADVICE}: {cause}"))?;
-    check_jwt(&token).map_err(|cause| anyhow!("{ADVICE}: not valid JWT token. Can't parse it.: {cause}"))?;
+    check_jwt(&token).map_err(|cause| anyhow!("{ADVICE}: not valid JWT token. Can't parse it.: {cause:#}"))?;
     Ok(Some(file))
 }
 
-/// Whether the text has the parts of a JWT; the signature is the control plane's business.
-fn check_jwt(token: &str) -> Result<(), String> {
+/// Checks that the text has the parts of a JWT. Only the control plane can verify the signature.
+fn check_jwt(token: &str) -> Result<()> {
     let parts: Vec<_> = token.split('.').collect();
     let [header, claims, _signature] = parts.as_slice() else {
-        return Err(format!("token contains an invalid number of segments: expected 3, got {}", parts.len()));
+        bail!("token contains an invalid number of segments: expected 3, got {}", parts.len());
     };
     for (name, part) in [("header", header), ("claims", claims)] {
-        let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|e| format!("{name}: {e}"))?;
-        serde_json::from_slice::<serde_json::Map<_, _>>(&bytes).map_err(|e| format!("{name}: {e}"))?;
+        let bytes = URL_SAFE_NO_PAD.decode(part).context(name)?;
+        serde_json::from_slice::<serde_json::Map<_, _>>(&bytes).context(name)?;
     }
     Ok(())
 }

@@ -71,7 +71,7 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         if url.send_replace(renewed.urls("https")) != renewed.urls("https") {
             tracing::info!(addresses = ?renewed.addresses, "the addresses of the control plane have changed");
         }
-        state.save_membership(&renewed).map_err(|error| format!("{error:#}"))
+        state.save_membership(&renewed)
     };
     tokio::select! {
         ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,

@@ -83,30 +83,50 @@ pub(crate) struct Family {
 pub(crate) struct ExpositionError {
     /// Counted from 1.
     line: usize,
-    expected: &'static str,
+    expected: Expected,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Expected {
+    #[error("a known type")]
+    Type,
+    #[error("a name")]
+    Name,
+    #[error("a value after the name")]
+    Value,
+    #[error("a number")]
+    Number,
+    #[error("a timestamp")]
+    Timestamp,
+    #[error("a label")]
+    Label,
+    #[error("a quoted value")]
+    OpeningQuote,
+    #[error("a closing quote")]
+    ClosingQuote,
 }
 
 /// Reads families in their order.
 ///
 /// # Errors
-/// The first line that is none.
+/// For the first invalid line.
 pub(crate) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
-    let mut families = Families::default();
+    let mut families = Families::deerror_in_line();
     for (index, line) in text.lines().enumerate() {
-        let fault = |expected| ExpositionError { line: index + 1, expected };
+        let error_in_line = |expected| ExpositionError { line: index + 1, expected };
         let line = line.trim();
         if let Some(comment) = line.strip_prefix('#') {
             let mut words = comment.trim_start().splitn(3, [' ', '\t']);
             match (words.next(), words.next(), words.next()) {
                 (Some("TYPE"), Some(name), Some(kind)) => {
-                    let kind = FamilyKind::parse(kind.trim()).ok_or_else(|| fault("a known type"))?;
+                    let kind = FamilyKind::parse(kind.trim()).ok_or_else(|| error_in_line(Expected::Type))?;
                     families.named(name).kind = kind;
                 }
                 (Some("HELP"), Some(name), help) => families.named(name).help = Some(short_help(help.unwrap_or(""))),
                 _ => {}
             }
         } else if !line.is_empty() {
-            let sample = parse_sample(line).map_err(fault)?;
+            let sample = parse_sample(line).map_err(error_in_line)?;
             families.family_of(&sample.name).samples.push(sample);
         }
     }
@@ -114,7 +134,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
 }
 
 /// Families while they are read, found by name.
-#[derive(Default)]
+#[derive(Deerror_in_line)]
 struct Families {
     list: Vec<Family>,
     by_name: HashMap<String, usize>,
@@ -145,11 +165,11 @@ impl Families {
     }
 }
 
-fn parse_sample(line: &str) -> Result<Sample, &'static str> {
-    let end = line.find(|c: char| c == '{' || c.is_whitespace()).ok_or("a value after the name")?;
+fn parse_sample(line: &str) -> Result<Sample, Expected> {
+    let end = line.find(|c: char| c == '{' || c.is_whitespace()).ok_or(Expected::Value)?;
     let (name, rest) = line.split_at(end);
     if name.is_empty() {
-        return Err("a name");
+        return Err(Expected::Name);
     }
     let rest = rest.trim_start();
     let (labels, rest) = match rest.strip_prefix('{') {
@@ -157,21 +177,21 @@ fn parse_sample(line: &str) -> Result<Sample, &'static str> {
         None => (Vec::new(), rest),
     };
     let mut words = rest.split_whitespace();
-    let value = words.next().and_then(parse_value).ok_or("a number")?;
-    let timestamp = words.next().map(|word| word.parse().map_err(|_| "a timestamp")).transpose()?;
+    let value = words.next().and_then(parse_value).ok_or(Expected::Number)?;
+    let timestamp = words.next().map(|word| word.parse().map_err(|_| Expected::Timestamp)).transpose()?;
     Ok(Sample { name: name.to_owned(), labels, value, timestamp })
 }
 
 /// Labels up to the closing brace, and what follows it.
-fn parse_labels(text: &str) -> Result<(Labels, &str), &'static str> {
+fn parse_labels(text: &str) -> Result<(Labels, &str), Expected> {
     let mut labels = Vec::new();
     let mut rest = text.trim_start();
     loop {
         if let Some(after) = rest.strip_prefix('}') {
             return Ok((labels, after));
         }
-        let (name, after) = rest.split_once('=').ok_or("a label")?;
-        let quoted = after.trim_start().strip_prefix('"').ok_or("a quoted value")?;
+        let (name, after) = rest.split_once('=').ok_or(Expected::Label)?;
+        let quoted = after.trim_start().strip_prefix('"').ok_or(Expected::OpeningQuote)?;
         let (value, after) = parse_quoted(quoted)?;
         labels.push((name.trim().to_owned(), value));
         let after = after.trim_start();
@@ -179,7 +199,7 @@ fn parse_labels(text: &str) -> Result<(Labels, &str), &'static str> {
     }
 }
 
-fn parse_quoted(text: &str) -> Result<(String, &str), &'static str> {
+fn parse_quoted(text: &str) -> Result<(String, &str), Expected> {
     let mut value = String::new();
     let mut chars = text.char_indices();
     while let Some((at, c)) = chars.next() {
@@ -193,7 +213,7 @@ fn parse_quoted(text: &str) -> Result<(String, &str), &'static str> {
             other => value.push(other),
         }
     }
-    Err("a closing quote")
+    Err(Expected::ClosingQuote)
 }
 
 fn parse_value(text: &str) -> Option<f64> {

@@ -17,7 +17,8 @@ use store::{KindFilter, MemoryStore, Revision, Store, Txn};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zones::zone::{
-    AdminPage, ConfigQuestion, CredentialFile, GlobalStatus, GlobalTrust, ZoneAnswers, ZoneFacts, ZoneSettings,
+    AdminPage, ConfigQuestion, CredentialFile, GlobalStatus, GlobalTrust, ZoneAnswerError, ZoneAnswers, ZoneFacts,
+    ZoneSettings,
 };
 
 use crate::figures::percentiles;
@@ -56,24 +57,24 @@ struct SimulatedZone {
 struct NoProxies;
 
 impl ZoneAnswers for NoProxies {
-    fn admin(&self, _: &str, _: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("this zone is simulated".to_owned()) }.boxed()
+    fn admin(&self, _: &str, _: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("this zone is simulated".into()) }.boxed()
     }
 
-    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("this zone is simulated".to_owned()) }.boxed()
+    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("this zone is simulated".into()) }.boxed()
     }
 
-    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
         self.faults()
     }
 
-    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("this zone is simulated".to_owned()) }.boxed()
+    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("this zone is simulated".into()) }.boxed()
     }
 
-    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        async { Err("this zone is simulated".to_owned()) }.boxed()
+    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        async { Err("this zone is simulated".into()) }.boxed()
     }
 
     fn settled(&self) -> BoxFuture<'static, ()> {
@@ -87,7 +88,7 @@ impl ZoneAnswers for NoProxies {
 
 /// Connects the zones and prints what was measured.
 pub(crate) async fn run(flags: Flags) -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let port = sandbox::free_port()?;
     let variables = vec![
         ("KUMA_MODE", "global".to_owned()),
@@ -96,7 +97,7 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     ];
     let mut global = ControlPlaneProcess::start(&sandbox, "global", ControlPlaneSettings { variables }).await?;
     let pid = global.process().id().context("the global control plane has ended")?;
-    let before = Usage::of(pid)?;
+    let before = Usage::read(pid)?;
     let stop = CancellationToken::new();
     let began = Instant::now();
     let mut zones = Vec::new();
@@ -109,7 +110,7 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     }
     let all = flags.zones * flags.dataplanes;
     global.until(&format!("/meshes/{MESH}/dataplanes?size=1"), LIMIT, |answer| answer["total"] == json!(all)).await?;
-    let (sync, after) = (began.elapsed(), Usage::of(pid)?);
+    let (sync, after) = (began.elapsed(), Usage::read(pid)?);
     eprintln!("{} zones with {all} Dataplanes are synchronised after {sync:.1?}", flags.zones);
     let mut waits = Vec::new();
     for round in 0..flags.rounds {
@@ -117,9 +118,9 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
     }
     let policy = percentiles(&waits);
     eprintln!("a policy is in all zones after {policy}");
-    let quiet = Usage::of(pid)?;
+    let quiet = Usage::read(pid)?;
     tokio::time::sleep(Duration::from_secs(flags.seconds)).await;
-    let idle = Usage::of(pid)?.cpu_since(&quiet).as_secs_f64() / flags.seconds as f64 * 100.0;
+    let idle = Usage::read(pid)?.cpu_since(&quiet).as_secs_f64() / flags.seconds as f64 * 100.0;
     stop.cancel();
     let results = json!({
         "zones": flags.zones, "dataplanes": all, "services": services,
@@ -190,7 +191,8 @@ impl SimulatedZone {
         };
         let status = watch::Sender::new(GlobalStatus::default());
         let answers = Arc::new(NoProxies);
-        tokio::spawn(zones::zone::run(Arc::clone(&store), Arc::new(settings), answers, status, stop.clone()));
+        let connection = zones::zone::run(Arc::clone(&store), Arc::new(settings), answers, status);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(Box::pin(connection)));
         Ok(Self { store })
     }
 
@@ -201,7 +203,7 @@ impl SimulatedZone {
 
     /// Waits until the spec of some resource contains a text.
     async fn until_spec(&self, kind: Kind, text: &str) -> Result<()> {
-        self.until_state(kind, |state| state.of_kind(kind).any(|resource| resource.spec.json().contains(text))).await
+        self.until_state(kind, |state| state.list_kind(kind).any(|resource| resource.spec.json().contains(text))).await
     }
 
     async fn until_state(&self, kind: Kind, holds: impl Fn(&store::State) -> bool) -> Result<()> {

@@ -128,7 +128,7 @@ impl Builder<'_> {
         }
         // Also for ports that proxies do not route yet, so that the rules apply from the first request that they do.
         status.object = Some(self.add(&parent, &translation.rules)?);
-        let ports = parent.http_ports(self.facts).map_err(|why| ReferenceError::new("NoMatchingParent", why))?;
+        let ports = parent.http_ports(self.facts)?;
         if ports.len() < parent.ports.len() {
             let numbers: Vec<_> = ports.iter().map(|(number, _)| number).collect();
             status.notes.push(format!("it applies only to the ports {numbers:?}: the others have no HTTP appProtocol"));

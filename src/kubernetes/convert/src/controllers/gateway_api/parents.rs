@@ -8,7 +8,7 @@ use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, ParentObject};
 
 /// A parent that a route is attached to.
 pub(super) struct Attachment<'a> {
-    /// Tells the parent from others.
+    /// Unique among the parents of a route.
     pub(super) id: String,
     pub(super) namespace: &'a str,
     name: &'a str,
@@ -28,8 +28,8 @@ impl Attachment<'_> {
         (!lost.is_empty()).then(|| format!("a GRPCRoute has precedence on the ports {lost:?}"))
     }
 
-    /// The ports on which the route has an effect, with their protocols; or why there is none.
-    pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, String> {
+    /// The ports on which the route has an effect, with their protocols. Fails if there is none.
+    pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, ReferenceError> {
         let (mut found, mut error) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
         for (number, _) in &self.ports {
             match facts.protocol(self.namespace, self.name, Some(*number)) {
@@ -37,7 +37,7 @@ impl Attachment<'_> {
                 Err(missing) => error = missing,
             }
         }
-        if found.is_empty() { Err(error.message) } else { Ok(found) }
+        if found.is_empty() { Err(ReferenceError::new("NoMatchingParent", error.message)) } else { Ok(found) }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::kinds::rules::{PORT, is_port, is_url, split_port};
 
-/// An absolute URL with `http` or `https`, taken apart. A user in it and what follows a `#` are ignored.
+/// An absolute URL with `http` or `https`. Its user and fragment are ignored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectorUrl {
     /// Whether the scheme is `https`.
@@ -17,28 +17,42 @@ pub struct CollectorUrl {
     pub path: String,
 }
 
+/// Why no request can be sent to a URL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CollectorUrlError {
+    /// The text is not an absolute URL.
+    #[error("must be a valid url")]
+    Syntax,
+    /// The scheme is neither `http` nor `https`.
+    #[error("must begin with http:// or https://")]
+    Scheme,
+    /// The port is not a number from 1 to 65535.
+    #[error("{PORT}")]
+    Port,
+}
+
 impl CollectorUrl {
-    /// Takes a URL apart.
+    /// Splits a URL into its parts.
     ///
     /// # Errors
-    /// When no request can be sent there; the text says what the URL must be.
-    pub fn parse(text: &str) -> Result<Self, &'static str> {
+    /// If no request can be sent to it.
+    pub fn parse(text: &str) -> Result<Self, CollectorUrlError> {
         if !is_url(text) {
-            return Err("must be a valid url");
+            return Err(CollectorUrlError::Syntax);
         }
         let (is_tls, rest) = match text.split_once("://") {
             Some(("http", rest)) => (false, rest),
             Some(("https", rest)) => (true, rest),
-            Some(_) | None => return Err("must begin with http:// or https://"),
+            Some(_) | None => return Err(CollectorUrlError::Scheme),
         };
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let authority = authority.rsplit_once('@').map_or(authority, |(_, authority)| authority);
-        let (host, port) = split_port(authority).ok_or("must be a valid url")?;
+        let (host, port) = split_port(authority).ok_or(CollectorUrlError::Syntax)?;
         let port = match port {
             None if is_tls => 443,
             None => 80,
-            Some(port) => port.parse().ok().filter(|port| is_port(i64::from(*port))).ok_or(PORT)?,
+            Some(port) => port.parse().ok().filter(|port| is_port(i64::from(*port))).ok_or(CollectorUrlError::Port)?,
         };
         Ok(Self { is_tls, authority: authority.to_owned(), host: host.to_owned(), port, path: path.to_owned() })
     }
@@ -63,9 +77,9 @@ mod tests {
             ("http://", Err("must be a valid url")),
             ("http://a b", Err("must be a valid url")),
         ] {
-            let parsed = CollectorUrl::parse(url);
+            let parsed = CollectorUrl::parse(url).map_err(|error| error.to_string());
             let parts = parsed.as_ref().map(|url| (url.is_tls, &*url.authority, &*url.host, url.port, &*url.path));
-            assert_eq!(parts, expected.as_ref().copied(), "{url}");
+            assert_eq!(parts.map_err(String::as_str), expected, "{url}");
         }
     }
 }

@@ -55,8 +55,8 @@ impl TraceBackend {
                 None => violations.add("zipkin", MUST_BE_DEFINED),
                 Some(zipkin) if zipkin.url.is_empty() => violations.add("zipkin.url", MUST_NOT_BE_EMPTY),
                 Some(zipkin) => {
-                    if let Err(why) = CollectorUrl::parse(&zipkin.url) {
-                        violations.add("zipkin.url", why);
+                    if let Err(error) = CollectorUrl::parse(&zipkin.url) {
+                        violations.add("zipkin.url", error.to_string());
                     }
                 }
             },
