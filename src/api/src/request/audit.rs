@@ -8,15 +8,13 @@ use axum::extract::Request;
 use axum::response::Response;
 use http::{Extensions, Method, StatusCode};
 use identity::User;
+use logging::AUDIT_LOG;
 use model::Key;
 use model::registry::KINDS;
 use server::http::Connection;
 use server::limits::short_reason;
 
 use crate::response::errors::Problem;
-
-/// The name of the logger.
-pub const AUDIT_LOG: &str = "audit";
 
 /// Reads that return secrets, besides those of Secrets themselves.
 const SECRET_READS: [&str; 2] = ["/raft/backup", "/raft/join-token"];

@@ -5,9 +5,7 @@ use std::time::Duration;
 use model::{Change, Timestamp};
 use store::{Atomicity, CommitError, Committed, Op, Revision, Store, Txn};
 
-use super::record::{HistoryRecord, last_number};
-use crate::request::call::Call;
-use crate::response::errors::Problem;
+use crate::record::{HistoryRecord, WriteOrigin, last_number};
 
 /// Stores refuse transactions of more than 8 MiB. A write of more than half of that gets its record in a second one.
 const SHARED_TXN_BYTES_MAX: usize = 4 << 20;
@@ -16,41 +14,45 @@ const SHARED_TXN_BYTES_MAX: usize = 4 << 20;
 const ATTEMPTS_MAX: usize = 60;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-impl Call {
-    /// Commits a transaction of the user, with its record. The outer error means that it was not sent to the store.
-    pub(crate) async fn commit(&self, txn: Txn) -> Result<Result<Committed, CommitError>, Problem> {
-        let (store, txn) = (&*self.api.store, self.authorize(txn)?);
-        let Some(record) = self.record(&predicted_changes(store, &txn)) else { return Ok(store.commit(txn).await) };
-        let bytes = txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 });
-        if store.atomicity() == Atomicity::Transaction && bytes.sum::<usize>() <= SHARED_TXN_BYTES_MAX {
-            let txn = record.add_to(txn).map_err(|error| Problem::internal("Could not record the write", error))?;
-            return Ok(store.commit(txn).await);
-        }
-        let committed = store.commit(txn).await;
-        if let Ok(committed) = &committed {
-            record.store_after(store, committed.revision).await;
-        }
-        Ok(committed)
-    }
+/// Why [`commit`] failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordedCommitError {
+    /// The record cannot be encoded, so nothing was sent to the store.
+    #[error(transparent)]
+    Encode(#[from] serde_json::Error),
+    #[error(transparent)]
+    Commit(#[from] CommitError),
+}
 
-    /// Records a revision that the store has committed for the user.
-    pub(crate) async fn record_revision(&self, revision: Revision) {
-        let state = self.api.store.snapshot();
-        let batch = state.recent_batches().find(|batch| batch.revision == revision);
-        if let Some(record) = batch.and_then(|batch| self.record(&batch.changes)) {
-            record.store_after(&*self.api.store, revision).await;
-        }
+/// Commits a transaction of a user, and stores its record.
+///
+/// # Errors
+/// If the transaction fails. The loss of a record that is stored separately is only logged.
+pub async fn commit(store: &dyn Store, txn: Txn, origin: WriteOrigin<'_>) -> Result<Committed, RecordedCommitError> {
+    let Some(record) = HistoryRecord::new(&predict_changes(store, &txn), origin) else {
+        return Ok(store.commit(txn).await?);
+    };
+    let bytes = txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 });
+    if store.atomicity() == Atomicity::Transaction && bytes.sum::<usize>() <= SHARED_TXN_BYTES_MAX {
+        let txn = record.add_to(txn)?;
+        return Ok(store.commit(txn).await?);
     }
+    let committed = store.commit(txn).await?;
+    record.store_after(store, committed.revision).await;
+    Ok(committed)
+}
 
-    fn record(&self, changes: &[Change]) -> Option<HistoryRecord> {
-        let mut record = HistoryRecord::new(changes, &self.user.name, self.address)?;
-        record.entry.via = self.param("name").is_empty().then(|| self.path.clone());
-        Some(record)
+/// Records a revision that the store has already committed for a user.
+pub async fn record_revision(store: &dyn Store, revision: Revision, origin: WriteOrigin<'_>) {
+    let state = store.snapshot();
+    let batch = state.recent_batches().find(|batch| batch.revision == revision);
+    if let Some(record) = batch.and_then(|batch| HistoryRecord::new(batch.changes.iter(), origin)) {
+        record.store_after(store, revision).await;
     }
 }
 
 /// What a transaction changes if its guards hold, in the order of its operations. Cascading deletions come last.
-pub fn predicted_changes(store: &dyn Store, txn: &Txn) -> Vec<Change> {
+pub fn predict_changes(store: &dyn Store, txn: &Txn) -> Vec<Change> {
     let unguarded = Txn { ops: txn.ops.clone(), ..Txn::new() };
     let batch = store.snapshot().without_history().apply(&unguarded, Timestamp::now(), 0);
     let mut changes = batch.map(|batch| batch.changes.to_vec()).unwrap_or_default();

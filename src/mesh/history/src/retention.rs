@@ -7,20 +7,21 @@ use jiff::SignedDuration;
 use model::kinds::config::is_history;
 use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE, WORKLOAD};
 use model::{Key, Timestamp};
-use store::{Event, KindFilter, State, Store, Txn};
+use store::{Event, KindFilter, Store, Txn};
 
-use super::record::{self, StoredRecord};
+use crate::record::{RecordCache, StoredRecord};
 
-/// Records name people and addresses, so they do not stay forever.
-pub(super) const AGE_MAX_DAYS: i64 = 90;
+/// How long a record is kept. Records name people and addresses, so they must expire.
+pub const AGE_MAX_DAYS: i64 = 90;
 
-/// A resource that two tools keep overwriting must not replace the history of all others.
-pub(super) const PER_RESOURCE_MAX: usize = 50;
+/// How many records of one resource are kept. A resource that two tools keep overwriting must not replace the
+/// history of all others.
+pub const PER_RESOURCE_MAX: usize = 50;
 
 /// Each replica has all records in memory, and on Kubernetes each is a ConfigMap.
-const OF_CONFIGURATION: Budget = Budget { records: 1000, bytes: 16 << 20 };
+const CONFIGURATION_BUDGET: Budget = Budget { records: 1000, bytes: 16 << 20 };
 /// Deployments write Dataplanes, MeshServices and Workloads all day, so these only replace each other.
-const OF_WORKLOADS: Budget = Budget { records: 250, bytes: 4 << 20 };
+const WORKLOAD_BUDGET: Budget = Budget { records: 250, bytes: 4 << 20 };
 
 /// A burst of writes causes one pass in this time.
 const PASS_PAUSE: Duration = Duration::from_secs(1);
@@ -43,32 +44,22 @@ impl Budget {
     }
 }
 
-fn is_expired(record: &StoredRecord<'_>, now: Timestamp) -> bool {
+pub(crate) fn is_expired(record: &StoredRecord<'_>, now: Timestamp) -> bool {
     now.duration_since(record.entry.time) > SignedDuration::from_hours(24 * AGE_MAX_DAYS)
 }
 
-/// The records that have not expired, newest first, with their revisions for `/propagation`.
-pub(super) fn readable<'a>(store: &dyn Store, state: &'a State) -> Vec<StoredRecord<'a>> {
-    let (mut records, now) = (record::stored(state), Timestamp::now());
-    records.retain(|record| !is_expired(record, now));
-    for StoredRecord { entry, .. } in &mut records {
-        entry.propagation_revision = store.epoch().is_none().then_some(entry.revision);
-    }
-    records
-}
-
 /// The records beyond the bounds. The newest always stays, because on Kubernetes the next number follows from it.
-pub(super) fn surplus(state: &State, now: Timestamp) -> Vec<Key> {
-    let (mut of_configuration, mut of_workloads) = (OF_CONFIGURATION, OF_WORKLOADS);
-    let (records, mut counts, mut surplus) = (record::stored(state), BTreeMap::<_, usize>::new(), Vec::new());
+pub(crate) fn find_surplus(records: &[StoredRecord<'_>], now: Timestamp) -> Vec<Key> {
+    let (mut configuration, mut workloads) = (CONFIGURATION_BUDGET, WORKLOAD_BUDGET);
+    let (mut counts, mut surplus) = (BTreeMap::<_, usize>::new(), Vec::new());
     for (position, record) in records.iter().enumerate() {
         let resource = &record.entry.resource;
         let count = counts.entry(resource).or_default();
         *count += 1;
         let is_workload = [DATAPLANE, MESH_SERVICE, WORKLOAD].iter().any(|kind| kind.name == resource.kind);
-        let budget = if is_workload { &mut of_workloads } else { &mut of_configuration };
-        let stays = !is_expired(record, now) && *count <= PER_RESOURCE_MAX && budget.take(record.versions.len());
-        if !stays && position > 0 {
+        let budget = if is_workload { &mut workloads } else { &mut configuration };
+        let is_kept = !is_expired(record, now) && *count <= PER_RESOURCE_MAX && budget.take(record.versions.len());
+        if !is_kept && position > 0 {
             surplus.push(record.key.clone());
         }
     }
@@ -76,11 +67,12 @@ pub(super) fn surplus(state: &State, now: Timestamp) -> Vec<Key> {
 }
 
 /// Deletes the records beyond the bounds. Run it on the leader. It returns when the store stops.
-pub async fn prune_history(store: &dyn Store) {
+pub async fn prune(store: &dyn Store) {
+    let mut records = RecordCache::default();
     loop {
         let (revision, surplus) = {
             let state = store.snapshot();
-            (state.revision(), surplus(&state, Timestamp::now()))
+            (state.revision(), find_surplus(&records.read(&state), Timestamp::now()))
         };
         for keys in surplus.chunks(DELETIONS_PER_TXN) {
             if let Err(error) = store.commit(keys.iter().cloned().fold(Txn::new(), Txn::delete)).await {

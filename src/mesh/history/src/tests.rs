@@ -4,22 +4,23 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 use model::registry::{DATAPLANE, MESH_PROXY_PATCH, MESH_TIMEOUT, SECRET};
-use model::{Change, Key, Kind, Meta, Resource, Spec, Timestamp};
+use model::{Change, Key, Kind, Labels, Meta, Resource, Spec, Timestamp};
 use serde_json::json;
 use store::{State, Txn};
 
-use super::record::{HistoryRecord, stored};
-use super::retention::surplus;
-use super::version::{KeptVersion, Omission};
+use crate::record::{HistoryRecord, RecordCache, WriteOrigin};
+use crate::retention::find_surplus;
+use crate::version::{KeptVersion, Omission};
 
 fn resource(kind: Kind, name: &str, text: &str) -> Resource {
-    let spec = Spec::of(json!({"items": [{"value": text}]})).unwrap();
+    let spec = Spec::from_typed(json!({"items": [{"value": text}]})).unwrap();
     Resource { key: Key::new(kind, "m", name), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None }
 }
 
 fn record(state: &mut State, created: Resource) {
     let change = Change { key: created.key.clone(), before: None, after: Some(Arc::new(created)) };
-    let txn = HistoryRecord::new([&change], "alice", None).unwrap().add_to(Txn::new()).unwrap();
+    let origin = WriteOrigin { author: "alice", ..WriteOrigin::default() };
+    let txn = HistoryRecord::new([&change], origin).unwrap().add_to(Txn::new()).unwrap();
     state.apply(&txn, Timestamp::now(), 1).unwrap();
 }
 
@@ -38,10 +39,26 @@ fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
         record(&mut state, resource(MESH_TIMEOUT, "policy", ""));
         (0..writes).for_each(|n| record(&mut state, resource(kind, &(n % names).to_string(), &"x".repeat(bytes))));
         let now = Timestamp::now() + SignedDuration::from_hours(24 * days);
-        state.apply(&surplus(&state, now).into_iter().fold(Txn::new(), Txn::delete), now, 1).unwrap();
-        let left: Vec<_> = stored(&state).iter().map(|record| record.entry.revision).collect();
+        let mut cache = RecordCache::default();
+        let surplus = find_surplus(&cache.read(&state), now);
+        state.apply(&surplus.into_iter().fold(Txn::new(), Txn::delete), now, 1).unwrap();
+        let left: Vec<_> = cache.read(&state).iter().map(|record| record.entry.revision).collect();
         assert_eq!((left.len(), left[0], left.contains(&1)), (kept, writes + 1, keeps_policy), "{kind} {names} {days}");
     }
+}
+
+#[test]
+fn an_entry_is_parsed_again_only_if_its_record_was_replaced() {
+    let (mut state, mut cache) = (State::new(), RecordCache::default());
+    record(&mut state, resource(MESH_TIMEOUT, "first", ""));
+    let (key, first) = cache.read(&state).pop().map(|it| (it.key.clone(), it.entry)).unwrap();
+    record(&mut state, resource(MESH_TIMEOUT, "second", ""));
+    let records = cache.read(&state);
+    assert!(records.len() == 2 && Arc::ptr_eq(&records[1].entry, &first));
+
+    let other = state.get(records[0].key).unwrap().spec.clone();
+    state.apply(&Txn::new().put(key, Labels::new(), other), Timestamp::now(), 1).unwrap();
+    assert!(cache.read(&state).iter().all(|record| record.entry.resource.name == "second"));
 }
 
 #[test]
@@ -52,7 +69,7 @@ fn a_version_has_no_secret_and_a_bounded_size() {
         (MESH_PROXY_PATCH, "-----BEGIN PRIVATE KEY----- marker".to_owned(), Some(Omission::PrivateKey)),
         (MESH_PROXY_PATCH, "marker".repeat(50_000), Some(Omission::TooLarge)),
     ] {
-        let version = KeptVersion::of(&resource(kind, "one", &text));
+        let version = KeptVersion::new(&resource(kind, "one", &text));
         assert_eq!((version.omission, json!(version).to_string().contains("marker")), (omission, omission.is_none()));
     }
 }

@@ -1,31 +1,29 @@
 //! One version of a resource, as the history keeps it: what its author wrote, without secrets.
 
 use model::envoy::quotes::REDACTED;
-use model::kinds::references::has_private_key;
+use model::kinds::references::{has_private_key, redact_inline_keys};
 use model::{Form, Key, Labels, Resource, labels};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::resources::sources::without_keys;
 
 /// Two versions must fit into a ConfigMap. Of a larger spec, only the fact of the change is recorded.
 const SPEC_BYTES_MAX: usize = 256 << 10;
 
 /// The labels and the spec of a resource.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct KeptVersion {
+pub(crate) struct KeptVersion {
     /// Without those that the control plane sets.
-    pub(super) labels: Labels,
+    pub(crate) labels: Labels,
     /// `null` if nothing of it is kept.
-    pub(super) spec: Value,
+    pub(crate) spec: Value,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) omission: Option<Omission>,
+    pub(crate) omission: Option<Omission>,
 }
 
 /// Why a version is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Omission {
+pub(crate) enum Omission {
     #[error("the history never keeps the values of secrets")]
     Secret,
     #[error("the history never keeps the private keys in a resource")]
@@ -35,14 +33,14 @@ pub(super) enum Omission {
 }
 
 impl KeptVersion {
-    pub(super) fn of(resource: &Resource) -> Self {
+    pub(crate) fn new(resource: &Resource) -> Self {
         let labels = own_labels(resource).map(|(key, value)| (key.clone(), value.clone())).collect();
         let (spec, omission) = if resource.key.kind.admin_only {
             (Value::Null, Some(Omission::Secret))
         } else if resource.spec.json().len() > SPEC_BYTES_MAX {
             (Value::Null, Some(Omission::TooLarge))
         } else {
-            let redacted = without_keys(resource);
+            let redacted = redact_inline_keys(resource);
             let has_key = redacted.is_some() || has_private_key(resource.spec.json());
             let mut spec = redacted.or_else(|| serde_json::from_str(resource.spec.json()).ok()).unwrap_or_default();
             redact_pem_keys(&mut spec);
@@ -52,7 +50,7 @@ impl KeptVersion {
     }
 
     /// The body for `PUT`.
-    pub(super) fn document(&self, key: &Key) -> Value {
+    pub(crate) fn document(&self, key: &Key) -> Value {
         let mut document = match key.kind.form {
             _ if !self.spec.is_object() => json!({}),
             Form::Proto => self.spec.clone(),
@@ -70,14 +68,17 @@ impl KeptVersion {
 }
 
 /// The body for a `PUT` of the resource as it is. Nothing is omitted.
-pub(crate) fn manifest_of(resource: &Resource) -> Result<Value, serde_json::Error> {
+///
+/// # Errors
+/// If the stored spec is not JSON.
+pub fn render_manifest(resource: &Resource) -> Result<Value, serde_json::Error> {
     let labels = own_labels(resource).map(|(key, value)| (key.clone(), value.clone())).collect();
     let spec = serde_json::from_str(resource.spec.json())?;
     Ok(KeptVersion { labels, spec, omission: None }.document(&resource.key))
 }
 
 /// Whether two versions are equal in all that users write.
-pub(super) fn is_same(a: &Resource, b: &Resource) -> bool {
+pub(crate) fn is_same(a: &Resource, b: &Resource) -> bool {
     a.spec == b.spec && own_labels(a).eq(own_labels(b))
 }
 

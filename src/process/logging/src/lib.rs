@@ -21,6 +21,9 @@ use rate::LimitedLines;
 pub use rotate::{Limits, RotatingFile};
 pub use systemd_state::SystemdState;
 
+/// The `target` of the lines of the audit log.
+pub const AUDIT_LOG: &str = "audit";
+
 /// Starts the log of a server: what `filter` lets pass is written to `writer`, at a limited rate for each statement.
 ///
 /// # Errors

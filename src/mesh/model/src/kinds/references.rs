@@ -4,15 +4,17 @@
 use std::sync::Arc;
 
 use pem::{EncodeConfig, LineEnding, Pem};
+use serde_json::Value;
 
 use crate::descriptor::Kind;
+use crate::envoy::quotes::REDACTED;
 use crate::identifiers::kri;
 use crate::key::Key;
 use crate::kinds::data_source::{DataSourceType, SecureDataSource};
 use crate::kinds::mesh_external_service::MeshExternalService;
 use crate::kinds::mesh_identity::{Bundled, MeshIdentity};
-use crate::labels::GENERATED_AUTHORITY_ONLY;
-use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_IDENTITY, SECRET};
+use crate::labels::{self, GENERATED_AUTHORITY_ONLY, Site};
+use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRUST, SECRET};
 use crate::resource::{Resource, Spec};
 
 /// What a field takes out of its source. Whatever else stands there stays there.
@@ -97,6 +99,32 @@ pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
     fields
 }
 
+/// The spec of a resource with its inline private keys redacted; `None` if it has none.
+pub fn redact_inline_keys(resource: &Resource) -> Option<Value> {
+    let mut keys = source_fields(&resource.spec);
+    keys.retain(|field| {
+        let inline = field.source.insecure_inline.as_ref();
+        inline.is_some_and(|inline| field.takes == Material::PrivateKey || has_private_key(&inline.value))
+    });
+    // A MeshTrust that Kuma wrote may have a key after its certificate.
+    let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
+    if keys.is_empty() && !is_trust_with_key {
+        return None;
+    }
+    let mut spec: Value = serde_json::from_str(resource.spec.json()).unwrap_or_default();
+    for field in keys {
+        let source = field.path.split('.').skip(1).fold(&mut spec, |parent, name| &mut parent[name]);
+        source["insecureInline"]["value"] = REDACTED.into();
+    }
+    let bundles = spec.get_mut("caBundles").and_then(Value::as_array_mut).into_iter().flatten();
+    for pem in bundles.filter_map(|bundle| bundle.pointer_mut("/pem/value")) {
+        if pem.as_str().is_some_and(has_private_key) {
+            *pem = REDACTED.into();
+        }
+    }
+    Some(spec)
+}
+
 /// The kinds whose resources can refer to Secrets.
 pub const REFERRING_KINDS: [Kind; 2] = [MESH_EXTERNAL_SERVICE, MESH_IDENTITY];
 
@@ -128,6 +156,18 @@ pub fn is_for_tokens(name: &str) -> bool {
 /// Whether a Secret or GlobalSecret with this name lists revoked dataplane tokens.
 pub fn is_revocation_list(name: &str) -> bool {
     name.starts_with(REVOCATIONS)
+}
+
+/// Why a stored resource can be changed only at another control plane; `None` if it can be changed here. A resource without
+/// an origin was created here.
+pub fn explain_foreign_origin(stored: &Resource, site: &Site) -> Option<String> {
+    let is_copy = matches!(site, Site::Zone { federated: true, .. })
+        && stored.label(labels::ORIGIN) == Some(labels::ORIGIN_GLOBAL);
+    if is_copy && stored.key.kind.admin_only && is_revocation_list(&stored.key.name) {
+        return Some("this list of revoked tokens comes from the global control plane: change it there".to_owned());
+    }
+    let violations = labels::check_writable_origin(stored.key.kind, &stored.meta.labels, site);
+    violations.0.into_iter().next().map(|violation| violation.message)
 }
 
 /// Whether a name begins like these, or like that of the public half of a key. All zones get such Secrets, so the control plane makes no others with such a name.

@@ -9,9 +9,10 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use api::{AUDIT_LOG, HistoryRecord};
+use history::{HistoryRecord, WriteOrigin};
 use kubernetes_convert::admission::{AdmissionRequest, Refusal, WriteOperation};
 use kubernetes_store::ObjectConversion;
+use logging::AUDIT_LOG;
 use model::registry::KINDS;
 use model::{Change, Key};
 use serde_json::Value;
@@ -99,7 +100,7 @@ impl AdmittedWrites {
     }
 
     async fn follow(&self, unstored: mpsc::Sender<(HistoryRecord, Revision)>) {
-        let kinds = KINDS.iter().copied().filter(|kind| api::has_history(*kind)).collect();
+        let kinds = KINDS.iter().copied().filter(|kind| history::has_history(*kind)).collect();
         let mut events = self.store.watch(Some(self.start), KindFilter::Only(kinds));
         while let Some(event) = events.next().await {
             let Event::Batch(batch) = event else {
@@ -115,7 +116,8 @@ impl AdmittedWrites {
                 };
                 tracing::info!(target: AUDIT_LOG, author, action, resource = %change.key, result = "success", "admission");
                 let cascade = if change.after.is_none() { self.cascade(&change.key) } else { Vec::new() };
-                if let Some(record) = HistoryRecord::new(std::iter::once(change).chain(&cascade), &author, None)
+                let origin = WriteOrigin { author: &author, ..WriteOrigin::default() };
+                if let Some(record) = HistoryRecord::new(std::iter::once(change).chain(&cascade), origin)
                     && unstored.try_send((record, batch.revision)).is_err()
                 {
                     tracing::error!(resource = %change.key, "a write is missing in the history: too many records wait");
@@ -127,13 +129,13 @@ impl AdmittedWrites {
     /// What the garbage collector is about to delete after an owner.
     fn cascade(&self, owner: &Key) -> Vec<Change> {
         let deletions = self.store.snapshot().owned_by(owner).cloned().fold(Txn::new(), Txn::delete);
-        api::predicted_changes(&*self.store, &deletions)
+        history::predict_changes(&*self.store, &deletions)
     }
 
     /// Who was allowed to make this change. If several were, it is unknown whose write was stored, and all are named.
     fn take_author(&self, change: &Change, revision: Revision) -> Option<String> {
         let mut waiting = self.waiting();
-        if waiting.is_empty() || !api::is_recorded(change) {
+        if waiting.is_empty() || !history::is_recorded(change) {
             return None;
         }
         let (fingerprint, now, mut authors) = (self.fingerprint(change), Instant::now(), BTreeSet::new());
@@ -190,7 +192,7 @@ impl ReviewObserver for AdmittedWrites {
         }
         let Some(refusal) = refusal else {
             if matches!(webhook, Webhook::Validator | Webhook::SecretValidator)
-                && let Some(change) = self.requested(request).filter(api::is_recorded)
+                && let Some(change) = self.requested(request).filter(history::is_recorded)
             {
                 self.remember(sender, &change, short_reason(user));
             }
@@ -202,8 +204,11 @@ impl ReviewObserver for AdmittedWrites {
         };
         // The messages about an invalid object can quote it.
         let detail = match refusal {
-            Refusal::Invalid { faults, .. } => {
-                format!("invalid fields: {}", Vec::from_iter(faults.0.iter().map(|it| it.field.as_str())).join(", "))
+            Refusal::Invalid { violations, .. } => {
+                format!(
+                    "invalid fields: {}",
+                    Vec::from_iter(violations.0.iter().map(|it| it.field.as_str())).join(", ")
+                )
             }
             Refusal::Failed { code, .. } => format!("status {code}"),
             Refusal::Denied(message) | Refusal::Forbidden { message, .. } => message.clone(),

@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use identity::Action;
+use api_types::{HistoryChange, HistoryEntry, HistoryPage};
+use history::{AGE_MAX_DAYS, HistoryFilter, PER_RESOURCE_MAX};
 use model::registry::{self, SECRET};
 use store::{Snapshot, State};
 
-use super::change::HistoryChange;
-use super::list::{HistoryFilter, HistoryPage, IN_ZONE, own_page};
-use super::record::HistoryEntry;
-use super::retention::{AGE_MAX_DAYS, PER_RESOURCE_MAX};
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::question_timeout::with_timeout;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
@@ -20,6 +18,7 @@ use crate::zones::zone_query::{self, ZoneQuery};
 
 const TITLE: &str = "Could not retrieve the history";
 const ANONYMOUS: &str = "Authors and their addresses are shown only to users who have signed in.";
+const IN_ZONE: &str = "Resources from the global control plane have their history there.";
 const STALE: &str = "This replica cannot confirm that it has the newest writes: see `kumactl check`.";
 
 /// The history is needed during outages too. After this time a replica answers from what it has.
@@ -32,7 +31,7 @@ const ZONE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) fn add(routes: &mut Routes) {
     routes.section = "History";
     routes
-        .get("/history", list)
+        .get_forwarded("/history", Needs::PerItem, list)
         .summary("List the writes of users, newest first")
         .description("A global control plane includes the writes that were made in its zones.")
         .query::<String>("mesh", "Only this mesh and its resources.")
@@ -47,7 +46,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<usize>("offset", "The number of entries to skip.")
         .returns::<HistoryPage>();
     routes
-        .get("/history/{revision}", change)
+        .get_forwarded("/history/{revision}", Needs::PerItem, change)
         .summary("Get a write with both versions, and the writes that bring them back")
         .query::<String>("zone", "The zone in which the write was made.")
         .returns::<HistoryChange>();
@@ -57,7 +56,7 @@ fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
     let [mesh, kind, name, author, until] =
         ["mesh", "type", "name", "author", "until"].map(|name| call.query.non_empty(name).map(str::to_owned));
     if let Some(name) = &kind {
-        call.may_access(crate::meta::served_kind(TITLE, name)?)?;
+        call.may_read(crate::meta::served_kind(TITLE, name)?)?;
     }
     if author.is_some() && call.user.is_anonymous() {
         return Err(Problem::access_denied(ANONYMOUS));
@@ -65,7 +64,7 @@ fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
     let until = until.map(|time| time.parse()).transpose();
     let until =
         until.map_err(|_| Problem::invalid_field(TITLE, "until", "expected a time such as 2026-01-31T12:00:00Z"))?;
-    Ok(HistoryFilter { mesh, kind, name, author, until, with_secrets: call.may_access(SECRET).is_ok(), count })
+    Ok(HistoryFilter { mesh, kind, name, author, until, with_secrets: call.may_read(SECRET).is_ok(), count })
 }
 
 /// A state with the writes that other replicas have acknowledged, or else the newest one here and a note.
@@ -96,13 +95,13 @@ async fn list(call: Call) -> Answer {
     let end = offset.saturating_add(paging::size(&call, TITLE)?);
     let mut filter = filter(&call, end)?;
     let (state, stale) = newest_state(&call).await;
-    let (mut only_zone, unknown_name) = (other_zone(&call, &state)?, filter.unknown_name(&state));
-    if let Some((zone, name)) = filter.original(&state).filter(|_| call.api.zones.is_some()) {
+    let (mut only_zone, unknown_name) = (other_zone(&call, &state)?, filter.describe_unknown_name(&state));
+    if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.zones.is_some()) {
         (only_zone, filter.name) = (Some(zone), Some(name));
     }
     let (mut page, mut zones) = match only_zone {
         Some(zone) => (HistoryPage::default(), vec![zone]),
-        None => (own_page(&call.api, &state, &filter), zones(&call, &state)),
+        None => (call.api.history.page(&state, &filter), zones(&call, &state)),
     };
     if call.query.get("local") == Some("true") {
         zones.clear();
@@ -127,7 +126,7 @@ async fn change(call: Call) -> Answer {
     let zone = other_zone(&call, &state)?;
     let query = ZoneQuery::Change { revision };
     let found = match &zone {
-        None => HistoryChange::find(&call.api, &state, revision),
+        None => call.api.history.change(&state, revision),
         Some(zone) => {
             with_timeout(Some(ZONE_TIMEOUT), zone_query::ask(&call.api, zone, &query)).await.map_err(|silent| {
                 let (Silent::Zone { why, .. } | Silent::Replica { why, .. }) = silent;
@@ -146,18 +145,18 @@ async fn change(call: Call) -> Answer {
         Problem::not_found_because(TITLE, detail)
     };
     let mut change = found.ok_or_else(gone)?;
-    let kind = change.entry.resource.key().ok_or_else(gone)?.kind;
-    call.may_access(kind)?;
+    let key = change.entry.resource.key().ok_or_else(gone)?;
+    call.may_read(&key)?;
     restrict(&call, &mut change.entry);
     if let Some(zone) = zone {
         change.entry.set_zone(&zone);
         change
             .refuse_rollback(&format!("it was written in zone {zone}: roll it back on the control plane of that zone"));
-    } else if let Err(denied) = call.may(Action::Write(kind)) {
+    } else if let Err(denied) = call.may_write(&key) {
         change.refuse_rollback(&denied.detail);
     }
     // A former version can have what its author has removed because everybody could read it.
-    if call.user.is_anonymous() && call.may(Action::Write(kind)).is_err() {
+    if call.user.is_anonymous() && call.may_write(&key).is_err() {
         change.withhold("former versions are shown only to users who have signed in");
     }
     json::bounded_response(&change)
@@ -165,7 +164,7 @@ async fn change(call: Call) -> Answer {
 
 /// Removes what the user may not know.
 fn restrict(call: &Call, entry: &mut HistoryEntry) {
-    entry.also.retain(|others| registry::by_name(&others.kind).is_some_and(|kind| call.may_access(kind).is_ok()));
+    entry.also.retain(|others| registry::by_name(&others.kind).is_some_and(|kind| call.may_read(kind).is_ok()));
     if call.user.is_anonymous() {
         (entry.author, entry.address) = (None, None);
     }

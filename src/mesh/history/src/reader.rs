@@ -1,0 +1,82 @@
+//! Reads the writes that users made at this control plane.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use api_types::{Excerpt, HistoryChange, HistoryEntry, HistoryPage};
+use model::Timestamp;
+use store::{State, Store};
+
+use crate::filter::HistoryFilter;
+use crate::record::{RecordCache, StoredRecord, Versions, differences};
+use crate::retention::is_expired;
+use crate::rollback::{self, RollbackTool};
+use crate::version::KeptVersion;
+
+const ON_KUBERNETES: &str = "Kubernetes does not tell the addresses of authors. Writes that bypass the admission webhook, such \
+    as deletions of Secrets, are only in the audit log of Kubernetes.";
+
+/// Reads the history in a store. Clones share the entries that were parsed so far.
+#[derive(Clone)]
+pub struct HistoryReader {
+    store: Arc<dyn Store>,
+    rollback_tool: RollbackTool,
+    cache: Arc<Mutex<RecordCache>>,
+}
+
+impl HistoryReader {
+    /// If the REST API is read-only on Kubernetes, rollbacks are written for kubectl.
+    pub fn new(store: Arc<dyn Store>, is_api_read_only: bool) -> Self {
+        let needs_kubectl = is_api_read_only && store.namespace_of_copies().is_some();
+        let rollback_tool = if needs_kubectl { RollbackTool::Kubectl } else { RollbackTool::RestApi };
+        Self { store, rollback_tool, cache: Arc::default() }
+    }
+
+    /// The newest `filter.count` entries that match, and the number of all matches.
+    pub fn page(&self, state: &State, filter: &HistoryFilter) -> HistoryPage {
+        let is_kubernetes = self.store.namespace_of_copies().is_some();
+        let mut records = self.read_unexpired(state);
+        records.retain(|record| filter.matches(&record.entry, is_kubernetes));
+        HistoryPage {
+            total: records.len(),
+            items: records.iter().take(filter.count).map(|record| self.to_entry(record)).collect(),
+            notes: Vec::from_iter(is_kubernetes.then(|| ON_KUBERNETES.to_owned())),
+            ..HistoryPage::default()
+        }
+    }
+
+    /// One write with both versions, their difference, and the rollback to each; `None` if the revision has no record.
+    pub fn change(&self, state: &State, revision: u64) -> Option<HistoryChange> {
+        let records = self.read_unexpired(state);
+        let position = records.iter().position(|record| record.entry.revision == revision)?;
+        let entry = self.to_entry(&records[position]);
+        let versions: Versions = serde_json::from_str(records[position].versions).ok()?;
+        let key = entry.resource.key()?;
+        let is_last = records[..position].iter().all(|newer| newer.entry.resource != entry.resource);
+        let [before, after] = versions.each_ref().map(|version| version.as_ref().map(|it| it.document(&key)));
+        let [undo, restore] =
+            versions.each_ref().map(|version| rollback::plan(state, &key, version.as_ref(), self.rollback_tool));
+        Some(HistoryChange {
+            entry,
+            before,
+            after,
+            differences: Excerpt::new(differences(&key, &versions)),
+            withheld: versions.iter().flatten().find_map(|version| version.omission).map(|why| why.to_string()),
+            current: is_last && state.get(&key).map(|stored| KeptVersion::new(stored)) == versions[1],
+            undo,
+            restore,
+        })
+    }
+
+    /// The leader deletes expired records only once an hour, and never the newest one.
+    fn read_unexpired<'a>(&self, state: &'a State) -> Vec<StoredRecord<'a>> {
+        let mut records = self.cache.lock().unwrap_or_else(PoisonError::into_inner).read(state);
+        let now = Timestamp::now();
+        records.retain(|record| !is_expired(record, now));
+        records
+    }
+
+    fn to_entry(&self, record: &StoredRecord<'_>) -> HistoryEntry {
+        let propagation_revision = self.store.epoch().is_none().then_some(record.entry.revision);
+        HistoryEntry { propagation_revision, ..HistoryEntry::clone(&record.entry) }
+    }
+}
