@@ -1,11 +1,7 @@
-//! Join tokens, the machines and zones that have joined with them, and the revocation of all tokens.
+//! The endpoints for join tokens, members and revocation. The crate `joining` makes their decisions.
 
-mod addresses;
 pub(crate) mod generate;
 mod members;
-mod records;
-mod redeem;
 pub(crate) mod revoke;
 
 pub use members::router;
-pub use records::{collect_expired, is_of_joining};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use api::control_plane::JoinServer;
 use api::{ApiState, Settings};
 use identity::RsaPrivateKey;
 use identity::token::{KeyRing, key_id, secret_data, secret_spec, token_id};
 use join::{JoinToken, MemberSecret};
+use joining::JoinServer;
 use serde_json::{Value, json};
 use store::{MemoryStore, Store};
 
@@ -40,7 +40,7 @@ impl JoinServer for Port {
 async fn zone() -> (Server, Server) {
     let store = Arc::new(MemoryStore::new());
     let state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
-    state.join_server.get_or_init(|| Box::new(Port));
+    state.joining.set_server(Port);
     let port = Server { store: Arc::clone(&store), router: api::joining::router(&Arc::new(state.clone())) };
     let api = Server::of(store, state);
     api.mesh("default").await;

@@ -3,74 +3,87 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use join::JoinRefusal;
 use model::names::{is_unspecified, split_host_port};
 
-use crate::control_plane::JoinServer;
-use crate::control_plane_ca::{add_names, replica_hosts};
-use crate::request::call::Call;
-use crate::response::errors::Problem;
-use crate::settings::ApiState;
+use crate::service::JoinServer;
 
-const TITLE: &str = "Invalid request";
-
-pub(super) fn server(api: &ApiState) -> Result<&dyn JoinServer, JoinRefusal> {
-    let missing =
-        || JoinRefusal::Invalid("joining needs TLS on the port for zones (multizone.global.kds.tlsEnabled)".into());
-    api.join_server.get().map(|server| &**server).ok_or_else(missing)
+/// Why a join token can get no addresses.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinAddressError {
+    #[error("the control plane does not know how other machines reach it: use --address")]
+    Unknown,
+    #[error("expected HOST or HOST:PORT, got {0:?}")]
+    Malformed(String),
+    /// With the hosts that the user has chosen.
+    #[error("{}: use one of its names, or add this one to the certificate", describe_uncovered(.0))]
+    NotInCertificate(Vec<String>),
 }
 
-/// The replicas of the group; empty if other machines cannot use their addresses. All are expected on the same port.
-pub(super) fn of_replicas(api: &ApiState, server: &dyn JoinServer) -> Vec<String> {
-    let hosts: BTreeSet<_> = replica_hosts(api).into_iter().filter(|host| !is_loopback(host)).collect();
+/// The addresses for a join token, as `host:port`.
+#[derive(Default)]
+pub(crate) struct TokenAddresses {
+    pub(crate) addresses: Vec<String>,
+    /// The hosts among them for which the certificate of this replica is not valid.
+    pub(crate) uncovered_hosts: Vec<String>,
+    pub(crate) warning: Option<String>,
+}
+
+/// The addresses of the replicas; empty if other machines cannot use their hosts. All are expected on the same port.
+pub(crate) fn list_replicas(server: &dyn JoinServer, replica_hosts: Vec<String>) -> Vec<String> {
+    let hosts: BTreeSet<_> = replica_hosts.into_iter().filter(|host| !is_loopback(host)).collect();
     hosts.iter().map(|host| with_port(host, server.port())).collect()
 }
 
-/// The addresses for a token whose user has chosen none.
-pub(super) fn by_default(
-    api: &ApiState,
+/// The addresses for a token whose user has chosen none. `has_other_replicas` tells whether they have hosts of their own.
+pub(crate) fn choose_default(
     server: &dyn JoinServer,
-    warnings: &mut Vec<String>,
-) -> Result<Vec<String>, Problem> {
-    let replicas = of_replicas(api, server);
-    if !replicas.is_empty() {
-        return Ok(replicas);
+    replica_hosts: Vec<String>,
+    has_other_replicas: bool,
+) -> Result<TokenAddresses, JoinAddressError> {
+    let addresses = list_replicas(server, replica_hosts);
+    if !addresses.is_empty() {
+        return Ok(TokenAddresses { addresses, ..TokenAddresses::default() });
     }
     let (local, mut hosts): (Vec<_>, Vec<_>) = server.own_hosts().into_iter().partition(|host| is_loopback(host));
-    if hosts.is_empty() {
-        let unknown = "the control plane does not know how other machines reach it: use --address";
-        hosts.push(local.into_iter().next().ok_or_else(|| Problem::invalid_field(TITLE, "addresses", unknown))?);
-        warnings.push(format!("the token works only on the machine of the control plane, because {unknown}"));
-    } else if api.store.epoch().is_none() && api.peers.as_ref().is_some_and(|peers| peers.members().len() > 1) {
-        warnings.push("the token may lead to only one of the replicas: name all of them with --address".to_owned());
-    }
-    Ok(hosts.iter().map(|host| with_port(host, server.port())).collect())
+    let warning = if hosts.is_empty() {
+        hosts.push(local.into_iter().next().ok_or(JoinAddressError::Unknown)?);
+        Some(format!("the token works only on the machine of the control plane, because {}", JoinAddressError::Unknown))
+    } else {
+        has_other_replicas
+            .then(|| "the token may lead to only one of the replicas: name all of them with --address".to_owned())
+    };
+    let addresses = hosts.iter().map(|host| with_port(host, server.port())).collect();
+    Ok(TokenAddresses { addresses, warning, ..TokenAddresses::default() })
 }
 
-/// Checks the addresses that a user has chosen, and has the certificates of the group cover them.
-pub(super) async fn chosen(
-    call: &Call,
-    server: &dyn JoinServer,
-    texts: &[String],
-    warnings: &mut Vec<String>,
-) -> Result<Vec<String>, Problem> {
-    let invalid = |why: String| Problem::invalid_field(TITLE, "addresses", why);
-    let (mut addresses, mut uncovered) = (Vec::new(), Vec::new());
+/// Parses the addresses that a user has chosen.
+pub(crate) fn parse_chosen(server: &dyn JoinServer, texts: &[String]) -> Result<TokenAddresses, JoinAddressError> {
+    let mut chosen = TokenAddresses::default();
     for text in texts {
-        let (host, port) = parse(text).ok_or_else(|| invalid(format!("expected HOST or HOST:PORT, got {text:?}")))?;
-        addresses.push(with_port(&host, port.unwrap_or(server.port())));
+        let (host, port) = parse(text).ok_or_else(|| JoinAddressError::Malformed(text.clone()))?;
+        chosen.addresses.push(with_port(&host, port.unwrap_or(server.port())));
         if !server.is_valid_for(&host) {
-            uncovered.push(host);
+            chosen.uncovered_hosts.push(host);
         }
     }
-    if !uncovered.is_empty() && !add_names(call, &uncovered).await? {
-        let why = format!("the certificate of this replica is not valid for {}", uncovered.join(", "));
-        if uncovered.len() == addresses.len() {
-            return Err(invalid(format!("{why}: use one of its names, or add this one to the certificate")));
+    Ok(chosen)
+}
+
+impl TokenAddresses {
+    /// Returns a warning if some hosts are not in the certificate, and an error if none is.
+    pub(crate) fn check_coverage(&self) -> Result<Option<String>, JoinAddressError> {
+        let uncovered = &self.uncovered_hosts;
+        if uncovered.len() == self.addresses.len() {
+            return Err(JoinAddressError::NotInCertificate(uncovered.clone()));
         }
-        warnings.push(format!("{why}: the replicas there need certificates of the same CA"));
+        let warning =
+            || format!("{}: the replicas there need certificates of the same CA", describe_uncovered(uncovered));
+        Ok((!uncovered.is_empty()).then(warning))
     }
-    Ok(addresses)
+}
+
+fn describe_uncovered(hosts: &[String]) -> String {
+    format!("the certificate of this replica is not valid for {}", hosts.join(", "))
 }
 
 fn parse(text: &str) -> Option<(String, Option<u16>)> {

@@ -16,64 +16,73 @@ use store::{State, Store, Txn};
 const PREFIX: &str = "join-token-";
 
 /// How often the leader deletes expired records.
-const COLLECT_INTERVAL: Duration = Duration::from_hours(1);
+const DELETE_INTERVAL: Duration = Duration::from_hours(1);
 /// How long the record of an expired member is kept. Its open stream lasts up to this long by default.
 const MEMBER_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// The record of a join token. Its name contains the hash of the token, which covers the grant.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct JoinTokenRecord {
-    pub(super) uses: u32,
-    pub(super) used: u32,
-    pub(super) expires: Timestamp,
+pub(crate) struct JoinTokenRecord {
+    pub(crate) uses: u32,
+    pub(crate) used: u32,
+    pub(crate) expires: Timestamp,
     /// See [`JoinedMember`].
-    pub(super) lifetime_s: u32,
-    pub(super) follows_replicas: bool,
+    pub(crate) lifetime_s: u32,
+    pub(crate) follows_replicas: bool,
 }
 
 impl JoinTokenRecord {
-    pub(super) fn key(id: &str) -> Key {
+    pub(crate) fn key(id: &str) -> Key {
         Key::global(CONFIG, &format!("{PREFIX}{id}"))
     }
 
-    pub(super) fn read(resource: &Resource) -> Option<Self> {
+    pub(crate) fn find(state: &State, id: &str) -> Option<Self> {
+        Self::read(state.get(&Self::key(id))?)
+    }
+
+    fn read(resource: &Resource) -> Option<Self> {
         let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PREFIX))?;
         serde_json::from_str(&config.config).ok()
     }
 }
 
 /// Whether it is the record of a join token or a member, or a Dataplane that a member has registered.
-pub fn is_of_joining(resource: &Resource) -> bool {
+pub fn belongs_to_joining(resource: &Resource) -> bool {
     let key = &resource.key;
     registering_token(resource).and_then(JoinedMember::key_of_token).is_some()
         || JoinedMember::is_key(key)
         || key.kind == CONFIG && key.name.starts_with(PREFIX)
 }
 
+/// All machines and zones that have joined and were not revoked, including those whose tokens have expired.
+pub fn members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    state.list_kind(CONFIG).filter_map(|record| JoinedMember::read(record))
+}
+
 /// The member with this name. `mesh` is empty for a zone.
-pub(super) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
+pub(crate) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
     JoinedMember::read(state.get(&JoinedMember::key(mesh, name))?)
 }
 
 /// Adds the write of a record, which must not have changed since `state`.
-pub(super) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
+pub(crate) fn put(txn: Txn, state: &State, key: Key, record: &impl Serialize) -> Result<Txn, JoinRefusal> {
     let config = serde_json::to_string(record).map_err(unavailable)?;
     let spec = Spec::from_typed(Config { config }).map_err(unavailable)?;
     Ok(txn.require_as_in(state, key.clone()).put(key, Labels::new(), spec))
 }
 
-pub(super) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {
+pub(crate) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {
     JoinRefusal::Unavailable(error.to_string())
 }
 
 /// Whether a member has registered this Dataplane, and no user has written it since.
-pub(super) fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
+pub(crate) fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
     registering_token(dataplane) == Some(&member.token_id)
 }
 
 /// Revokes a member, and deletes the Dataplane that it has registered.
-pub(super) fn removal(state: &State, member: &JoinedMember) -> Txn {
+pub(crate) fn removal(state: &State, member: &JoinedMember) -> Txn {
     let (mesh, name) = (member.grant.mesh(), &member.name);
     let (record, dataplane) = (JoinedMember::key(mesh, name), Key::new(DATAPLANE, mesh, name));
     // No guard on a version that the member can change: it could keep its revocation from being committed.
@@ -86,14 +95,11 @@ pub(super) fn removal(state: &State, member: &JoinedMember) -> Txn {
     }
 }
 
-/// Deletes expired records while this replica leads. Never returns.
-pub async fn collect_expired(store: Arc<dyn Store>) {
+/// Deletes the records of expired join tokens and members once an hour. Run it on the leader. It never returns.
+pub async fn delete_expired(store: &dyn Store) {
     loop {
         // Not at the start: after a restore, members first show that they have newer tokens than their records say.
-        tokio::time::sleep(COLLECT_INTERVAL).await;
-        if !store.leadership().borrow().leads {
-            continue;
-        }
+        tokio::time::sleep(DELETE_INTERVAL).await;
         for txn in expired(&store.snapshot(), Timestamp::now()) {
             if let Err(error) = store.commit(txn).await {
                 tracing::warn!(%error, "could not delete expired records of join tokens and members, will try again");
@@ -103,7 +109,7 @@ pub async fn collect_expired(store: Arc<dyn Store>) {
     }
 }
 
-pub(super) fn expired(state: &State, now: Timestamp) -> Vec<Txn> {
+pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<Txn> {
     let deletion = |record: &Arc<Resource>| {
         let txn = match JoinedMember::read(record) {
             Some(member) => (now.duration_since(member.expires) > MEMBER_KEPT).then(|| removal(state, &member))?,

@@ -10,10 +10,10 @@ use model::registry::{DATAPLANE, MESH};
 use model::{Key, Timestamp};
 use store::{State, Txn};
 
-use super::records::{self, JoinTokenRecord, is_registered_by};
+use crate::records::{self, JoinTokenRecord, is_registered_by};
 
 /// The member, and the transaction that counts the use and stores it. That is empty for a repeated request.
-pub(super) fn redeem(
+pub(crate) fn redeem(
     state: &State,
     request: &RedeemRequest,
     now: Timestamp,
@@ -22,13 +22,11 @@ pub(super) fn redeem(
     if request.token.expires <= now {
         return Err(JoinRefusal::Expired(request.token.expires));
     }
-    let token_key = JoinTokenRecord::key(&join_token_id);
-    let record = state.get(&token_key).and_then(|record| JoinTokenRecord::read(record));
-    let mut record = record.ok_or(JoinRefusal::UnknownToken)?;
+    let mut record = JoinTokenRecord::find(state, &join_token_id).ok_or(JoinRefusal::UnknownToken)?;
     let (mesh, name) = (grant.mesh(), grant.zone().unwrap_or(&request.name));
     check_meshes(state, request)?;
-    let former = records::member(state, mesh, name);
-    let own = former.as_ref().filter(|former| former.secret_hash == secret_hash);
+    let previous = records::member(state, mesh, name);
+    let own = previous.as_ref().filter(|previous| previous.secret_hash == secret_hash);
     if let Some(own) = own.filter(|own| own.join_token_id == join_token_id) {
         return Ok((own.clone(), Txn::new()));
     }
@@ -37,8 +35,8 @@ pub(super) fn redeem(
     }
     record.used += 1;
     // The use comes first, for stores that write one resource after the other.
-    let mut txn = records::put(Txn::new(), state, token_key, &record)?;
-    let is_taken = own.is_none() && former.as_ref().is_some_and(|former| former.expires > now);
+    let mut txn = records::put(Txn::new(), state, JoinTokenRecord::key(&join_token_id), &record)?;
+    let is_taken = own.is_none() && previous.as_ref().is_some_and(|previous| previous.expires > now);
     // A member that joins again for the same purpose keeps its id, and so its connection.
     let kept_id = own.filter(|own| own.grant == *grant).map(|own| own.token_id.clone());
     if grant.zone().is_some() {
@@ -174,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_joins_as_another_workload_loses_its_former_tokens() {
+    fn a_machine_that_joins_as_another_workload_loses_its_previous_tokens() {
         let state = &mut State::new();
         let secret = MemberSecret::generate();
         let [first, same, other] = ["web", "web", "db"].map(|name| {

@@ -1,4 +1,5 @@
 //! How machines and zones join a control plane, renew their tokens and leave: the join token, the messages and the client.
+//! The control plane's side, which decides who may join, is the crate `joining`.
 //!
 //! 1. The client stores a [`MemberSecret`]. With it, an interrupted join can be repeated.
 //! 2. It fetches the CAs over a connection that it cannot verify yet, and keeps those that the [`JoinToken`] pins.

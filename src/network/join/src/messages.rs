@@ -1,11 +1,8 @@
-//! The JSON bodies of `POST` requests and their responses.
+//! The JSON bodies of the `POST` requests under `/join`, and of their responses.
 //!
-//! Paths under `/join` are served on the ports for proxies and zones; their errors are a [`crate::JoinRefusal`]. Paths under
-//! `/tokens` belong to the REST API.
+//! These paths are served on the ports for proxies and zones. Their errors are a [`crate::JoinRefusal`].
 
-use identity::token::JoinGrant;
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::token::{JoinToken, MemberSecret};
@@ -58,50 +55,4 @@ pub struct MemberCredential {
     pub addresses: Vec<String>,
     /// When to ask again, in seconds. So the schedule does not depend on the clock of the member.
     pub renew_after_s: u32,
-}
-
-/// The body of `POST /tokens/join`.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct JoinTokenRequest {
-    pub grant: JoinGrant,
-    /// How many members may join with it.
-    pub uses: u32,
-    /// The lifetime of the join token.
-    pub valid_for_seconds: u32,
-    /// The lifetime of each token that its members get.
-    pub credential_valid_for_seconds: u32,
-    /// Each is `host` or `host:port`; empty means all replicas.
-    #[serde(default)]
-    pub addresses: Vec<String>,
-}
-
-/// Its response.
-#[derive(Serialize, Deserialize, JsonSchema)]
-pub struct JoinTokenResponse {
-    /// The text of a [`JoinToken`].
-    pub token: String,
-    pub warnings: Vec<String>,
-}
-
-/// The body of `POST /tokens/revoke`.
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum RevokeRequest {
-    /// A zone that has joined, by its name.
-    Zone(String),
-    /// A machine that has joined.
-    Machine { mesh: String, name: String },
-    /// A join token, by its id.
-    JoinToken(String),
-    /// A user, dataplane or zone token, by its text.
-    Token(String),
-}
-
-/// Its response.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub struct RevokeResponse {
-    /// What was revoked, for people.
-    pub revoked: String,
-    pub warnings: Vec<String>,
 }

@@ -1,0 +1,36 @@
+//! The errors of join tokens and revocations as responses.
+
+use joining::{JoinTokenError, RevokeError};
+
+use crate::response::errors::Problem;
+
+pub(crate) const JOIN_TOKEN_TITLE: &str = "Could not issue a join token";
+pub(crate) const REVOKE_TITLE: &str = "Nothing was revoked";
+
+impl From<JoinTokenError> for Problem {
+    fn from(error: JoinTokenError) -> Self {
+        match error {
+            JoinTokenError::Invalid(violations) => Self::invalid(JOIN_TOKEN_TITLE, violations),
+            JoinTokenError::Unusable(refusal) => Self::invalid_because(JOIN_TOKEN_TITLE, refusal.to_string()),
+            JoinTokenError::Address(error) => Self::invalid_field("Invalid request", "addresses", error.to_string()),
+        }
+    }
+}
+
+impl From<RevokeError> for Problem {
+    fn from(error: RevokeError) -> Self {
+        match error {
+            RevokeError::NoMesh => Self::mesh_missing(REVOKE_TITLE, ""),
+            RevokeError::UnknownMember { .. } | RevokeError::UnknownJoinToken => {
+                Self::not_found_because(REVOKE_TITLE, error.to_string())
+            }
+            RevokeError::MachineAtGlobal
+            | RevokeError::NotAToken
+            | RevokeError::UnknownMemberToken
+            | RevokeError::NoTokenId
+            | RevokeError::ForeignToken
+            | RevokeError::ForeignList(_) => Self::invalid_because(REVOKE_TITLE, error.to_string()),
+            RevokeError::Internal(cause) => Self::internal(REVOKE_TITLE, cause),
+        }
+    }
+}

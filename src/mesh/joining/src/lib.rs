@@ -1,0 +1,32 @@
+//! The control plane's side of joining: it issues join tokens, admits machines and zones as members, renews their tokens, and
+//! revokes them.
+//!
+//! The other side is the crate `join`: the client that runs on a machine or zone, and the messages that both sides exchange.
+//! This crate has the store and decides who may join. It knows no HTTP; `api` serves its functions.
+//!
+//! | module | what it contains |
+//! |---|---|
+//! | `service` | [`JoinService`], and what it needs to know about the port at which members join |
+//! | `records` | the stored records of join tokens and members; [`delete_expired`], the leader's loop |
+//! | `new_token` | creates a join token |
+//! | `addresses` | the addresses of the control plane that tokens and members get |
+//! | `redeem` | decides whether a machine or zone may join |
+//! | `membership` | the requests of members: join, renew and leave |
+//! | `signing` | the stored keys that sign and verify tokens |
+//! | `revoke` | revokes a member, a join token or any other token |
+
+mod addresses;
+mod membership;
+mod new_token;
+mod records;
+mod redeem;
+mod revoke;
+mod service;
+mod signing;
+
+pub use addresses::JoinAddressError;
+pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
+pub use records::{belongs_to_joining, delete_expired, members};
+pub use revoke::{RevokeError, plan_revocation};
+pub use service::{JoinServer, JoinService};
+pub use signing::{find_signing_key, key_ring};
