@@ -15,6 +15,7 @@ mod hostname_claims;
 pub mod identities;
 mod index;
 pub mod leader_loop;
+pub mod mesh_defaults;
 pub mod pass;
 mod reconcile;
 mod revoked_tokens;

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
+use controllers::mesh_defaults::{DefaultPolicies, build_signing_key, lacks_signing_key};
 use identity::token::{DEFAULT_VALIDITY_HOURS, KeyRing, SigningKey, UserClaims, issue, latest_signing_key};
 use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use jiff::SignedDuration;
-use model::defaults::{hostname_generators, mesh_policies};
+use model::defaults::hostname_generators;
 use model::kinds::config::Config;
 use model::kinds::mesh::Mesh;
 use model::kinds::secret::Secret;
 use model::kinds::zone::Zone;
-use model::labels::{self, LabelSubject, Site};
-use model::registry::{CONFIG, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, SECRET, ZONE};
+use model::labels::Site;
+use model::registry::{CONFIG, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, ZONE};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange};
 
@@ -28,8 +29,8 @@ const DEFAULT_MESH: &str = "default";
 const KEYS_AT_A_TIME: usize = 8;
 
 /// Missing resources that nobody needs at once: the signing key of zone tokens.
-pub(super) fn that_may_wait(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
-    let mut missing = Missing::of(state, settings, ahead);
+pub(super) fn build_deferred(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
+    let mut missing = Missing::new(state, settings, ahead);
     if !settings.is_federated_zone() {
         missing.zone_key();
     }
@@ -37,8 +38,8 @@ pub(super) fn that_may_wait(state: &State, settings: &Settings, ahead: &Arc<Keys
 }
 
 /// All other missing resources.
-pub(super) fn that_is_needed(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
-    let mut missing = Missing::of(state, settings, ahead);
+pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
+    let mut missing = Missing::new(state, settings, ahead);
     let is_global = settings.mode == Mode::Global;
     let federated = settings.is_federated_zone();
     if !is_global {
@@ -60,11 +61,11 @@ pub(super) fn that_is_needed(state: &State, settings: &Settings, ahead: &Arc<Key
         }
     }
     if !settings.skip_hostname_generators {
-        for generator in hostname_generators(&missing.site.clone()) {
+        for generator in hostname_generators(&missing.site) {
             // Only the labels that Kuma gives them: others would become part of their identifier.
             let key = Key::global(HOSTNAME_GENERATOR, &settings.stored_name(HOSTNAME_GENERATOR, generator.name));
             if state.get(&key).is_none() {
-                missing.add(key, generator.labels, Spec::from_typed(generator.spec)?, None);
+                missing.puts.push(put(key, generator.labels, Spec::from_typed(generator.spec)?));
             }
         }
     }
@@ -100,8 +101,8 @@ fn make_keys(keys: Vec<MakeKey>) -> Result<Vec<Put>> {
     }
 }
 
-fn put(key: Key, labels: Labels, spec: Spec, owner: Option<Key>) -> Put {
-    Put { key, labels, spec, status: StatusChange::Keep, owner, times: None }
+fn put(key: Key, labels: Labels, spec: Spec) -> Put {
+    Put { key, labels, spec, status: StatusChange::Keep, owner: None, times: None }
 }
 
 struct Missing<'a> {
@@ -113,31 +114,16 @@ struct Missing<'a> {
 }
 
 impl<'a> Missing<'a> {
-    fn of(state: &'a State, settings: &Settings, ahead: &Arc<Keys>) -> Self {
+    fn new(state: &'a State, settings: &Settings, ahead: &Arc<Keys>) -> Self {
         Self { state, ahead: Arc::clone(ahead), site: settings.site(), puts: Vec::new(), keys: Vec::new() }
     }
 
     /// Adds a resource without labels if it is missing.
     fn put(&mut self, key: Key, spec: impl FnOnce() -> Result<Spec>) -> Result<()> {
         if self.state.get(&key).is_none() {
-            self.add(key, Labels::new(), spec()?, None);
+            self.puts.push(put(key, Labels::new(), spec()?));
         }
         Ok(())
-    }
-
-    /// Adds a resource, with the labels that the API would set, if it is missing.
-    fn labelled(&mut self, key: Key, given: Labels, spec: Spec, owner: Option<Key>) -> Result<()> {
-        if self.state.get(&key).is_some() {
-            return Ok(());
-        }
-        let subject = LabelSubject::new(key.kind, &spec, &key.mesh, &key.name);
-        let labels = labels::compute(&given, &subject, &self.site).with_context(|| format!("labels of {key}"))?;
-        self.add(key, labels, spec, owner);
-        Ok(())
-    }
-
-    fn add(&mut self, key: Key, labels: Labels, spec: Spec, owner: Option<Key>) {
-        self.puts.push(put(key, labels, spec, owner));
     }
 
     fn authority(&mut self, name: &str, subject: Authority<'static>) {
@@ -145,39 +131,35 @@ impl<'a> Missing<'a> {
         if self.state.get(&key).is_none() {
             self.keys.push(Box::new(move || {
                 let pair = generate_authority(subject, Timestamp::now())?;
-                Ok(vec![put(key, Labels::new(), Spec::from_typed(Secret::new(pair.to_bundle()))?, None)])
+                Ok(vec![put(key, Labels::new(), Spec::from_typed(Secret::new(pair.to_bundle()))?)])
             }));
         }
     }
 
     /// The default mesh and its resources, and a signing key for each mesh without one.
     fn meshes(&mut self, skip_default: bool) -> Result<()> {
-        let default = Key::global(MESH, DEFAULT_MESH);
-        if !skip_default && self.state.get(&default).is_none() {
-            self.put(default.clone(), || Ok(Spec::from_typed(Mesh::default())?))?;
-            self.mesh_key(&default);
-            for (kind, name, spec) in mesh_policies(DEFAULT_MESH, &[]) {
-                self.labelled(Key::new(kind, DEFAULT_MESH, &name), Labels::new(), spec, Some(default.clone()))?;
-            }
+        let (state, default) = (self.state, Key::global(MESH, DEFAULT_MESH));
+        if !skip_default && state.get(&default).is_none() {
+            self.put(default, || Ok(Spec::from_typed(Mesh::default())?))?;
+            self.mesh_key(DEFAULT_MESH);
+            let policies = DefaultPolicies { mesh: DEFAULT_MESH, spec: None, namespace: None }.build(&self.site)?;
+            self.puts.extend(policies.into_iter().filter(|put| state.get(&put.key).is_none()));
         }
-        let meshes: Vec<Key> = self.state.list_kind(MESH).map(|mesh| mesh.key.clone()).collect();
-        meshes.iter().for_each(|mesh| self.mesh_key(mesh));
+        state.list_kind(MESH).for_each(|mesh| self.mesh_key(&mesh.key.name));
         Ok(())
     }
 
-    fn mesh_key(&mut self, mesh: &Key) {
-        let ring = KeyRing::dataplane(&mesh.name);
-        let secrets = self.state.in_mesh(SECRET, &mesh.name).map(|secret| &**secret);
-        if latest_signing_key(&ring, secrets).is_err_and(|e| e.is_not_found()) {
-            let (key, owner, ahead) = (ring.secret("1"), mesh.clone(), Arc::clone(&self.ahead));
-            self.keys.push(Box::new(move || Ok(vec![new_signing_key(key, Some(owner), &ahead)?.0])));
+    fn mesh_key(&mut self, mesh: &str) {
+        if lacks_signing_key(self.state, mesh) {
+            let (mesh, ahead) = (mesh.to_owned(), Arc::clone(&self.ahead));
+            self.keys.push(Box::new(move || Ok(vec![build_signing_key(&mesh, &ahead.take()?)?])));
         }
     }
 
     fn zone_key(&mut self) {
         if matches!(self.newest_key(&KeyRing::Zone), Ok(None)) {
             let (key, ahead) = (KeyRing::Zone.secret("1"), Arc::clone(&self.ahead));
-            self.keys.push(Box::new(move || Ok(vec![new_signing_key(key, None, &ahead)?.0])));
+            self.keys.push(Box::new(move || Ok(vec![new_signing_key(key, &ahead)?.0])));
         }
     }
 
@@ -191,7 +173,7 @@ impl<'a> Missing<'a> {
             Ok(None) => {
                 let (secret, ahead) = (KeyRing::User.secret("1"), Arc::clone(&self.ahead));
                 self.keys.push(Box::new(move || {
-                    let (written, key) = new_signing_key(secret, None, &ahead)?;
+                    let (written, key) = new_signing_key(secret, &ahead)?;
                     let token = lacks_token.then(|| admin_token(token, &key)).transpose()?;
                     Ok(std::iter::once(written).chain(token).collect())
                 }));
@@ -217,15 +199,15 @@ impl<'a> Missing<'a> {
 struct Unreadable;
 
 /// A new signing key with number 1, and the secret for it.
-fn new_signing_key(secret: Key, owner: Option<Key>, ahead: &Keys) -> Result<(Put, SigningKey)> {
+fn new_signing_key(secret: Key, ahead: &Keys) -> Result<(Put, SigningKey)> {
     let key = ahead.take()?;
     let spec = Spec::from_typed(Secret::new(key.to_pem()?))?;
-    Ok((put(secret, Labels::new(), spec, owner), SigningKey { id: "1".to_owned(), key }))
+    Ok((put(secret, Labels::new(), spec), SigningKey { id: "1".to_owned(), key }))
 }
 
 fn admin_token(secret: Key, signing_key: &SigningKey) -> Result<Put> {
     let claims = UserClaims { name: ADMIN.to_owned(), groups: Some(vec![ADMIN.to_owned()]) };
     let validity = SignedDuration::from_hours(DEFAULT_VALIDITY_HOURS);
     let token = issue(&claims, validity, signing_key, Timestamp::now())?;
-    Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?, None))
+    Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?))
 }

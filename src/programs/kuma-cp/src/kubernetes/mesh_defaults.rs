@@ -3,23 +3,18 @@
 //!
 //! An imported mesh gets no policies: one that another control plane has served, or that was applied from an export.
 
-use std::sync::Arc;
-
-use anyhow::{Context, Result};
+use anyhow::Result;
+use controllers::mesh_defaults::{DefaultPolicies, ReplacedPolicies, build_signing_key, lacks_signing_key};
 use identity::RsaPrivateKey;
-use identity::token::{KeyRing, latest_signing_key};
-use kubernetes_client::{Backoff, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
-use kubernetes_store::{KubernetesStore, while_leading};
-use model::defaults::{IMPORT_NOTICE, is_default_policy, mesh_policies};
+use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi, WatchEvent, Watched, Watcher};
+use kubernetes_store::KubernetesStore;
+use model::defaults::IMPORT_NOTICE;
 use model::kinds::mesh::Mesh;
-use model::kinds::secret::Secret;
-use model::labels::{self, LabelSubject};
-use model::registry::{DATAPLANE, MESH, SECRET};
-use model::{Key, Labels, Spec};
+use model::registry::MESH;
+use model::{Labels, Spec};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use store::{Leadership, Put, State, StatusChange, Store, Txn};
-use tokio_util::sync::CancellationToken;
+use store::{Leadership, Store, Txn};
 
 use crate::settings::Settings;
 
@@ -65,13 +60,8 @@ impl Watched for MeshObject {
     }
 }
 
-/// Gives each new mesh its defaults, while this control plane leads.
-pub(super) async fn run(api: KubernetesApi, store: KubernetesStore, settings: Arc<Settings>, stop: CancellationToken) {
-    let leading = while_leading(store.leadership(), |now| follow(&api, &store, &settings, now));
-    stop.run_until_cancelled(leading).await;
-}
-
-async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Settings, now: Leadership) {
+/// Gives each new mesh its defaults. Run it on the leader.
+pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, settings: &Settings, now: Leadership) {
     let mut watcher = Watcher::<MeshObject>::new(api.clone(), Collection::new(MESHES));
     loop {
         let meshes = match watcher.next().await {
@@ -80,12 +70,12 @@ async fn follow(api: &KubernetesApi, store: &KubernetesStore, settings: &Setting
             WatchEvent::Deleted(_) => continue,
         };
         for mesh in meshes {
-            let mut backoff = Backoff::default();
+            let mut backoff = API_BACKOFF;
             while mesh.metadata.deletion_timestamp.is_none() {
                 let Err(error) = complete(api, store, settings, &mesh, now).await else { break };
                 let (name, reason) = (&mesh.metadata.name, format!("{error:#}"));
                 tracing::warn!(mesh = name, reason, "could not create the default resources of a mesh, will retry");
-                tokio::time::sleep(backoff.failed(None)).await;
+                tokio::time::sleep(backoff.next_pause()).await;
             }
         }
     }
@@ -100,27 +90,28 @@ async fn complete(
     now: Leadership,
 ) -> Result<()> {
     let name = &mesh.metadata.name;
-    let spec = (MESH.codec.decode)(mesh.spec.clone()).unwrap_or(Spec::of(Mesh::default())?);
-    let owner = Key::global(MESH, name);
+    let spec = (MESH.codec.decode)(mesh.spec.clone()).unwrap_or(Spec::from_typed(Mesh::default())?);
     let mut txn = Txn::new().require_term(now.term);
     let state = store.snapshot();
-    let secrets = state.in_mesh(SECRET, name).map(|secret| &**secret);
-    let lacks_key = latest_signing_key(&KeyRing::dataplane(name), secrets).is_err_and(|error| error.is_not_found());
+    let lacks_key = lacks_signing_key(&state, name);
     // The key is written after the policies, so a mesh with a key has been set up before.
     let is_new = lacks_key && !mesh.metadata.is_marked() && !mesh.metadata.is_from_export();
-    // Our own exports skip all default policies here, so those that they contain are not deleted.
-    for put in policies(&owner, &spec, settings)? {
-        if is_new && state.get(&put.key).is_none() {
-            txn = txn.put_with(put);
-        } else if mesh.metadata.is_from_export() && is_unused_default(&state, &put.key) {
-            tracing::warn!(policy = %put.key, "deleting a default policy: {IMPORT_NOTICE}");
-            txn = txn.delete(put.key);
+    // Our own exports skip all default policies in their spec, so those that they contain are not deleted.
+    let defaults = DefaultPolicies { mesh: name, spec: Some(&spec), namespace: settings.own_namespace() };
+    if is_new {
+        let missing = defaults.build(&settings.site())?.into_iter().filter(|put| state.get(&put.key).is_none());
+        txn = missing.fold(txn, Txn::put_with);
+    } else if mesh.metadata.is_from_export()
+        && let Some(ReplacedPolicies::Unused(policies)) = defaults.find_replaced(&state)
+    {
+        for policy in policies {
+            tracing::warn!(%policy, "deleting a default policy: {IMPORT_NOTICE}");
+            txn = txn.delete(policy);
         }
     }
     if lacks_key {
-        let secret = KeyRing::dataplane(name).secret("1");
-        let pem = tokio::task::spawn_blocking(|| RsaPrivateKey::generate()?.to_pem()).await??;
-        txn = txn.put_owned(secret, Labels::new(), Spec::of(Secret::new(pem))?, owner);
+        let key = tokio::task::spawn_blocking(RsaPrivateKey::generate).await??;
+        txn = txn.put_with(build_signing_key(name, &key)?);
     }
     if !txn.is_empty() {
         store.commit(txn).await?;
@@ -136,23 +127,4 @@ async fn complete(
         tracing::warn!(mesh = name, "{IMPORT_NOTICE}");
     }
     Ok(())
-}
-
-/// Whether a key names an unedited default policy in a mesh without proxies.
-fn is_unused_default(state: &State, key: &Key) -> bool {
-    state.get(key).is_some_and(|policy| is_default_policy(policy))
-        && state.in_mesh(DATAPLANE, &key.mesh).next().is_none()
-}
-
-fn policies(mesh: &Key, spec: &Spec, settings: &Settings) -> Result<Vec<Put>> {
-    let skipped = spec.get::<Mesh>().map_or(&[][..], |mesh| mesh.skip_creating_initial_policies.as_slice());
-    let puts = mesh_policies(&mesh.name, skipped).into_iter().map(|(kind, name, spec)| {
-        let subject =
-            LabelSubject { namespace: settings.own_namespace(), ..LabelSubject::new(kind, &spec, &mesh.name, &name) };
-        let labels = labels::compute(&Labels::new(), &subject, &settings.site());
-        let labels = labels.with_context(|| format!("labels of {kind} {name}"))?;
-        let key = Key::new(kind, &mesh.name, &settings.stored_name(kind, &name));
-        Ok(Put { key, labels, spec, status: StatusChange::Keep, owner: Some(mesh.clone()), times: None })
-    });
-    puts.collect()
 }
