@@ -1,11 +1,8 @@
 //! Bodies of requests to the API, and names in them.
 
 use model::document::Submission;
-use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::registry::KINDS;
 use model::{Document, Kind, Kri, yaml};
-use serde_json::Value;
-use xds::policies::mesh_proxy_patch;
 
 /// A resource of any kind as the API takes it. The first byte tells the kind, the rest is YAML or JSON.
 pub(crate) fn submit(data: &[u8]) {
@@ -22,10 +19,7 @@ pub(crate) fn submit(data: &[u8]) {
 /// What the API does with a document that has the right shape.
 fn check(submission: Option<Submission>, kind: Kind) {
     let Some(Submission { mesh, name, labels, spec, .. }) = submission else { return };
-    let mut violations = (kind.codec.validate)(&Document { mesh: &mesh, name: &name, labels: &labels, spec: &spec });
-    if let Some(patch) = spec.get::<MeshProxyPatch>() {
-        violations.append(mesh_proxy_patch::faults(patch));
-    }
+    let violations = xds::validate_resource(kind, &Document { mesh: &mesh, name: &name, labels: &labels, spec: &spec });
     // The answer is made of them.
     let _ = violations.into_result().map_err(|violations| violations.to_string());
 }
@@ -63,7 +57,6 @@ pub(crate) fn names(data: &[u8]) {
     if let Ok(sni) = model::sni::server_name(&kri) {
         assert!(sni.len() <= 253 && sni.split('.').all(|label| (1..=63).contains(&label.len())), "{sni}");
     }
-    let _ = Value::String(kri.local_key().to_string());
 }
 
 pub(crate) fn identifiers() -> Vec<Vec<u8>> {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::admission::{self, AdmissionSettings, ClusterState};
 use kubernetes_convert::injector::{InjectionFacts, InjectorSettings, ProxyDefaults, inject};
-use model::Violations;
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -21,7 +20,7 @@ pub(crate) fn review(data: &[u8]) {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,
-        rules_of_envoy: |_| Violations::new(),
+        validate: xds::validate_resource,
     };
     let cluster = ClusterState {
         meshes: &BTreeMap::from([("default".to_owned(), "uid".to_owned())]),

@@ -1,15 +1,16 @@
 //! From the body of a write to a checked, typed document.
 
 use model::document::Submission;
-use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::{DecodeError, Document, Kind, registry};
-use xds::policies::mesh_proxy_patch;
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
 /// Bodies up to this size are parsed without a blocking thread. That takes about a millisecond.
 const INLINE_BYTES_MAX: usize = 32 << 10;
+
+/// The most memory that a body may need when it is parsed.
+const PARSED_BYTES_MAX: usize = 64 << 20;
 
 /// Title of errors in the body.
 pub(crate) const TITLE: &str = "Could not process a resource";
@@ -24,28 +25,25 @@ pub(crate) async fn admit(call: &Call, kind: Kind) -> Result<Submission, Problem
     call.compute(move || parse(kind, &body)).await?
 }
 
-/// Refuses JSON that needs too much memory when it is parsed.
-pub(crate) fn check_parsed_size(body: &[u8]) -> Result<(), String> {
-    const PARSED_BYTES_MAX: usize = 64 << 20;
-    if model::parsed_json_len(body) > PARSED_BYTES_MAX {
-        return Err(format!("expected fewer fields and items: they need more than {PARSED_BYTES_MAX} bytes"));
-    }
-    Ok(())
+/// JSON that would need too much memory when it is parsed.
+#[derive(Debug, thiserror::Error)]
+#[error("expected fewer fields and items: they need more than {PARSED_BYTES_MAX} bytes")]
+pub(crate) struct TooManyValues;
+
+pub(crate) fn check_parsed_size(body: &[u8]) -> Result<(), TooManyValues> {
+    if model::parsed_json_len(body) > PARSED_BYTES_MAX { Err(TooManyValues) } else { Ok(()) }
 }
 
 fn parse(kind: Kind, body: &[u8]) -> Result<Submission, Problem> {
     let malformed = |why: String| Problem::malformed(format!("invalid {kind} object: {why:?}"));
-    check_parsed_size(body).map_err(malformed)?;
+    check_parsed_size(body).map_err(|e| malformed(e.to_string()))?;
     let body = str::from_utf8(body).map_err(|e| malformed(e.to_string()))?;
     let submission = Submission::read_json(kind, body).map_err(|error| match error {
         DecodeError::Malformed(why) => malformed(why),
-        DecodeError::Invalid(faults) => Problem::invalid(TITLE, faults),
+        DecodeError::Invalid(violations) => Problem::invalid(TITLE, violations),
     })?;
     let Submission { mesh, name, labels, spec, .. } = &submission;
-    let mut faults = (kind.codec.validate)(&Document { mesh, name, labels, spec });
-    if let Some(patch) = spec.get::<MeshProxyPatch>() {
-        faults.append(mesh_proxy_patch::faults(patch));
-    }
-    faults.into_result().map_err(|faults| Problem::invalid(TITLE, faults))?;
+    let violations = xds::validate_resource(kind, &Document { mesh, name, labels, spec });
+    violations.into_result().map_err(|violations| Problem::invalid(TITLE, violations))?;
     Ok(submission)
 }

@@ -1,14 +1,14 @@
 //! Deletes a resource and the resources that it owns.
 
-use identity::Action;
-use model::kinds::references::is_stored_secret;
+use identity::AccessTarget;
+use model::kinds::references::{explain_foreign_origin, is_stored_secret};
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
 
 use super::put::with_revision;
+use super::sources;
 use super::write::{self, Checked};
-use super::{rules, sources};
 use crate::meta;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -29,14 +29,14 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
         call.mesh(state)?;
     }
     let stored = state.get(key).ok_or_else(|| Problem::not_found(TITLE))?;
-    if let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings()) {
-        return Err(Problem::invalid_field(TITLE, "[\"kuma.io/origin\"]", fault));
+    if let Some(reason) = explain_foreign_origin(stored, &call.settings().site) {
+        return Err(Problem::invalid_field(TITLE, "[\"kuma.io/origin\"]", reason));
     }
     if !call.settings().unsafe_delete {
         check_unused(state, stored)?;
     }
     if key.kind == registry::MESH && has_stored_secrets(state, &key.name) {
-        call.may(Action::Write(registry::SECRET))?;
+        call.may_write(AccessTarget { kind: registry::SECRET, mesh: &key.name, name: "" })?;
     }
     sources::check_zone_egress(call, &stored.spec)?;
     Ok(Checked { txn: Txn::new().delete(key.clone()), title: TITLE, warnings: Vec::new(), existed: true })

@@ -51,7 +51,6 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
             Some(mesh.to_owned())
         }
     };
-    call.may_access(kind)?;
     let mut query = Query { kind, mesh, offset: paging::offset(&call, TITLE)?, size };
     // An offset skips items when earlier ones are deleted between two pages.
     if let Some(last) = call.query.get("after").and_then(|last| last.split_once('/')) {
@@ -66,7 +65,7 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
             next = Some(query.offset + items.len());
             break;
         }
-        let item = render(&state, &*sources::shown(&call, resource)?);
+        let item = render(&state, &*sources::redact_for_client(&call, resource)?);
         len += item.len();
         items.push(item);
     }

@@ -6,7 +6,7 @@ use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
 use model::kinds::mesh_identity;
 use model::kinds::mesh_trust::rollout::{ROTATION, TRUST_ZONES, trusts_zones};
-use model::kinds::references::{authority_secrets, has_own_authority, takes_stored_authority};
+use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
 use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
@@ -50,7 +50,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     }
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
-    named.into_result().map_err(|faults| Problem::invalid(title, faults))?;
+    named.into_result().map_err(|violations| Problem::invalid(title, violations))?;
     let spec = prepare(key, body.spec.clone(), stored.is_none()).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     let mut warnings = (key.kind.codec.warn)(&document);
@@ -68,7 +68,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     if key.kind != registry::MESH {
         return Ok(checked);
     }
-    mesh_defaults::add(call, key, body, &state, checked).await.map_err(|why| Problem::internal(title, why))
+    mesh_defaults::add(call, key, body, &state, checked).await
 }
 
 /// Warns of a policy that has no effect on its mesh.
@@ -96,25 +96,25 @@ fn check(
     stored: Option<&Resource>,
 ) -> Result<(), Problem> {
     let Submission { type_name, mesh, name, labels, .. } = body;
-    let mut faults = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
-    faults.append(labels::check_owned(labels, computed, stored.map(|stored| &stored.meta.labels)));
-    if faults.is_empty()
+    let mut violations = rules::check(&rules::Claims { type_name, mesh, name, labels }, key, call.settings());
+    violations.append(labels::check_owned(labels, computed, stored.map(|stored| &stored.meta.labels)));
+    if violations.is_empty()
         && let Some(stored) = stored
-        && let Some(fault) = rules::foreign_stored(key, &stored.meta.labels, call.settings())
+        && let Some(reason) = explain_foreign_origin(stored, &call.settings().site)
     {
-        faults.add("labels[\"kuma.io/origin\"]", fault);
+        violations.add("labels[\"kuma.io/origin\"]", reason);
     }
     if let Some(stored) = stored {
-        faults.append(mesh_identity::check_update(&stored.spec, &body.spec));
+        violations.append(mesh_identity::check_update(&stored.spec, &body.spec));
         // An older file of the Mesh would otherwise cut all calls between zones.
         if key.kind == registry::MESH && trusts_zones(stored) && !labels.contains_key(TRUST_ZONES) {
             let remedy = "must be kept: set it to enabled, or to disabled to end all calls between zones";
-            faults.add(format!("labels[{TRUST_ZONES:?}]"), remedy);
+            violations.add(format!("labels[{TRUST_ZONES:?}]"), remedy);
         }
     }
-    faults.into_result().map_err(|faults| Problem::invalid(admission::TITLE, faults))?;
-    match rules::workload_fault(key.kind, labels, call.settings()) {
-        Some(fault) => Err(Problem::bad_request(fault)),
+    violations.into_result().map_err(|violations| Problem::invalid(admission::TITLE, violations))?;
+    match rules::check_workload(key.kind, labels, call.settings()) {
+        Some(reason) => Err(Problem::bad_request(reason)),
         None => Ok(()),
     }
 }
@@ -139,7 +139,7 @@ fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Err
             inbound.health.get_or_insert_default().ready = false;
         }
     }
-    Spec::of(dataplane)
+    Spec::from_typed(dataplane)
 }
 
 /// A Dataplane that a user has written is not deleted any more when the token that registered it is revoked. A new one waits for
@@ -147,11 +147,11 @@ fn prepare(key: &Key, spec: Spec, creates: bool) -> Result<Spec, serde_json::Err
 fn status(stored: Option<&Resource>, spec: &Spec, site: &Site) -> Result<StatusChange, serde_json::Error> {
     let is_universal = matches!(site, Site::Zone { kubernetes: false, .. });
     if is_universal && stored.is_none() && spec.get().is_some_and(Dataplane::is_callable) {
-        return Spec::of(Registration { presence: Presence::Pending, ..Registration::default() })
+        return Spec::from_typed(Registration { presence: Presence::Pending, ..Registration::default() })
             .map(StatusChange::Set);
     }
     let Some(registration) = stored.and_then(Resource::status::<Registration>) else { return Ok(StatusChange::Keep) };
-    Spec::of(Registration { token_id: String::new(), agent_id: String::new(), ..registration.clone() })
+    Spec::from_typed(Registration { token_id: String::new(), agent_id: String::new(), ..registration.clone() })
         .map(StatusChange::Set)
 }
 
@@ -190,8 +190,8 @@ fn check_authority(state: &State, key: &Key, spec: &Spec, site: &Site) -> Result
 
 /// Whether a Secret that was generated for a MeshIdentity gets another value.
 fn replaces_generated(stored: &Resource, spec: &Spec) -> bool {
-    let is_of_identity = stored.meta.owner.as_ref().is_some_and(|owner| owner.kind == registry::MESH_IDENTITY);
-    stored.key.kind == registry::SECRET && is_of_identity && stored.spec != *spec
+    let is_owned_by_identity = stored.meta.owner.as_ref().is_some_and(|owner| owner.kind == registry::MESH_IDENTITY);
+    stored.key.kind == registry::SECRET && is_owned_by_identity && stored.spec != *spec
 }
 
 /// The transaction of a write.

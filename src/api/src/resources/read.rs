@@ -31,12 +31,11 @@ pub(crate) async fn overview(call: Call, kind: Kind) -> Answer {
     Ok(json::document(&document::render_overview(&base, insight_of(&state, &base).map(|insight| &insight.spec))))
 }
 
-/// The resource in the path, after the checks that all reads share.
-pub(crate) fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem> {
+/// The resource in the path.
+fn find(call: &Call, state: &State, kind: Kind) -> Result<Arc<Resource>, Problem> {
     if !call.param("mesh").is_empty() {
         call.mesh(state)?;
     }
-    call.may_access(kind)?;
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     state.get(&key).cloned().ok_or_else(|| Problem::not_found(TITLE))
 }
@@ -48,7 +47,7 @@ pub(crate) fn answer(
     title: &str,
     namespace: Option<&str>,
 ) -> Result<Response, Problem> {
-    let resource = &*sources::shown(call, resource)?;
+    let resource = &*sources::redact_for_client(call, resource)?;
     match call.query.get("format").unwrap_or_default() {
         "" | "universal" => Ok(json::document(&document::render(resource))),
         "k8s" | "kubernetes" => {

@@ -3,16 +3,15 @@
 
 use std::borrow::Cow;
 
-use identity::Action;
+use identity::{AccessTarget, Action};
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{
-    Material, authority_secrets_of, has_own_authority, has_private_key, identity_of_authority_secret, source_fields,
+    authority_secrets_of, has_own_authority, identity_of_authority_secret, redact_inline_keys, source_fields,
 };
-use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::registry::{MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
-use serde_json::Value;
 use store::State;
 
 use super::writable::is_read_only;
@@ -42,8 +41,8 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = display_name(key, labels);
-    let is_of_another = |secret: &Key| state.get(secret).is_some_and(|secret| !secret.is_owned_by(key));
-    if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_of_another) {
+    let is_owned_by_another = |secret: &Key| state.get(secret).is_some_and(|secret| !secret.is_owned_by(key));
+    if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_owned_by_another) {
         call.may(USE_STORED_AUTHORITY)?;
     }
     Ok(())
@@ -84,41 +83,16 @@ pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem>
 fn may_see_keys(call: &Call, resource: &Resource) -> bool {
     let (kind, settings) = (resource.key.kind, call.settings());
     let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
-    is_writable && call.may(Action::Write(kind)).is_ok() || call.may(Action::Resource(SECRET)).is_ok()
+    let secrets = AccessTarget { kind: SECRET, mesh: &resource.key.mesh, name: "" };
+    is_writable && call.may_write(&resource.key).is_ok() || call.may_read(secrets).is_ok()
 }
 
 /// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`].
-pub(crate) fn shown<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
-    let Some(spec) = without_keys(resource).filter(|_| !may_see_keys(call, resource)) else {
+pub(crate) fn redact_for_client<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
+    let Some(spec) = redact_inline_keys(resource).filter(|_| !may_see_keys(call, resource)) else {
         return Ok(Cow::Borrowed(resource));
     };
     let spec = (resource.key.kind.codec.decode)(spec);
     let spec = spec.map_err(|error| Problem::internal("Could not hide the keys of a resource", error))?;
     Ok(Cow::Owned(Resource { spec, ..resource.clone() }))
-}
-
-/// The spec of a resource with its inline private keys redacted; `None` if it has none.
-pub(crate) fn without_keys(resource: &Resource) -> Option<Value> {
-    let mut keys = source_fields(&resource.spec);
-    keys.retain(|field| {
-        let inline = field.source.insecure_inline.as_ref();
-        inline.is_some_and(|inline| field.takes == Material::PrivateKey || has_private_key(&inline.value))
-    });
-    // A MeshTrust that Kuma wrote may have a key after its certificate.
-    let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
-    if keys.is_empty() && !is_trust_with_key {
-        return None;
-    }
-    let mut spec: Value = serde_json::from_str(resource.spec.json()).unwrap_or_default();
-    for field in keys {
-        let source = field.path.split('.').skip(1).fold(&mut spec, |parent, name| &mut parent[name]);
-        source["insecureInline"]["value"] = REDACTED.into();
-    }
-    let bundles = spec.get_mut("caBundles").and_then(Value::as_array_mut).into_iter().flatten();
-    for pem in bundles.filter_map(|bundle| bundle.pointer_mut("/pem/value")) {
-        if pem.as_str().is_some_and(has_private_key) {
-            *pem = REDACTED.into();
-        }
-    }
-    Some(spec)
 }

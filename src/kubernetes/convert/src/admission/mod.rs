@@ -22,5 +22,5 @@ pub use pod::check_pod;
 pub use resource_object::written_policy;
 pub use review::{AdmissionRequest, Allowance, Refusal, RequestedKind, UserInfo, WriteOperation, answer, request};
 pub use secret::check_secret;
-pub use settings::{AdmissionSettings, ClusterState};
+pub use settings::{AdmissionSettings, ClusterState, ResourceValidator};
 pub use validator::{check_resource, needs_mesh, written_by_tenant};

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::labels::Site;
-use model::{Spec, Violations};
+use model::{Document, Kind, Violations};
+
+/// Checks a resource against the rules of its kind. A control plane passes `xds::validate_resource`; this crate cannot call that
+/// itself, because `kuma-injector` must not contain Envoy's definitions.
+pub type ResourceValidator = fn(Kind, &Document<'_>) -> Violations;
 
 /// Parts of Kubernetes that write on behalf of others.
 const OF_KUBERNETES: [&str; 2] = [
@@ -30,8 +34,8 @@ pub struct AdmissionSettings {
     pub skips_mesh_owner: bool,
     /// Whether a namespace is in one mesh only.
     pub one_mesh_a_namespace: bool,
-    /// Rules of specs that need to know Envoy.
-    pub rules_of_envoy: fn(&Spec) -> Violations,
+    /// The validation that the REST API and imports use too.
+    pub validate: ResourceValidator,
 }
 
 impl AdmissionSettings {

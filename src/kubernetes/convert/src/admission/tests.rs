@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::Violations;
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -21,7 +20,7 @@ fn settings(federated: bool) -> AdmissionSettings {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: true,
-        rules_of_envoy: |_| Violations::new(),
+        validate: |kind, document| (kind.codec.validate)(document),
     }
 }
 

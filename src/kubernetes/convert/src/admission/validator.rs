@@ -51,7 +51,7 @@ pub fn check_resource(
     if resource.kind == registry::MESH && request.operation == WriteOperation::Create {
         violations.append(names::check_new_mesh_name(&resource.meta.name));
     }
-    violations.append((resource.kind.codec.validate)(&document));
+    violations.append((settings.validate)(resource.kind, &document));
     if resource.kind == registry::MESH_IDENTITY
         && request.operation == WriteOperation::Update
         && settings.site.is_origin_of(&resource.labels)
@@ -59,7 +59,6 @@ pub fn check_resource(
     {
         violations.append(mesh_identity::check_update(&stored, &resource.spec));
     }
-    violations.append((settings.rules_of_envoy)(&resource.spec));
     let is_for_clients = is_for_clients(request, &resource, settings);
     if is_for_clients && !is_privileged && !settings.trusts_producers {
         violations.append(producer::validate(resource.kind, &resource.spec, &request.namespace));

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use model::document::Submission;
-use model::kinds::mesh_proxy_patch::MeshProxyPatch;
 use model::registry::{self, CONFIG, DATAPLANE, MESH_INSIGHT};
 use model::{DecodeError, Document, Key, Kind, Meta, Resource, Timestamp, Violations, input};
 use serde_json::{Value, json};
@@ -40,23 +39,23 @@ impl KumaData {
             return;
         }
         let key = Key::new(kind, mesh, name);
-        let mut faults = if kind.read_only { Violations::new() } else { input::unknown_fields(kind, &document) };
+        let mut violations = if kind.read_only { Violations::new() } else { input::unknown_fields(kind, &document) };
         // Proxies may still register such Dataplanes. In a policy, an ignored field could open access.
         if kind == DATAPLANE {
-            for fault in std::mem::take(&mut faults.0) {
-                self.report.difference(&key, format!("{}: {}", fault.field, fault.message));
+            for violation in std::mem::take(&mut violations.0) {
+                self.report.difference(&key, format!("{}: {}", violation.field, violation.message));
             }
         }
         match decode(&key, document) {
             Ok(resource) => {
-                faults.append(validate(&resource));
+                violations.append(validate(&resource));
                 self.resources.insert(key.clone(), resource);
             }
-            Err(DecodeError::Invalid(found)) => faults.append(found),
+            Err(DecodeError::Invalid(found)) => violations.append(found),
             Err(DecodeError::Malformed(why)) => self.report.error(&key, format!("{why}. {REMEDY}")),
         }
-        for fault in faults.0 {
-            self.report.error(&key, format!("{}: {}. {REMEDY}", fault.field, fault.message));
+        for violation in violations.0 {
+            self.report.error(&key, format!("{}: {}. {REMEDY}", violation.field, violation.message));
         }
     }
 
@@ -105,8 +104,5 @@ fn decode(key: &Key, mut document: Value) -> Result<Resource, DecodeError> {
 }
 
 fn validate(Resource { key, meta, spec, .. }: &Resource) -> Violations {
-    let mut faults =
-        (key.kind.codec.validate)(&Document { mesh: &key.mesh, name: &key.name, labels: &meta.labels, spec });
-    faults.append(spec.get::<MeshProxyPatch>().map(xds::policies::mesh_proxy_patch::faults).unwrap_or_default());
-    faults
+    xds::validate_resource(key.kind, &Document { mesh: &key.mesh, name: &key.name, labels: &meta.labels, spec })
 }

@@ -4,11 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
-use model::kinds::mesh_proxy_patch::MeshProxyPatch;
-use model::{Spec, Violations};
 use store::Store;
 use webhooks::{ControlPlaneWebhooks, ReviewObserver};
-use xds::policies::mesh_proxy_patch;
 
 use crate::settings::Settings;
 
@@ -27,16 +24,11 @@ pub(super) async fn bind(
         api,
         &settings.tree,
         settings.site(),
-        rules_of_envoy,
+        xds::validate_resource,
         &settings.work_dir,
         quotas,
         Some(observer),
     )
     .await;
     bound.context("could not start the admission webhooks (runtime.kubernetes.admissionServer)")
-}
-
-/// What only Envoy's own definitions can tell of a spec.
-pub(super) fn rules_of_envoy(spec: &Spec) -> Violations {
-    spec.get::<MeshProxyPatch>().map(mesh_proxy_patch::faults).unwrap_or_default()
 }

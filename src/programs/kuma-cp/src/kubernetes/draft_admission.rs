@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use store::State;
 use webhooks::WebhookSettings;
 
-use super::admission::rules_of_envoy;
 use crate::settings::Settings;
 
 /// Decides as the webhooks do for a user without special rights.
@@ -25,7 +24,7 @@ pub(crate) struct DraftAdmission {
 
 impl DraftAdmission {
     pub(crate) fn new(settings: &Settings) -> anyhow::Result<Self> {
-        let settings = WebhookSettings::read(&settings.tree, settings.site(), rules_of_envoy)?.admission;
+        let settings = WebhookSettings::read(&settings.tree, settings.site(), xds::validate_resource)?.admission;
         Ok(Self { conversion: ObjectConversion::new(&settings.system_namespace), settings })
     }
 

@@ -5,58 +5,70 @@ use model::kinds::mesh_proxy_patch::{JsonPatch, MeshProxyPatch, ModOperation, Mo
 use prost::{Message, Name};
 
 use super::budget::{Budget, USUAL_RESOURCES};
-use super::patch::{pointer_fault, read_json};
+use super::error::PatchError;
+use super::patch::{find_invalid_pointer, parse_message};
 use crate::constraints;
 use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::{Filter, Listener};
 use crate::envoy::route::VirtualHost;
-use crate::json::from_json;
 use crate::resource_set::Origin;
 
 /// Messages that Envoy would reject. A change of an existing message may be only a part of one, so only its syntax is
 /// checked.
-pub fn faults(spec: &MeshProxyPatch) -> Violations {
-    let mut faults = Violations::new();
+pub(crate) fn validate(spec: &MeshProxyPatch) -> Violations {
+    let mut violations = Violations::new();
     if spec.is_too_long() {
         // The rules of the kind say so.
-        return faults;
+        return violations;
     }
     let budget = Budget::for_resources(USUAL_RESOURCES);
     for (i, modification) in spec.default.append_modifications.iter().flatten().enumerate() {
-        faults.nest(&format!("spec.default.appendModifications[{i}]"), unknown_origins(modification));
-        let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, fault: Option<String>| {
+        violations.nest(&format!("spec.default.appendModifications[{i}]"), unknown_origins(modification));
+        let mut check = |name: &str, patches: &Option<Vec<JsonPatch>>, value: Result<(), PatchError>| {
             let path = format!("spec.default.appendModifications[{i}].{name}");
-            if let Some(fault) = fault {
-                faults.add(format!("{path}.value"), format!("native Envoy resource is not valid: {fault}"));
+            if let Err(error) = value {
+                violations.add(format!("{path}.value"), format!("native Envoy resource is not valid: {error}"));
             }
             for (n, patch) in patches.iter().flatten().enumerate() {
-                if let Some((field, why)) = pointer_fault(patch) {
-                    faults.add(format!("{path}.jsonPatches[{n}].{field}"), why);
+                if let Some((field, why)) = find_invalid_pointer(patch) {
+                    violations.add(format!("{path}.jsonPatches[{n}].{field}"), why.to_string());
                 }
             }
         };
         if let Some(one) = &modification.cluster {
-            check("cluster", &one.json_patches, fault::<Cluster>(&one.operation, one.value.as_deref(), &budget));
+            check("cluster", &one.json_patches, check_value::<Cluster>(&one.operation, one.value.as_deref(), &budget));
         }
         if let Some(one) = &modification.listener {
-            check("listener", &one.json_patches, fault::<Listener>(&one.operation, one.value.as_deref(), &budget));
+            check(
+                "listener",
+                &one.json_patches,
+                check_value::<Listener>(&one.operation, one.value.as_deref(), &budget),
+            );
         }
         if let Some(one) = &modification.network_filter {
-            check("networkFilter", &one.json_patches, fault::<Filter>(&one.operation, one.value.as_deref(), &budget));
+            check(
+                "networkFilter",
+                &one.json_patches,
+                check_value::<Filter>(&one.operation, one.value.as_deref(), &budget),
+            );
         }
         if let Some(one) = &modification.http_filter {
-            check("httpFilter", &one.json_patches, fault::<HttpFilter>(&one.operation, one.value.as_deref(), &budget));
+            check(
+                "httpFilter",
+                &one.json_patches,
+                check_value::<HttpFilter>(&one.operation, one.value.as_deref(), &budget),
+            );
         }
         if let Some(one) = &modification.virtual_host {
             check(
                 "virtualHost",
                 &one.json_patches,
-                fault::<VirtualHost>(&one.operation, one.value.as_deref(), &budget),
+                check_value::<VirtualHost>(&one.operation, one.value.as_deref(), &budget),
             );
         }
     }
-    faults
+    violations
 }
 
 fn unknown_origins(modification: &Modification) -> Violations {
@@ -78,19 +90,17 @@ fn unknown_origins(modification: &Modification) -> Violations {
     violations
 }
 
-fn fault<T: Message + Name + Default>(
+fn check_value<T: Message + Name + Default>(
     operation: &ModOperation,
     value: Option<&str>,
     budget: &Budget,
-) -> Option<String> {
-    // The two bytes `{}` can become a message of two kilobytes.
-    let json = read_json(Some(value?)).and_then(|json| budget.add("", &json).map(|()| json));
-    let message = json.and_then(|json| from_json::<T>(&json).map_err(|error| error.to_string()));
-    match message {
-        Ok(_) if *operation == ModOperation::Patch => None,
-        Ok(message) => constraints::check(&message).err().map(|broken| broken.to_string()),
-        Err(why) => Some(why),
+) -> Result<(), PatchError> {
+    let Some(yaml) = value else { return Ok(()) };
+    let message: T = parse_message(yaml, budget)?;
+    if *operation != ModOperation::Patch {
+        constraints::check(&message)?;
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -101,7 +111,7 @@ mod tests {
 
     fn faults_of(modification: Value) -> String {
         let spec = json!({"default": {"appendModifications": [modification]}});
-        faults(&serde_json::from_value(spec).expect("a spec")).to_string()
+        validate(&serde_json::from_value(spec).expect("a spec")).to_string()
     }
 
     #[test]
@@ -148,7 +158,7 @@ mod tests {
             (codec.validate)(&model::Document { mesh: "m", name: "p", labels: &model::Labels::new(), spec: &spec });
         let expected = "spec.default.appendModifications: all values together must not be longer than 1048576 bytes";
         assert_eq!(found.to_string(), expected);
-        assert!(faults(spec.get().expect("a patch")).is_empty());
+        assert!(validate(spec.get().expect("a patch")).is_empty());
     }
 
     #[test]
