@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kubernetes_client::{ApiError, KubernetesApi};
+use kubernetes_convert::admission::ResourceValidator;
 use model::labels::Site;
-use model::{Spec, Violations};
 use server::tls_files::TlsFiles;
 use settings::{SettingsError, SettingsTree};
 use store::{QuotaTracker, Store};
@@ -44,7 +44,7 @@ pub struct ControlPlaneWebhooks {
 
 impl ControlPlaneWebhooks {
     /// Binds the port of `runtime.kubernetes.admissionServer`. Without `certDir` the control plane makes the certificate,
-    /// and keeps it in a Secret and in files below `work_dir`. `rules_of_envoy` checks specs that Envoy must understand.
+    /// and keeps it in a Secret and in files below `work_dir`.
     ///
     /// # Errors
     /// [`WebhookStartError`]. It waits for an API server that is unavailable.
@@ -52,12 +52,12 @@ impl ControlPlaneWebhooks {
         api: &KubernetesApi,
         tree: &SettingsTree,
         site: Site,
-        rules_of_envoy: fn(&Spec) -> Violations,
+        validate: ResourceValidator,
         work_dir: &Path,
         quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
         observer: Option<Arc<dyn ReviewObserver>>,
     ) -> Result<Self, WebhookStartError> {
-        let mut settings = WebhookSettings::read(tree, site, rules_of_envoy)?;
+        let mut settings = WebhookSettings::read(tree, site, validate)?;
         let address = server_address(tree)?;
         settings.read_cluster_version(api).await?;
         let (certificate, keeper) = match tree.text("runtime.kubernetes.admissionServer.certDir") {
@@ -91,7 +91,7 @@ impl ControlPlaneWebhooks {
 
     /// Serves, and keeps the certificate valid, until `stop`.
     pub async fn run(self, stop: CancellationToken) {
-        let keeper = self.keeper.map(|keeper| tokio::spawn(keeper.run(stop.clone())));
+        let keeper = self.keeper.map(|it| tokio::spawn(background::named("webhook certificate", it.run(stop.clone()))));
         self.server.run(stop).await;
         if let Some(keeper) = keeper
             && let Err(error) = keeper.await

@@ -1,5 +1,6 @@
 //! Reviews of the API server over HTTP.
 
+use std::error::Error as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,9 +11,11 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use kubernetes_convert::admission::{self, AdmissionRequest, Refusal};
+use kubernetes_convert::objects::BadObject;
 use serde_json::Value;
 use server::http::{Json, ReadBodyError, count_response, pool_error_response};
 use server::limits::{BlockingPool, Client, LogLimit, PoolError, RequestQueue, short_reason};
+use tracing::Instrument;
 
 use crate::body::{self, BodyError};
 use crate::webhook::{Webhook, Webhooks};
@@ -53,7 +56,7 @@ async fn receive(webhooks: Arc<Webhooks>, queues: Queues, webhook: Webhook, requ
     let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
     let (body, parsed_len) = match body::read(&client, request.into_body()).await {
         Ok(read) => read,
-        Err(error) => return refuse(webhook, status_of(&error), error.to_string()),
+        Err(error) => return refuse(webhook, to_status(&error), error.to_string()),
     };
     let (queue, key) =
         (if parsed_len <= SMALL_BYTES_MAX { queues.small } else { queues.large }, client.address().to_string());
@@ -66,7 +69,7 @@ async fn receive(webhooks: Arc<Webhooks>, queues: Queues, webhook: Webhook, requ
         let _permit = permit;
         match parse(&body) {
             Ok(request) => answer(&webhooks, webhook, sender, &request).await,
-            Err(reason) => refuse(webhook, StatusCode::BAD_REQUEST, reason),
+            Err(error) => refuse(webhook, StatusCode::BAD_REQUEST, error.to_string()),
         }
     };
     // It continues if the client disconnects, because the API server still processes its reads.
@@ -87,7 +90,10 @@ fn refuse(webhook: Webhook, status: StatusCode, reason: String) -> Response {
 
 async fn answer(webhooks: &Webhooks, webhook: Webhook, sender: IpAddr, request: &AdmissionRequest) -> Response {
     let started = Instant::now();
-    let outcome = tokio::time::timeout(TIMEOUT, webhooks.review(webhook, request)).await.unwrap_or_else(|_| {
+    let (kind, namespace, name) = (&request.kind.kind, &request.namespace, &request.name);
+    let span = tracing::info_span!("admission", path = webhook.path(), kind, namespace, name);
+    let review = webhooks.review(webhook, request).instrument(span);
+    let outcome = tokio::time::timeout(TIMEOUT, review).await.unwrap_or_else(|_| {
         let message = format!("the API server did not answer the control plane within {TIMEOUT:?}");
         Err(Refusal::Failed { code: 504, message })
     });
@@ -118,7 +124,7 @@ fn log(webhook: Webhook, request: &AdmissionRequest, refusal: &Refusal) {
     }
 }
 
-fn status_of(error: &BodyError) -> StatusCode {
+fn to_status(error: &BodyError) -> StatusCode {
     match error {
         BodyError::Read(ReadBodyError::TooLong(_)) | BodyError::TooManyValues => StatusCode::PAYLOAD_TOO_LARGE,
         BodyError::Read(ReadBodyError::Broken(_)) => StatusCode::BAD_REQUEST,
@@ -126,24 +132,37 @@ fn status_of(error: &BodyError) -> StatusCode {
     }
 }
 
-fn parse(body: &[u8]) -> Result<AdmissionRequest, String> {
-    let review: Value = serde_json::from_slice(body).map_err(|error| format!("the review is no JSON: {error}"))?;
+/// Why a body is not an admission review.
+#[derive(Debug, thiserror::Error)]
+enum ReviewError {
+    #[error("the review is no JSON: {0}")]
+    NotJson(#[from] serde_json::Error),
+    /// Both are JSON texts.
+    #[error("expected an AdmissionReview of admission.k8s.io/v1, got {kind} of {version}")]
+    WrongKind { kind: String, version: String },
+    #[error("request: expected an object")]
+    NoRequest,
+    #[error("request.{0}: expected an object, also as its metadata")]
+    NotAnObject(&'static str),
+    #[error("request: {}", .0.source().map(ToString::to_string).unwrap_or_default())]
+    BadRequest(BadObject),
+}
+
+fn parse(body: &[u8]) -> Result<AdmissionRequest, ReviewError> {
+    let review: Value = serde_json::from_slice(body)?;
     let (version, kind) = (&review["apiVersion"], &review["kind"]);
     if version != "admission.k8s.io/v1" || kind != "AdmissionReview" {
-        return Err(format!("expected an AdmissionReview of admission.k8s.io/v1, got {kind} of {version}"));
+        return Err(ReviewError::WrongKind { kind: kind.to_string(), version: version.to_string() });
     }
     if !review["request"].is_object() {
-        return Err("request: expected an object".to_owned());
+        return Err(ReviewError::NoRequest);
     }
     // The parser takes a list for the fields of an object, and its readers would not agree on what it means.
     for field in ["object", "oldObject"] {
         let object = &review["request"][field];
         if [object, &object["metadata"]].iter().any(|part| part.is_array()) {
-            return Err(format!("request.{field}: expected an object, also as its metadata"));
+            return Err(ReviewError::NotAnObject(field));
         }
     }
-    admission::request(&review).map_err(|error| {
-        let reason = std::error::Error::source(&error).map(ToString::to_string).unwrap_or_default();
-        format!("request: {reason}")
-    })
+    admission::request(&review).map_err(ReviewError::BadRequest)
 }

@@ -1,14 +1,18 @@
 //! Sidecars for new Pods.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use kubernetes_convert::admission::{AdmissionRequest, Allowance, Refusal, difference};
 use kubernetes_convert::annotations::{Annotations, CONTAINER_PATCHES, FIELD_WARNINGS, mesh_of};
 use kubernetes_convert::injector::{
-    ContainerPatchSpec, Injection, InjectionError, InjectionFacts, ProxyDefaults, ResourceConstraints, inject,
+    ContainerPatchSpec, Injection, InjectionError, InjectionFacts, ProxyDefaults, ResourceConstraints,
+    find_skip_reason, inject,
 };
-use kubernetes_convert::objects::{PodView, ServiceView, read};
+use kubernetes_convert::objects::{BadObject, PodView, ServiceView, read};
 use model::kinds::references::without_private_keys;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use crate::cluster::{ClusterReadError, types};
 use crate::facts::{metadata, namespace_labels};
@@ -17,10 +21,9 @@ use crate::webhook::{Webhooks, unreadable};
 /// Maximum number of ContainerPatches of a Pod. Each is a request to the API server, and everybody can send a review.
 const PATCHES_MAX: usize = 32;
 
-/// What the injector knows of the cluster.
+/// The objects without which no sidecar is injected.
 #[derive(Default)]
-struct Surroundings {
-    namespace_labels: BTreeMap<String, String>,
+struct RequiredObjects {
     meshes: BTreeSet<String>,
     services: Vec<ServiceView>,
     container_patches: BTreeMap<String, ContainerPatchSpec>,
@@ -38,28 +41,12 @@ impl Webhooks {
                 format!("annotation {CONTAINER_PATCHES:?} names {patches} patches, the most are {PATCHES_MAX}");
             return Err(Refusal::Denied(message));
         }
-        let (around, constraints, control_plane_ip) = tokio::join!(
-            self.surroundings(request),
-            self.read_constraints(&request.namespace),
-            self.find_control_plane_ip(request)
-        );
-        let around = around.map_err(|error| {
-            count("failed", "api_server");
-            unreadable(error)
-        })?;
-        let facts = InjectionFacts {
-            namespace_labels: &around.namespace_labels,
-            meshes: &around.meshes,
-            services: &around.services,
-            container_patches: &around.container_patches,
-            transparent_proxy: around.transparent_proxy.as_deref(),
-            constraints: &constraints,
-            control_plane_ip: control_plane_ip.as_deref(),
-            // The API server generates a random UUID for each call of a webhook.
-            hook_token: &request.uid,
+        let labels = namespace_labels(self.cluster.as_ref(), &request.namespace).await.map_err(refuse_unreadable)?;
+        let injection = match find_skip_reason(&request.object, &labels, &self.settings.injector).transpose() {
+            Some(skipped) => skipped.map(Injection::Skipped),
+            None => self.add_sidecar(request, &labels).await?,
         };
-        let proxies = ProxyDefaults { ca_cert: self.authority().await?, ..self.settings.proxies.clone() };
-        match inject(&request.object, &facts, &self.settings.injector, &proxies) {
+        match injection {
             Ok(Injection::Injected(pod)) => {
                 count("success", "");
                 let mut warnings = kubernetes_convert::ignored_annotations::warnings(&metadata(&request.object));
@@ -79,16 +66,44 @@ impl Webhooks {
         }
     }
 
-    /// The certificate authority by which sidecars know the control plane.
-    async fn authority(&self) -> Result<String, Refusal> {
+    /// Reads what the injector needs from the cluster, and runs it. The outer error means that something could not be read.
+    async fn add_sidecar(
+        &self,
+        request: &AdmissionRequest,
+        namespace_labels: &BTreeMap<String, String>,
+    ) -> Result<Result<Injection, InjectionError>, Refusal> {
+        let (objects, constraints, control_plane_ip) = tokio::join!(
+            self.read_objects(request, namespace_labels),
+            self.read_constraints(&request.namespace),
+            self.find_control_plane_ip(request)
+        );
+        let objects = objects.map_err(refuse_unreadable)?;
+        let facts = InjectionFacts {
+            namespace_labels,
+            meshes: &objects.meshes,
+            services: &objects.services,
+            container_patches: &objects.container_patches,
+            transparent_proxy: objects.transparent_proxy.as_deref(),
+            constraints: &constraints,
+            control_plane_ip: control_plane_ip.as_deref(),
+            // The API server generates a random UUID for each call of a webhook.
+            hook_token: &request.uid,
+        };
+        let proxies = ProxyDefaults { ca_cert: self.read_ca().await?, ..self.settings.proxies.clone() };
+        Ok(inject(&request.object, &facts, &self.settings.injector, &proxies))
+    }
+
+    /// The CA with which sidecars verify the control plane.
+    async fn read_ca(&self) -> Result<String, Refusal> {
         let Some(file) = &self.settings.ca_file else { return Ok(String::new()) };
-        // Everybody who can send a review sees it.
-        let text = tokio::fs::read_to_string(file).await.map_err(|error| error.to_string());
-        text.and_then(|text| without_private_keys(&text).ok_or("it has no certificate".to_owned())).map_err(|error| {
+        let refuse = |cause: &dyn Display| {
             count("failed", "config_error");
-            let message = format!("could not read the certificate authority {}: {error}", file.display());
+            let message = format!("could not read the certificate authority {}: {cause}", file.display());
             Refusal::Failed { code: 500, message }
-        })
+        };
+        let text = tokio::fs::read_to_string(file).await.map_err(|error| refuse(&error))?;
+        // Everybody who can send a review sees it.
+        without_private_keys(&text).ok_or_else(|| refuse(&"it has no certificate"))
     }
 
     /// Most Pods do not need them, so an error refuses none. Kubernetes refuses those that break a rule.
@@ -99,7 +114,7 @@ impl Webhooks {
         }
         let list = async |of| self.cluster.list(of, namespace).await.inspect_err(log_unread).unwrap_or_default();
         let (quotas, limit_ranges) = tokio::join!(list(types::RESOURCE_QUOTAS), list(types::LIMIT_RANGES));
-        ResourceConstraints::new(&quotas, &limit_ranges)
+        ResourceConstraints::new(&read_all(&quotas), &read_all(&limit_ranges))
     }
 
     /// The cluster IP of the control plane, if the Pod cannot look it up. The injector warns if it is missing.
@@ -110,27 +125,28 @@ impl Webhooks {
         read::<ServiceView>(&service).ok()?.spec.addresses().next().map(str::to_owned)
     }
 
-    async fn surroundings(&self, request: &AdmissionRequest) -> Result<Surroundings, ClusterReadError> {
+    async fn read_objects(
+        &self,
+        request: &AdmissionRequest,
+        namespace_labels: &BTreeMap<String, String>,
+    ) -> Result<RequiredObjects, ClusterReadError> {
         let (cluster, system) = (self.cluster.as_ref(), self.settings.admission.system_namespace.as_str());
         let pod = metadata(&request.object);
-        let mut around = Surroundings {
-            namespace_labels: namespace_labels(cluster, &request.namespace).await?,
-            ..Surroundings::default()
-        };
-        let mesh = mesh_of(&pod.labels, &around.namespace_labels);
+        let mut objects = RequiredObjects::default();
+        let mesh = mesh_of(&pod.labels, namespace_labels);
         let config_map = self.settings.transparent_proxy_config_map.as_str();
         let (found, config_map) = tokio::try_join!(
             cluster.get(types::MESHES, "", mesh),
             cluster.get(types::CONFIG_MAPS, system, config_map),
         )?;
         if found.is_some() {
-            around.meshes.insert(mesh.to_owned());
+            objects.meshes.insert(mesh.to_owned());
         } else if request.namespace == system {
             // Services tell whether it is a zone proxy, which may come before its mesh.
             let services = cluster.list(types::SERVICES, &request.namespace).await?;
-            around.services = services.iter().filter_map(|service| read(service).ok()).collect();
+            objects.services = read_all(&services);
         }
-        around.transparent_proxy = config_map.and_then(|map| map["data"]["config.yaml"].as_str().map(str::to_owned));
+        objects.transparent_proxy = config_map.and_then(|map| map["data"]["config.yaml"].as_str().map(str::to_owned));
         let wanted = Annotations(&pod.annotations).list(CONTAINER_PATCHES);
         let mut lacks_one = false;
         for name in self.settings.injector.container_patches.iter().chain(&wanted).collect::<BTreeSet<_>>() {
@@ -142,9 +158,9 @@ impl Webhooks {
                 cluster.get(types::CONTAINER_PATCHES, system, name).await?.and_then(|patch| read(&patch["spec"]).ok())
             };
             lacks_one |= spec.is_none() && wanted.contains(name);
-            around.container_patches.extend(spec.map(|spec| (name.clone(), spec)));
+            objects.container_patches.extend(spec.map(|spec| (name.clone(), spec)));
         }
-        Ok(around)
+        Ok(objects)
     }
 }
 
@@ -152,6 +168,17 @@ impl Webhooks {
 fn name(request: &AdmissionRequest) -> &str {
     let generated = request.object["metadata"]["generateName"].as_str().unwrap_or_default();
     if request.name.is_empty() { generated } else { &request.name }
+}
+
+/// Leaves out an object that does not have the expected shape.
+fn read_all<T: DeserializeOwned>(objects: &[Value]) -> Vec<T> {
+    let log = |error: &BadObject| tracing::warn!(%error, "injecting without an object that cannot be read");
+    objects.iter().filter_map(|object| read(object).inspect_err(log).ok()).collect()
+}
+
+fn refuse_unreadable(error: ClusterReadError) -> Refusal {
+    count("failed", "api_server");
+    unreadable(error)
 }
 
 fn log_unread(error: &ClusterReadError) {

@@ -103,7 +103,7 @@ impl WebhookServer {
     /// Serves until `stop`, then finishes open requests.
     pub async fn run(self, stop: CancellationToken) {
         if let Some(certificate) = self.certificate {
-            tokio::spawn(certificate.keep_fresh(stop.clone()));
+            tokio::spawn(background::named("certificate reload", certificate.keep_fresh(stop.clone())));
         }
         self.server.run(self.router, stop).await;
     }

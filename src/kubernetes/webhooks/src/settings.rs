@@ -4,25 +4,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kubernetes_client::{ApiError, KubernetesApi};
-use kubernetes_convert::admission::AdmissionSettings;
+use kubernetes_convert::admission::{AdmissionSettings, ResourceValidator};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults, has_native_sidecars};
 use model::labels::Site;
-use model::{Spec, Violations};
 use serde::Deserialize as _;
 use settings::{SettingsError, SettingsTree};
 
 use crate::webhook::WebhookSettings;
 
 impl WebhookSettings {
-    /// Reads `runtime.kubernetes`, and what else the webhooks need. `rules_of_envoy` checks specs that Envoy must understand.
+    /// Reads `runtime.kubernetes`, and what else the webhooks need.
     ///
     /// # Errors
     /// [`SettingsError`] for a value that the injector cannot use.
-    pub fn read(
-        tree: &SettingsTree,
-        site: Site,
-        rules_of_envoy: fn(&Spec) -> Violations,
-    ) -> Result<Self, SettingsError> {
+    pub fn read(tree: &SettingsTree, site: Site, validate: ResourceValidator) -> Result<Self, SettingsError> {
         const INJECTOR: &str = "runtime.kubernetes.injector";
         let injector = InjectorSettings::deserialize(tree.get(INJECTOR))
             .map_err(|error| SettingsError::Invalid(format!("{INJECTOR}: {error}")))?;
@@ -47,7 +42,7 @@ impl WebhookSettings {
                 trusts_producers: tree.flag("policies.trustProducers"),
                 skips_mesh_owner: tree.flag(&of_kubernetes("skipMeshOwnerReference")),
                 one_mesh_a_namespace: tree.flag(&of_kubernetes("disallowMultipleMeshesPerNamespace")),
-                rules_of_envoy,
+                validate,
             },
             injector,
             proxies,
@@ -74,7 +69,8 @@ mod tests {
     #[test]
     fn the_defaults_are_those_of_the_injector() {
         let site = Site::Zone { name: "default".to_owned(), federated: false, kubernetes: true };
-        let read = |tree: SettingsTree| WebhookSettings::read(&tree, site, |_| Violations::new());
+        let read =
+            |tree: SettingsTree| WebhookSettings::read(&tree, site, |kind, document| (kind.codec.validate)(document));
         let (settings, _) = settings::load(None, &|_| None, read).unwrap();
         let mut expected = InjectorSettings::default();
         // Kubernetes allows only 1 for these probes, so it is no setting.

@@ -66,8 +66,7 @@ pub fn inject(
     settings: &InjectorSettings,
     defaults: &ProxyDefaults,
 ) -> Result<Injection, InjectionError> {
-    [pod, &pod["metadata"], &pod["spec"]].into_iter().try_for_each(check_object)?;
-    let view: PodView = read(pod)?;
+    let view = read_pod(pod)?;
     if let Some(reason) = decision::skip(&view, facts.namespace_labels, settings)? {
         return Ok(Injection::Skipped(reason));
     }
@@ -78,6 +77,23 @@ pub fn inject(
     copies::remove_sidecar(&mut pod, settings);
     let view = read(&pod)?;
     add_sidecar(pod, &view, facts, settings, defaults).map(Injection::Injected)
+}
+
+/// Why a Pod gets no sidecar; `None` if it gets one. Only then does [`inject`] need the other facts about the cluster.
+///
+/// # Errors
+/// Why the Pod is refused.
+pub fn find_skip_reason(
+    pod: &Value,
+    namespace_labels: &BTreeMap<String, String>,
+    settings: &InjectorSettings,
+) -> Result<Option<SkipReason>, InjectionError> {
+    decision::skip(&read_pod(pod)?, namespace_labels, settings)
+}
+
+fn read_pod(pod: &Value) -> Result<PodView, InjectionError> {
+    [pod, &pod["metadata"], &pod["spec"]].into_iter().try_for_each(check_object)?;
+    Ok(read(pod)?)
 }
 
 fn add_sidecar(

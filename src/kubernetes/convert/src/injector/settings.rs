@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use model::kinds::duration::GoDuration;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 use serde_json::Value;
+
+use crate::objects::Quantity;
 
 /// `runtime.kubernetes.injector`.
 #[derive(Clone, Debug, Deserialize)]
@@ -169,32 +171,6 @@ pub struct ResourceAmounts {
     pub cpu: Quantity,
     /// Memory.
     pub memory: Quantity,
-}
-
-/// An amount as Kubernetes writes it, such as `500m` or `64Mi`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Quantity(pub String);
-
-impl Quantity {
-    /// Thousandths of its unit: of processors, or of bytes. `None` if it is no amount.
-    pub fn millis(&self) -> Option<u64> {
-        let number = self.0.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let suffix = &self.0[number.len()..];
-        let (prefix, base) = suffix.strip_suffix('i').map_or((suffix, 1000_f64), |prefix| (prefix, 1024.0));
-        let exponents = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"].into_iter().zip(-3..);
-        let (_, exponent) = exponents.chain([("K", 1)]).find(|(name, _)| *name == prefix)?;
-        let millis = number.parse::<f64>().ok()? * base.powi(exponent) * 1000.0;
-        (millis >= 0.0).then(|| millis.round() as u64)
-    }
-}
-
-impl<'de> Deserialize<'de> for Quantity {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(Self(match Value::deserialize(deserializer)? {
-            Value::String(text) => text,
-            other => other.to_string(),
-        }))
-    }
 }
 
 /// The container that redirects traffic.

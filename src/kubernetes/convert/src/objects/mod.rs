@@ -5,6 +5,7 @@ mod cluster;
 mod metadata;
 mod pod;
 mod pod_status;
+mod resource_limits;
 mod service;
 
 pub use caller::{CalledPort, CallerKind, CallerView};
@@ -20,5 +21,8 @@ pub use pod::{
 };
 pub use pod_status::{
     ContainerEnd, ContainerRun, ContainerState, ContainerStatus, ContainerWait, PodAddress, PodCondition, PodStatus,
+};
+pub use resource_limits::{
+    LimitRangeItem, LimitRangeSpec, LimitRangeView, Quantities, Quantity, ResourceQuotaSpec, ResourceQuotaView,
 };
 pub use service::{LoadBalancerIngress, LoadBalancerStatus, ServicePortView, ServiceSpec, ServiceStatus, ServiceView};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::select_all;
 use identity::X509Error;
 use identity::x509::RenewableCertificate;
-use kubernetes_client::{ApiError, Backoff, Collection, KubernetesApi, Watched, Watcher};
+use kubernetes_client::{API_BACKOFF, ApiError, Collection, KubernetesApi, Watched, Watcher};
 use model::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -97,16 +97,16 @@ impl CertificateKeeper {
         for name in &self.settings.webhooks {
             watchers.extend(CONFIGURATIONS.map(|of| watch(of, "", name)));
         }
-        let mut backoff = Backoff::default();
+        let mut backoff = API_BACKOFF;
         while let Some(reconciled) = stop.run_until_cancelled(self.reconcile()).await {
             let pause = match reconciled {
                 Ok(()) => {
-                    backoff.succeeded();
+                    backoff.reset();
                     AGE_CHECK_INTERVAL
                 }
                 Err(error) => {
                     tracing::warn!(%error, "could not keep the certificate of the control plane, will retry");
-                    backoff.failed(None)
+                    backoff.next_pause()
                 }
             };
             tokio::select! {

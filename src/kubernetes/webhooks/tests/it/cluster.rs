@@ -1,5 +1,7 @@
 //! A cluster that is a list of objects.
 
+use std::sync::{Arc, Mutex};
+
 use async_trait::async_trait;
 use serde_json::{Value, json};
 use webhooks::{ClusterReadError, ClusterReader, ObjectType, types};
@@ -11,6 +13,8 @@ pub(crate) struct Objects {
     objects: Vec<(ObjectType, Value)>,
     /// A type that the API server does not give.
     forbidden: Option<ObjectType>,
+    /// The types of all requests so far.
+    pub(crate) requested: Arc<Mutex<Vec<ObjectType>>>,
 }
 
 impl Objects {
@@ -41,7 +45,7 @@ impl Objects {
                 "spec": {"subscriptions": [{"id": "1", "connectTime": "2026-01-02T03:04:05Z"}]}}),
             ),
         ];
-        Self { objects, forbidden: None }
+        Self { objects, forbidden: None, requested: Arc::default() }
     }
 
     pub(crate) fn without(mut self, forbidden: ObjectType) -> Self {
@@ -50,6 +54,7 @@ impl Objects {
     }
 
     fn find(&self, of: ObjectType, namespace: &str) -> Result<Vec<&Value>, ClusterReadError> {
+        self.requested.lock().unwrap().push(of);
         if self.forbidden == Some(of) {
             return Err(ClusterReadError { of, source: "forbidden: may not read it".into() });
         }

@@ -137,6 +137,17 @@ async fn quotas_are_followed_if_they_can_be_read() {
 }
 
 #[tokio::test]
+async fn only_the_namespace_is_read_for_a_pod_without_a_sidecar() {
+    let objects = Objects::installed();
+    let requested = Arc::clone(&objects.requested);
+    let serving = Serving::start(objects).await;
+    let response = serving.review(Webhook::Injector.path(), &review("CREATE", "bank", pod(&json!({})))).await;
+    assert_eq!((&response["allowed"], &response["patch"]), (&json!(true), &Value::Null));
+    assert_eq!(*requested.lock().unwrap(), [types::NAMESPACES]);
+    serving.stop().await;
+}
+
+#[tokio::test]
 async fn long_lists_in_annotations_are_not_read() {
     let serving = Serving::start(Objects::installed()).await;
     for (key, item, is_allowed) in [

@@ -8,8 +8,8 @@ use identity::client_tls::{Trust, client_config};
 use identity::x509::{GeneratedServer, KeyAlgorithm, generate_server};
 use kubernetes_convert::admission::AdmissionSettings;
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
+use model::Timestamp;
 use model::labels::Site;
-use model::{Timestamp, Violations};
 use serde_json::{Value, json};
 use server::tls_files::TlsFiles;
 use tokio::task::JoinHandle;
@@ -37,7 +37,7 @@ pub(crate) fn settings() -> WebhookSettings {
             allows_user_addresses: false,
             skips_mesh_owner: false,
             one_mesh_a_namespace: true,
-            rules_of_envoy: |_| Violations::new(),
+            validate: |kind, document| (kind.codec.validate)(document),
         },
         injector: InjectorSettings::default(),
         proxies: ProxyDefaults {

@@ -3,8 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::super::settings::Quantity;
-use crate::objects::PodView;
+use crate::objects::{LimitRangeItem, LimitRangeView, PodView, Quantities, Quantity, ResourceQuotaView};
 
 /// The highest CPU limit that a sidecar gets only because it must have one, in thousandths. It counts towards the quota.
 const DERIVED_CPU_LIMIT_MAX: u64 = 2000;
@@ -14,16 +13,16 @@ const DERIVED_CPU_LIMIT_MAX: u64 = 2000;
 pub struct ResourceConstraints {
     requires_cpu_limit: bool,
     /// The items of LimitRanges with the type `Container`.
-    ranges: Vec<Value>,
+    ranges: Vec<LimitRangeItem>,
 }
 
 impl ResourceConstraints {
-    /// Reads the ResourceQuotas and LimitRanges of a namespace.
-    pub fn new(quotas: &[Value], limit_ranges: &[Value]) -> Self {
-        let items = limit_ranges.iter().filter_map(|range| range["spec"]["limits"].as_array()).flatten();
-        let ranges: Vec<_> = items.filter(|item| item["type"] == "Container").cloned().collect();
-        let requires_cpu_limit = quotas.iter().any(|quota| !quota["spec"]["hard"]["limits.cpu"].is_null())
-            || ranges.iter().any(|range| !range["maxLimitRequestRatio"]["cpu"].is_null());
+    /// Combines the ResourceQuotas and LimitRanges of a namespace.
+    pub fn new(quotas: &[ResourceQuotaView], limit_ranges: &[LimitRangeView]) -> Self {
+        let items = limit_ranges.iter().flat_map(|range| &range.spec.limits);
+        let ranges: Vec<_> = items.filter(|item| item.kind == "Container").cloned().collect();
+        let requires_cpu_limit = quotas.iter().any(|quota| quota.spec.hard.contains_key("limits.cpu"))
+            || ranges.iter().any(|range| range.max_limit_request_ratio.contains_key("cpu"));
         Self { requires_cpu_limit, ranges }
     }
 
@@ -46,16 +45,16 @@ impl ResourceConstraints {
 
     /// The highest limit that a container may have, in thousandths.
     pub(super) fn max(&self, name: &str) -> Option<u64> {
-        self.amounts("max", name).min()
+        self.amounts(|range| &range.max, name).min()
     }
 
-    fn amounts(&self, field: &str, name: &str) -> impl Iterator<Item = u64> {
-        self.ranges.iter().filter_map(move |range| millis(&range[field][name]))
+    fn amounts(&self, field: fn(&LimitRangeItem) -> &Quantities, name: &str) -> impl Iterator<Item = u64> {
+        self.ranges.iter().filter_map(move |range| field(range).get(name)?.millis())
     }
 
     /// The default that Kubernetes would add. Else, if a limit is required, the highest one of the application.
     fn choose_cpu_limit(&self, resources: &Value, pod: &PodView) -> Option<u64> {
-        self.amounts("default", "cpu").next().or_else(|| {
+        self.amounts(|range| &range.default, "cpu").next().or_else(|| {
             let limits = pod.spec.containers.iter().filter_map(|it| millis(&it.resources["limits"]["cpu"]));
             let limit = limits.max().filter(|_| self.requires_cpu_limit)?.min(DERIVED_CPU_LIMIT_MAX);
             Some(limit.max(millis(&resources["requests"]["cpu"]).unwrap_or_default()))
@@ -64,9 +63,9 @@ impl ResourceConstraints {
 
     /// Kubernetes adds defaults for amounts that are absent.
     fn clamp(&self, resources: &mut Value, name: &str) {
-        let min = self.amounts("min", name).max().unwrap_or_default();
+        let min = self.amounts(|range| &range.min, name).max().unwrap_or_default();
         let max = self.max(name).unwrap_or(u64::MAX);
-        let ratio = self.amounts("maxLimitRequestRatio", name).filter(|ratio| *ratio > 0).min();
+        let ratio = self.amounts(|range| &range.max_limit_request_ratio, name).filter(|ratio| *ratio > 0).min();
         let limit = millis(&resources["limits"][name]).map(|limit| limit.max(min).min(max));
         let least = limit.zip(ratio).map_or(0, |(limit, ratio)| limit.saturating_mul(1000).div_ceil(ratio));
         let request = millis(&resources["requests"][name]).map(|it| it.max(min).max(least).min(limit.unwrap_or(max)));

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use crate::annotations::{FIELD_WARNINGS, TRANSPARENT_PROXY_CONFIG};
 use crate::injector::tests::defaults;
 use crate::injector::{
-    Injection, InjectionError, InjectionFacts, InjectorSettings, Quantity, ResourceConstraints, SkipReason, inject,
+    Injection, InjectionError, InjectionFacts, InjectorSettings, ResourceConstraints, SkipReason, inject,
 };
+use crate::objects::{Quantity, read};
 
 /// A namespace with injection.
 #[derive(Default)]
@@ -152,10 +153,10 @@ fn the_sidecar_leaves_the_declared_ports_to_the_application() {
 
 #[test]
 fn resources_fit_the_quotas_and_limit_ranges() {
-    let quota = |name: &str| vec![json!({"spec": {"hard": {name: "8"}}})];
+    let quota = |name: &str| vec![read(&json!({"spec": {"hard": {name: "8"}}})).unwrap()];
     let range = |mut item: Value| {
         item["type"] = "Container".into();
-        vec![json!({"spec": {"limits": [item]}})]
+        vec![read(&json!({"spec": {"limits": [item]}})).unwrap()]
     };
     // The request and limit for CPU, and those for memory.
     for (quotas, ranges, of_app, expected) in [
