@@ -15,8 +15,9 @@ pub const VIRTUAL_RANGES: &str = "kuma-virtual-ranges";
 /// Name of the Config with the version of the default policies that the store was last upgraded to.
 pub const DEFAULT_POLICIES_VERSION: &str = "kuma-default-policies-version";
 
-/// Name of the Config that tells proxies when to update: the version of the control plane's CA, a space, and its hosts.
-pub const CA_VERSION_FOR_PROXIES: &str = "control-plane-ca-version";
+/// Name of the Config that tells proxies when to fetch the CA and the addresses of the control plane again. It has the version
+/// of the CA, a space, and the hosts of the replicas separated by commas. The stored name is older than the hosts.
+pub const ANNOUNCEMENT_FOR_PROXIES: &str = "control-plane-ca-version";
 
 /// Name of the Config in which a global control plane sends the update of its CA to its zones.
 pub const CA_UPDATE_FOR_ZONES: &str = "global-control-plane-ca";

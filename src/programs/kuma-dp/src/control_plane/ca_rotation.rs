@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::ProxyClient;
 use crate::dynamic_config::Handler;
 use crate::envoy::admin::AdminClient;
+use crate::log::RepeatFilter;
 
 /// The path at the control plane, and in the dynamic configuration.
 const PATH: &str = "/control-plane-ca";
@@ -51,7 +52,7 @@ impl Handler for AnnouncementHandler {
     }
 }
 
-/// See the module.
+/// Applies and acknowledges the announced updates of the CA.
 pub(crate) struct CaRotation {
     pub(crate) client: ProxyClient,
     pub(crate) envoy: Option<AdminClient>,
@@ -63,13 +64,14 @@ impl CaRotation {
         loop {
             let version = *announced.borrow_and_update();
             let follow = async {
-                let mut attempt = 0_usize;
+                let (mut attempt, mut logged) = (0_usize, RepeatFilter::default());
                 while version > 0
                     && let Err(error) = self.follow(version, attempt).await
                 {
                     attempt += 1;
-                    if attempt.is_power_of_two() {
-                        tracing::warn!("could not follow the CA of the control plane, will retry: {error:#}");
+                    let error = format!("{error:#}");
+                    if logged.allows(&error) {
+                        tracing::warn!("could not follow the CA of the control plane, will retry: {error}");
                     }
                     sleep(RETRY_PAUSE).await;
                 }
