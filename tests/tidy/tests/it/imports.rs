@@ -1,4 +1,4 @@
-//! Files of different directories of a crate that import each other in a circle.
+//! Circles of imports in a crate: between files of different directories, and between top-level modules.
 //!
 //! What a file takes from the root of its crate (`crate::Name`) is not counted: the root offers it to all.
 
@@ -10,19 +10,33 @@ use crate::sources::{read, rust_files, shown};
 /// The path of a module below the root of its crate.
 type Module = Vec<String>;
 
-/// Files in such a circle, and how many files it has.
+/// The modules that each module imports. Every imported module is also a key.
+type Imports = BTreeMap<Module, BTreeSet<Module>>;
+
+/// The files in a circle with the size of that, and the top-level modules with the number of their imports that lead back to them.
 pub(crate) fn circles() -> BTreeMap<String, usize> {
     let mut crates: BTreeMap<PathBuf, BTreeMap<Module, PathBuf>> = BTreeMap::new();
     for file in rust_files() {
-        if let Some((root, module)) = module_of(&file) {
+        if let Some((root, module)) = locate_module(&file) {
             crates.entry(root).or_default().insert(module, file);
         }
     }
-    crates.values().flat_map(circles_of).collect()
+    let mut found = BTreeMap::new();
+    for (root, files) in &crates {
+        let mut imports = Imports::new();
+        for (module, file) in files {
+            imports.insert(module.clone(), imported(module, &read(file), files).into_iter().cloned().collect());
+        }
+        found.extend(find_file_circles(files, &imports));
+        for (module, count) in count_circular_imports(&imports) {
+            found.insert(format!("circular imports of {}/{module}", shown(root)), count);
+        }
+    }
+    found
 }
 
 /// The directory `src` of a file's crate, and the module that the file is.
-fn module_of(file: &Path) -> Option<(PathBuf, Module)> {
+fn locate_module(file: &Path) -> Option<(PathBuf, Module)> {
     let root = file.ancestors().find(|directory| directory.ends_with("src"))?.to_owned();
     let inside = file.strip_prefix(&root).ok()?.with_extension("");
     let mut module: Module = inside.iter().map(|part| part.to_string_lossy().into_owned()).collect();
@@ -30,10 +44,8 @@ fn module_of(file: &Path) -> Option<(PathBuf, Module)> {
     Some((root, module))
 }
 
-fn circles_of(modules: &BTreeMap<Module, PathBuf>) -> Vec<(String, usize)> {
-    let imports: BTreeMap<&Module, BTreeSet<&Module>> =
-        modules.iter().map(|(module, file)| (module, imported(module, &read(file), modules))).collect();
-    let reached: BTreeMap<_, _> = modules.keys().map(|module| (module, reachable(module, &imports))).collect();
+fn find_file_circles(modules: &BTreeMap<Module, PathBuf>, imports: &Imports) -> Vec<(String, usize)> {
+    let reached: BTreeMap<_, _> = modules.keys().map(|module| (module, reachable(module, imports))).collect();
     let mut found = Vec::new();
     for module in modules.keys() {
         let circle: Vec<_> = reached[module].iter().filter(|other| reached[*other].contains(module)).collect();
@@ -44,10 +56,24 @@ fn circles_of(modules: &BTreeMap<Module, PathBuf>) -> Vec<(String, usize)> {
     found
 }
 
-fn reachable<'a>(from: &'a Module, imports: &BTreeMap<&'a Module, BTreeSet<&'a Module>>) -> BTreeSet<&'a Module> {
+/// For each top-level module in a circle, how many of the top-level modules that it imports lead back to it. Two directories
+/// can need each other although no two of their files do.
+fn count_circular_imports(imports: &Imports) -> BTreeMap<String, usize> {
+    let mut top_level = Imports::new();
+    for (module, imported) in imports.iter().filter(|(module, _)| !module.is_empty()) {
+        let others = imported.iter().filter(|other| other[0] != module[0]).map(|other| other[..1].to_vec());
+        top_level.entry(module[..1].to_vec()).or_default().extend(others);
+    }
+    let counts = top_level.iter().map(|(module, imported)| {
+        (module[0].clone(), imported.iter().filter(|other| reachable(other, &top_level).contains(module)).count())
+    });
+    counts.filter(|(_, count)| *count > 0).collect()
+}
+
+fn reachable<'a>(from: &'a Module, imports: &'a Imports) -> BTreeSet<&'a Module> {
     let (mut reached, mut next) = (BTreeSet::new(), vec![from]);
     while let Some(module) = next.pop() {
-        next.extend(imports[module].iter().filter(|other| reached.insert(**other)));
+        next.extend(imports[module].iter().filter(|other| reached.insert(*other)));
     }
     reached
 }
@@ -112,9 +138,23 @@ fn parts(group: &str) -> Vec<&str> {
     found
 }
 
+fn module(path: &str) -> Module {
+    path.split("::").map(str::to_owned).collect()
+}
+
+#[test]
+fn directories_are_in_a_circle_although_their_files_are_not() {
+    let files =
+        [("a::one", "b::one"), ("b::one", "c"), ("b::two", "a::two"), ("a::two", "c"), ("c", ""), ("d", "a::one")];
+    let mut imports =
+        Imports::from(files.map(|(file, used)| (module(file), used.split_whitespace().map(module).collect())));
+    assert_eq!(count_circular_imports(&imports), BTreeMap::from([("a".to_owned(), 1), ("b".to_owned(), 1)]));
+    imports.insert(module("b::two"), BTreeSet::from([module("b::one")]));
+    assert_eq!(count_circular_imports(&imports), BTreeMap::new());
+}
+
 #[test]
 fn a_circle_is_found_through_groups_and_parents() {
-    let module = |path: &str| path.split("::").map(str::to_owned).collect::<Module>();
     let files = ["a::one", "b::two", "b::three"];
     let modules: BTreeMap<_, _> =
         files.iter().map(|path| (module(path), PathBuf::from(path.replace("::", "/")))).collect();

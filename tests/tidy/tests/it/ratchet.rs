@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::sources::{read, root};
 use crate::{directories, imports, length, types};
 
-/// The variable that rewrites the list.
+/// The variable that takes what was fixed off the list. It adds nothing.
 const UPDATE: &str = "UPDATE_RATCHET";
 
 /// What breaks a rule now, and by how much.
@@ -23,11 +23,6 @@ fn exceptions() -> BTreeMap<String, usize> {
 fn exceptions_only_become_fewer() {
     let path = root().join("tests/tidy/ratchet.txt");
     let found = exceptions();
-    if std::env::var_os(UPDATE).is_some() {
-        let text: String = found.iter().map(|(what, count)| format!("{count} {what}\n")).collect();
-        std::fs::write(&path, text).expect("the list can be written");
-        return;
-    }
     let known: BTreeMap<String, usize> = read(&path)
         .lines()
         .filter_map(|line| line.split_once(' '))
@@ -41,8 +36,14 @@ fn exceptions_only_become_fewer() {
     assert!(
         grown.is_empty(),
         "a file has at most 500 lines, a function 70, a directory 15 files; `mod.rs` holds no logic, a public type has a \
-         name of its own, and files of different directories do not import each other in a circle: {grown:#?}"
+         name of its own, and neither files of different directories nor top-level modules import each other in a circle: \
+         {grown:#?}"
     );
-    let gone: Vec<_> = known.keys().filter(|what| !found.contains_key(*what)).collect();
-    assert!(gone.is_empty(), "these hold now, take them off the list with {UPDATE}=1: {gone:#?}");
+    if std::env::var_os(UPDATE).is_some() {
+        let text: String = found.iter().map(|(what, count)| format!("{count} {what}\n")).collect();
+        std::fs::write(&path, text).expect("the list can be written");
+        return;
+    }
+    let fixed: Vec<_> = known.iter().filter(|(what, count)| found.get(*what) != Some(*count)).collect();
+    assert!(fixed.is_empty(), "these have become fewer, shorten the list with {UPDATE}=1: {fixed:#?}");
 }
