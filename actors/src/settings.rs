@@ -41,7 +41,7 @@ pub struct ActorSettings {
     /// Whether inline Dataplanes are trusted as by Kuma. Otherwise the proxy's token must grant the labels that decide
     /// its identity, and its roles.
     pub trust_inline_dataplanes: bool,
-    /// How long a stream may go on after its token has expired; `None` means without end.
+    /// How long a stream may continue after its token has expired; `None` means no limit.
     pub expired_token_grace_period: Option<Duration>,
     /// How long an inline Dataplane is kept after its proxy has stopped.
     pub deregistration_delay: Duration,

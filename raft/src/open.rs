@@ -140,7 +140,7 @@ impl RaftStore {
         checked
     }
 
-    /// Creates a group, joins one, or goes on in its own.
+    /// Creates a group, joins one, or resumes as a member.
     async fn enter_group(&self, entry: &GroupEntry, replaces: bool, pristine: bool) -> Result<(), OpenError> {
         let inner = self.inner();
         match (self.dir().admitted(), &entry.join, &entry.accepted, &inner.peers) {

@@ -10,7 +10,6 @@ use crate::storage::data_dir::NON_VOTING;
 /// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It leads.
     Leader,
     /// It votes. An elected leader without a majority is shown as a voter, too.
     Voter,
@@ -18,14 +17,12 @@ pub enum Role {
     Candidate,
     /// It receives the log but does not vote.
     Learner,
-    /// It has stopped.
     Stopped,
 }
 
 /// A member of the group, as this replica sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its id.
     pub id: ReplicaId,
     /// Its address; empty without a replica listener.
     pub address: String,
@@ -45,9 +42,7 @@ impl Member {
 /// The status of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Its id.
     pub id: ReplicaId,
-    /// Its role.
     pub role: Role,
     /// The current term, as far as it knows.
     pub term: u64,

@@ -62,7 +62,7 @@ pub(crate) enum NotGranted {
     )]
     Role {
         role: &'static str,
-        /// The label that stands for it.
+        /// The label that marks the role.
         label: &'static str,
     },
 }
@@ -136,7 +136,7 @@ impl Grants {
         }
     }
 
-    /// Those of a proxy that needs no credential.
+    /// The grants of a proxy that needs no credential.
     pub(crate) fn everything() -> Self {
         Self { proof: Proof::Unneeded, as_kuma: false, admitted: Arc::default() }
     }

@@ -31,7 +31,7 @@ pub(crate) enum HeaderToken {
     },
     /// A token of this service account.
     Account(ReviewedAccount),
-    /// Not valid. The client is told the reason after its first request, which must be small.
+    /// Invalid. The client gets the reason after its first request, which must be small.
     Invalid,
 }
 

@@ -11,7 +11,6 @@ use crate::proxy_id::ProxyId;
 pub struct ReviewedAccount {
     /// The namespace of the service account.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// The Pod that the token was made for; `None` when it was made for none.
     pub pod: Option<String>,

@@ -34,7 +34,7 @@ pub(crate) struct StreamToken {
     pub(super) token: Arc<PresentedToken>,
 }
 
-/// Tells a token from all others.
+/// Identifies a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 

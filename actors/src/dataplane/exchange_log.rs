@@ -49,7 +49,7 @@ impl ExchangeLog {
 
     /// The status of the subscription. Secrets are only part of the total.
     pub(crate) fn status(&self) -> DiscoverySubscriptionStatus {
-        let of = |ty: ResourceType| Some(self.stats[ty as usize]);
+        let stats = |ty: ResourceType| Some(self.stats[ty as usize]);
         let mut total = DiscoveryServiceStats::default();
         for stats in &self.stats {
             total.responses_sent += stats.responses_sent;
@@ -59,10 +59,10 @@ impl ExchangeLog {
         DiscoverySubscriptionStatus {
             last_update_time: self.last.map(Into::into),
             total: Some(total),
-            cds: of(ResourceType::Cluster),
-            eds: of(ResourceType::Endpoint),
-            lds: of(ResourceType::Listener),
-            rds: of(ResourceType::Route),
+            cds: stats(ResourceType::Cluster),
+            eds: stats(ResourceType::Endpoint),
+            lds: stats(ResourceType::Listener),
+            rds: stats(ResourceType::Route),
         }
     }
 }

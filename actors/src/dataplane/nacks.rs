@@ -33,7 +33,7 @@ impl Queue {
 #[derive(Debug, Default)]
 pub(super) struct Nacks {
     resources: BTreeMap<ResourceName, RejectedResource>,
-    /// Those of them whose causes were not searched yet, each with its place in the queue.
+    /// The rejections that were not diagnosed yet, each with its place in the queue.
     unsearched: BTreeMap<ResourceName, u64>,
     last_place: u64,
     /// What this proxy adds to the metric, by type and kind of the cause.

@@ -33,7 +33,7 @@ pub enum Lockout {
 }
 
 impl Lockout {
-    /// Says in plain words why this token is invalid.
+    /// Explains why this token is invalid.
     pub fn for_token(state: &State, ring: &KeyRing, token: &str, error: &TokenError) -> Self {
         let is_revoked = || ring.has_revoked(&token_id(token), &|key| secret_data(state.get(key)?));
         match error {

@@ -260,7 +260,7 @@ impl RaftStore {
         }
     }
 
-    /// Tells the group the new address of this replica, if it has changed. It asks every replica, because
+    /// Announces the new address of this replica, if it has changed. It asks every replica, because
     /// the leader cannot reach it at the old address.
     pub(crate) async fn announce_address(self, address: String) {
         let id = self.id();

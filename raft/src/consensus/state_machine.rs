@@ -78,7 +78,7 @@ impl StateMachine {
         self.removed.clone()
     }
 
-    /// Tells how far the newest snapshot goes.
+    /// The gate that keeps the log from being purged beyond the newest snapshot.
     pub(crate) fn purge_gate(&self) -> PurgeGate {
         self.purge_limit.purge_gate()
     }

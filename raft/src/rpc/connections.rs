@@ -43,7 +43,7 @@ struct State {
     by_address: BTreeMap<String, (Number, Attempt)>,
     /// How many connections were made.
     made: u64,
-    /// That of Raft. Heartbeats share a connection, also if a task of the API needed it first.
+    /// Raft's runtime. Heartbeats share a connection, even if a task of the API opened it.
     runtime: Handle,
 }
 

@@ -30,7 +30,6 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaReport {
-    /// Its id.
     pub id: ReplicaId,
     /// The newest record format that it reads.
     pub reads_format: u8,

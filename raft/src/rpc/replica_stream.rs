@@ -16,7 +16,6 @@ use tonic::codegen::http;
 use tonic::transport::CertificateDer;
 use tonic::transport::server::{Connected, TlsConnectInfo};
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct ReplicaStream(pub(crate) LimitedStream<TcpStream>);
 

@@ -9,7 +9,6 @@ pub struct ResourceCopy {
     pub key: Key,
     /// All its labels.
     pub labels: Labels,
-    /// Its spec.
     pub spec: Spec,
     /// Its status; `None` when the receiver has a status of its own.
     pub status: Option<Spec>,

@@ -19,7 +19,7 @@ const FOR_ZONE: &str = "zone.kuma.io/";
 pub struct SecretReferences(OrdMap<Key, i64>);
 
 impl SecretReferences {
-    /// Those of these resources.
+    /// Collects the references of these resources.
     pub fn from_resources<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> Self {
         let mut references = Self::default();
         resources.into_iter().for_each(|resource| references.count(Some(resource), 1));

@@ -16,7 +16,6 @@ use super::resource_copy::ResourceCopy;
 /// The zone that sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneIdentity {
-    /// Its name.
     pub name: Arc<str>,
     /// Labels that begin with one of these are left out (`multizone.zone.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,

@@ -103,13 +103,13 @@ impl GlobalContext {
         self.refuse(ZoneRefused::NameTaken { zone: zone.to_owned() })
     }
 
-    /// Logs why a zone is refused, and gives what it is told.
+    /// Logs why a zone is refused, and returns the status for it.
     pub(super) fn refuse(&self, refused: ZoneRefused) -> Status {
         self.refusals.log(&refused);
         refused.into()
     }
 
-    /// Waits until streams of a zone must end, and gives what it is told: this control plane stops, or the zone's
+    /// Waits until streams of a zone must end, and returns the status for it: this control plane stops, or the zone's
     /// token is no longer valid.
     pub(super) async fn end(&self, credential: &ZoneCredential) -> Status {
         tokio::select! {

@@ -56,7 +56,7 @@ impl KdsZone {
         Ok(Self { context: Arc::clone(context), slot, questions, subscription })
     }
 
-    /// Notes what is exchanged, until the zone must go elsewhere, and says why.
+    /// Records what is exchanged until the connection must end, and returns the reason.
     pub(super) async fn keep(&mut self, mut exchanged: mpsc::UnboundedReceiver<Exchanged>) -> Status {
         let settings = &self.context.settings;
         let mut writes = tokio::time::interval(settings.insight_flush_interval);

@@ -44,7 +44,7 @@ impl Outgoing {
         (Self { received, requests, end: Some(end) }, changes, messages)
     }
 
-    /// Tells the zone what was stored of it.
+    /// Acknowledges to the zone what was stored.
     pub(super) fn answer(&self, received: Received) {
         self.received.send_replace(Some(received));
     }

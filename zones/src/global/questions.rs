@@ -19,7 +19,7 @@ pub enum QuestionError {
     /// It is not connected to this instance, or its connection ended.
     #[error("client {0} is not connected")]
     NotConnected(String),
-    /// What the zone says.
+    /// The zone answered with this error.
     #[error("{0}")]
     Refused(String),
     /// It runs Kuma, whose protocol does not have the question.
@@ -70,7 +70,7 @@ struct OpenQuestion {
 }
 
 impl Questions {
-    /// Notes a question and gives the message that asks it.
+    /// Registers a question, and returns the message that asks it.
     pub(super) fn ask(
         &mut self,
         question: request::Question,

@@ -30,7 +30,7 @@ pub(crate) struct ZoneIntroduction {
 }
 
 impl ZoneIntroduction {
-    /// The same without what would make the ZoneInsight large. It is written often, and counts for no quota.
+    /// Truncates what would make the ZoneInsight large. It is written often, and counts for no quota.
     fn shortened(mut self) -> Self {
         const TEXT_LEN_MAX: usize = 300;
         const CONFIG_LEN_MAX: usize = 96 << 10;
@@ -131,7 +131,6 @@ impl Subscription {
         self.is_written = false;
     }
 
-    /// Ends it.
     pub(crate) fn close(&mut self, now: Timestamp) {
         self.spec.disconnect_time = Some(now.into());
         self.is_written = false;
@@ -142,12 +141,12 @@ impl Subscription {
         !self.is_written
     }
 
-    /// Notes that it must be written.
+    /// Marks the subscription as not yet written.
     pub(crate) fn changed(&mut self) {
         self.is_written = false;
     }
 
-    /// Notes that the store has it.
+    /// Marks the subscription as written.
     pub(crate) fn written(&mut self) {
         self.is_written = true;
     }

@@ -69,17 +69,17 @@ impl NodeMetadata {
             }
             _ => BTreeSet::new(),
         };
-        let of = |metadata, name| as_text(kind(metadata, name)).unwrap_or_default();
+        let read_text = |metadata, name| as_text(kind(metadata, name)).unwrap_or_default();
         Self {
-            instance: of(metadata, "control-plane-id"),
+            instance: read_text(metadata, "control-plane-id"),
             version: KumaCpVersion {
-                version: of(version, "version"),
-                git_tag: of(version, "gitTag"),
-                git_commit: of(version, "gitCommit"),
-                build_date: of(version, "buildDate"),
+                version: read_text(version, "version"),
+                git_tag: read_text(version, "gitTag"),
+                git_commit: read_text(version, "gitCommit"),
+                build_date: read_text(version, "buildDate"),
                 kuma_cp_global_compatible: false,
             },
-            config: of(metadata, "config"),
+            config: read_text(metadata, "config"),
             features,
         }
     }

@@ -25,7 +25,7 @@ const TXN_MEMORY: usize = 64 << 20;
 /// Parses received resources as it is iterated.
 type Unparsed = Box<dyn ExactSizeIterator<Item = Result<ReceivedResource, InboxError>> + Send>;
 
-/// Why changes could not be received. The link is closed, and goes on where it stopped when it is opened again.
+/// Why changes could not be received. The link is closed, and resumes at the same position.
 #[derive(Debug, thiserror::Error)]
 pub enum InboxError {
     /// The store did not take them. A failed guard means that somebody else receives now, or that the Zone was
@@ -37,7 +37,6 @@ pub enum InboxError {
     Malformed {
         /// The kind of its resources.
         kind: Kind,
-        /// Why.
         cause: String,
     },
     /// The thread that parses it panicked.
@@ -89,7 +88,6 @@ enum Progress {
 }
 
 impl Inbox {
-    /// An empty one.
     pub fn new(store: Arc<dyn Store>, sender: Sender) -> Self {
         let state = store.snapshot();
         let exchange = ExchangeState::read(&state, sender.zone());
@@ -132,7 +130,7 @@ impl Inbox {
         self.exchange.position.clone()
     }
 
-    /// Where a new connection goes on. `None` while something is refused, so that it is tried again: its name may be free now, or
+    /// Where a new connection resumes. `None` while something is refused, so that it is tried again: its name may be free now, or
     /// there may be room for it.
     pub(crate) fn resumes_at(&self) -> Option<Position> {
         self.position().filter(|_| self.refused().is_empty())
@@ -356,7 +354,7 @@ impl Inbox {
         sent_id(key, self.store.namespace_of_copies())
     }
 
-    /// Commits a transaction. What was exchanged is written with each, so that of two connections only one goes on.
+    /// Commits a transaction. Each includes the position, so that only one of two connections can continue.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
         let started = std::time::Instant::now();
         let exchange = self.exchange.put(self.sender.zone())?;

@@ -149,8 +149,8 @@ impl Outbox {
         let (former, started) = (self.receiver.clone(), std::time::Instant::now());
         self.receiver.follow(batch);
         let changed = batch.changes.iter().map(|change| {
-            let of = |resource: &Option<Arc<Resource>>, receiver: &Receiver| receiver.copy(resource.as_ref()?);
-            Step::between(of(&change.before, &former), of(&change.after, &self.receiver))
+            let to_copy = |resource: &Option<Arc<Resource>>, receiver: &Receiver| receiver.copy(resource.as_ref()?);
+            Step::between(to_copy(&change.before, &former), to_copy(&change.after, &self.receiver))
         });
         let steps: Vec<_> = self.secrets_by_need(&former, batch).into_iter().chain(changed).collect();
         if self.has_outdated_secret(batch, &steps) {
@@ -224,7 +224,7 @@ impl Outbox {
         touched.into_iter().map(step).collect()
     }
 
-    /// Says in a message that everything up to a revision has been sent.
+    /// Marks in a message that everything up to a revision has been sent.
     fn complete(&mut self, message: &mut proto::Changes, revision: Revision) {
         message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0 });
         self.told = revision.0;

@@ -35,7 +35,6 @@ pub struct Position {
 pub(super) struct ExchangeState {
     /// How far its store was received.
     pub(super) position: Option<Position>,
-    /// What was not taken.
     pub(super) refused: Vec<RefusedResource>,
     /// Who was connected last as this zone.
     #[serde(skip_serializing_if = "Option::is_none")]

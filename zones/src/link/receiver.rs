@@ -11,7 +11,7 @@ use store::{ChangeBatch, State};
 
 use crate::flow::{ResourceCopy, SecretReferences, ZoneIdentity, ZonePeer, to_global, to_zone};
 
-/// Who receives.
+/// The control plane to which an outbox sends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Receiver {
     /// A zone.

@@ -20,7 +20,6 @@ pub struct RefusedResource {
     pub mesh: String,
     /// Its name there.
     pub name: String,
-    /// Why.
     pub reason: String,
 }
 

@@ -13,15 +13,9 @@ use crate::flow::{self, BadCopyName, Refused, ResourceCopy};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sender {
     /// The global control plane; received by the zone's leader of this term.
-    Global {
-        /// The term.
-        term: u64,
-    },
+    Global { term: u64 },
     /// A zone.
-    Zone {
-        /// Its name.
-        name: Arc<str>,
-    },
+    Zone { name: Arc<str> },
 }
 
 impl Sender {

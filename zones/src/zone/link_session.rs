@@ -143,7 +143,7 @@ struct Session {
     outbox: Outbox,
     messages: Streaming<GlobalMessage>,
     outgoing: Outgoing,
-    /// The revision of the global control plane after which this connection goes on.
+    /// The revision of the global control plane after which this connection resumes.
     received: u64,
 }
 
@@ -204,7 +204,7 @@ async fn open(
     Ok(Session { inbox, outbox, messages, outgoing, received })
 }
 
-/// Tells when the releases of both sides are too far apart.
+/// Logs a warning if the releases of both sides are too far apart.
 pub(super) fn check_version(global: &str, own: &str) {
     if !is_compatible(global, own) {
         let most = "the minor versions of zones and their global control plane may differ by two";
@@ -212,7 +212,7 @@ pub(super) fn check_version(global: &str, own: &str) {
     }
 }
 
-/// Says in the headers who the zone is.
+/// Adds the headers that identify the zone.
 pub(super) async fn introduced<T>(mut request: Request<T>, settings: &ZoneSettings) -> Result<Request<T>, LinkError> {
     let value = |text: &str| MetadataValue::try_from(text).map_err(|error| LinkError::Token(error.to_string()));
     request.metadata_mut().insert("client-id", value(&settings.name)?);

@@ -53,7 +53,7 @@ pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, ReplyErr
     turn.ok().and_then(Result::ok).ok_or(ReplyError::TooManyPages)
 }
 
-/// Answers a question. An error is an answer too; the connection goes on.
+/// Answers a question. An error is sent as the answer, and the connection stays open.
 pub(super) async fn reply(
     answers: Arc<dyn ZoneAnswers>,
     Request { id, question }: Request,

@@ -24,7 +24,7 @@ pub(super) struct ReceivedRevisions {
 }
 
 impl ReceivedRevisions {
-    /// Of a connection that goes on after a revision.
+    /// Starts the list for a connection that resumes after a revision.
     pub(super) fn after(before: u64) -> Self {
         Self { before, revisions: VecDeque::new() }
     }

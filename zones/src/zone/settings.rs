@@ -56,9 +56,9 @@ impl ZoneSettings {
 pub enum GlobalTrust {
     /// The certificate authorities in this file (`multizone.zone.kds.rootCaFile`).
     File(CredentialFile),
-    /// Those that it has received by joining.
+    /// The CAs that the zone received when it joined.
     Joined(JoinedZone),
-    /// Those of the operating system.
+    /// The CAs of the operating system.
     System,
     /// Anybody (`multizone.zone.kds.tlsSkipVerify`).
     InsecureSkipVerify,

@@ -87,7 +87,7 @@ impl DataplaneActor {
         }
     }
 
-    /// A proxy that connects again asks for the certificate that it has. If no new one can be issued, it goes on with that.
+    /// A proxy that reconnects asks for the certificate that it has. It keeps that one if no new one can be issued.
     pub(super) fn note_secrets(&mut self, names: &[Arc<str>], ctx: &mut Context<Self>) {
         let is_own = |kri: &Kri| kri.kind == MESH_IDENTITY && kri.mesh == self.slot.id.mesh;
         let short = names.iter().filter(|name| name.len() <= SECRET_NAME_LEN_MAX);

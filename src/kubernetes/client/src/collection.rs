@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 /// How many objects an answer has at most.
 pub(crate) const PAGE_SIZE: usize = 500;
-/// How long a watch lasts. Then it goes on in a new request.
+/// How long one watch request lasts.
 const WATCH_SECONDS: u32 = 290;
 
 /// What needs no escape in a query.
@@ -70,7 +70,6 @@ fn escaped(text: &str) -> String {
 /// The answer to a list request.
 #[derive(Clone, Debug, Deserialize)]
 pub struct ObjectList<T> {
-    /// Of the list itself.
     pub metadata: ListMetadata,
     /// The objects.
     #[serde(default = "Vec::new")]
@@ -83,11 +82,11 @@ impl<T> Default for ObjectList<T> {
     }
 }
 
-/// What a list says of itself.
+/// The metadata of a list.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ListMetadata {
-    /// The version at which the list was read. A watch goes on from it.
+    /// The version at which the list was read. A watch continues from it.
     pub resource_version: String,
     /// Where the next part begins; empty in the last one.
     #[serde(rename = "continue")]

@@ -24,7 +24,7 @@ struct Observed {
 }
 
 impl Outage {
-    /// Notes a transient error.
+    /// Records a transient error.
     pub(crate) fn failed(&self, reason: &ApiError) {
         let mut observed = lock(&self.0);
         observed.last_error = Some((Instant::now(), reason.to_string()));
@@ -34,7 +34,7 @@ impl Outage {
         }
     }
 
-    /// Notes any other result.
+    /// Records any other result.
     pub(crate) fn answered(&self) {
         let mut observed = lock(&self.0);
         if observed.last_error.as_ref().is_some_and(|(at, _)| at.elapsed() > STABLE_AFTER)

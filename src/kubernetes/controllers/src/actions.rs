@@ -65,7 +65,6 @@ impl ActionError {
 }
 
 impl TaskContext {
-    /// Does it.
     pub(crate) async fn do_action(&self, action: &Action) -> Result<(), ActionError> {
         match action {
             Action::Annotate { namespace, name, keys } => {

@@ -109,7 +109,7 @@ fn no_dataplane(pod: &ObjectMeta, why: &dyn std::fmt::Display) -> Report {
     }
 }
 
-/// What a plan is made from.
+/// The inputs of a plan.
 #[derive(Clone, Copy)]
 pub(crate) struct Planner<'a> {
     pub(crate) view: &'a ClusterView,

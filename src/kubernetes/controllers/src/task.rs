@@ -105,7 +105,7 @@ impl TaskContext {
         outcome
     }
 
-    /// Tells the user. A warning is repeated for some seconds, which delay the next change of its object.
+    /// Creates an Event. A warning is retried for some seconds, which delays the next change of its object.
     async fn report(&self, report: &Report) {
         let (directory, event) = report.event(&self.instance);
         let api = self.api.retrying(Duration::from_secs(if report.is_warning { 10 } else { 0 }));

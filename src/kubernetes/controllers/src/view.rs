@@ -58,7 +58,7 @@ impl ClusterView {
         Self { ignored_selector_labels, cni_pods, ..Self::default() }
     }
 
-    /// Notes all Pods and Services.
+    /// Queues all Pods and Services.
     pub(crate) fn everything(&self, work: &mut BTreeSet<Work>) {
         work.extend(self.namespaces.iter().flat_map(|(namespace, space)| space.everything(namespace)));
     }
@@ -70,7 +70,7 @@ impl ClusterView {
             || self.callers.calls(service).next().is_some()
     }
 
-    /// Notes all Services and Pods with such callers.
+    /// Queues all Services and Pods with such callers.
     pub(crate) fn note_called_from_outside(&self, work: &mut BTreeSet<Work>) {
         for (namespace, space) in &self.namespaces {
             let services = space.services.iter().filter(|service| self.has_outside_callers(service));
@@ -80,7 +80,7 @@ impl ClusterView {
         }
     }
 
-    /// Notes whose callers may be refused or accepted now that a Dataplane has come or gone, or has other labels or ports.
+    /// Queues the objects whose callers may be refused or accepted now that a Dataplane was created, deleted or changed.
     pub(crate) fn dataplane_changed(&mut self, change: &Change, work: &mut BTreeSet<Work>) {
         let mut is_caller = self.callers.take_dataplane(&change.key, change.after.as_deref());
         if let Some((name, namespace)) = change.key.name.rsplit_once('.')
@@ -99,7 +99,7 @@ impl ClusterView {
         }
     }
 
-    /// Notes all nodes when the first one gets the CNI plugin, or the last one loses it.
+    /// Queues all nodes when the first one gets the CNI plugin, or the last one loses it.
     fn note_cni_use(&mut self, work: &mut BTreeSet<Work>) {
         let Some(cni_pods) = &self.cni_pods else { return };
         let is_in_use = self.namespaces.get(&cni_pods.namespace).is_some_and(|space| cni_pods.are_in_use(&space.pods));
@@ -165,7 +165,7 @@ impl ClusterView {
         self.addresses = addresses;
     }
 
-    /// Notes Pods that may have lost an address to another one or got it back, and their Services.
+    /// Queues Pods that may have lost an address to another one or got it back, and their Services.
     fn note_rivals(&mut self, rivals: BTreeSet<Work>, work: &mut BTreeSet<Work>) {
         for rival in rivals {
             if let Work::Pod { namespace, name } = &rival
@@ -287,7 +287,7 @@ impl ClusterView {
         }
     }
 
-    /// Notes everything in a mesh that was created or deleted.
+    /// Queues everything in a mesh that was created or deleted.
     pub(crate) fn mesh_changed(&self, mesh: &str, work: &mut BTreeSet<Work>) {
         for (namespace, space) in &self.namespaces {
             let Some(metadata) = &space.metadata else { continue };

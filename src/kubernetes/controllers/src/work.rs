@@ -82,7 +82,7 @@ pub(crate) fn source_of(resource: &Resource) -> Option<Work> {
     })
 }
 
-/// Notes the Node of a Pod that puts the CNI plugin there.
+/// Queues the Node of a Pod that installs the CNI plugin.
 pub(crate) fn queue_for_cni_pod(
     cni_pods: &CniPods,
     old: Option<&PodView>,
@@ -106,7 +106,7 @@ pub(crate) struct Unsearched {
     all: bool,
 }
 
-/// Notes the change of a Pod.
+/// Queues the work for a changed Pod.
 pub(crate) fn queue_for_pod(
     view: &mut NamespaceView,
     old: Option<&PodView>,
@@ -122,7 +122,7 @@ pub(crate) fn queue_for_pod(
     }
 }
 
-/// Notes that a Pod has got or lost its addresses, which concerns its Services.
+/// Queues the Services of a Pod that has got or lost its addresses.
 pub(crate) fn queue_for_pod_address(unsearched: &mut Unsearched, pod: &PodView, work: &mut BTreeSet<Work>) {
     if unsearched.pods.len() < UNSEARCHED_MAX {
         unsearched.pods.extend(pod.status.addresses().chain([&*pod.metadata.name]).map(str::to_owned));
@@ -132,7 +132,7 @@ pub(crate) fn queue_for_pod_address(unsearched: &mut Unsearched, pod: &PodView, 
     work.insert(Work::Search { namespace: pod.metadata.namespace.clone() });
 }
 
-/// Notes the change of a Service. It concerns the Pods that it leads to now, and those before.
+/// Queues the work for a changed Service, with the Pods that it selects now and those that it selected before.
 pub(crate) fn queue_for_service(
     view: &mut NamespaceView,
     old: Option<&ServiceView>,
@@ -151,7 +151,7 @@ pub(crate) fn queue_for_service(
     }
 }
 
-/// Notes the change of endpoints. Their author can write any names: a Pod or Service that comes later brings its own work.
+/// Queues the work for changed endpoints. They can name any object: a Pod or Service that appears later queues its own work.
 pub(crate) fn queue_for_slice(
     view: &NamespaceView,
     old: Option<&EndpointSliceView>,
@@ -168,7 +168,7 @@ pub(crate) fn queue_for_slice(
     }
 }
 
-/// The same for one of a whole list, for each of which [`queue_for_slice`] would pass over the objects of the namespace.
+/// Like [`queue_for_slice`] for an item of a full list, without a scan of the namespace for each item.
 pub(crate) fn queue_for_listed_slice(view: &mut NamespaceView, slice: &EndpointSliceView, work: &mut BTreeSet<Work>) {
     view.unsearched.all = true;
     work.insert(Work::Search { namespace: slice.metadata.namespace.clone() });

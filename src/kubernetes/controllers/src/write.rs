@@ -32,7 +32,6 @@ pub(crate) enum WriteError {
     Computation(#[from] tokio::task::JoinError),
 }
 
-/// Does one write.
 pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Written, WriteError> {
     match change {
         Change::Create(wanted) => match create(api, wanted).await {

@@ -38,44 +38,26 @@ const ITEMS_MAX: usize = 4096;
 pub enum AnnotationError {
     /// It is none of those that are known.
     #[error("annotation \"{key}\" has wrong value \"{value}\"")]
-    Value {
-        /// Of the annotation.
-        key: String,
-        /// What it says.
-        value: String,
-    },
+    Value { key: String, value: String },
     /// It is no number in its range.
     #[error("failed to parse annotation {key:?}: strconv.ParseUint: parsing {value:?}: {}", if *.is_number { "value out of range" } else { "invalid syntax" })]
     Number {
-        /// Of the annotation.
         key: String,
-        /// What it says.
         value: String,
         /// Whether it is a number at all.
         is_number: bool,
     },
     /// It is no span of time.
     #[error("failed to parse annotation {key:?}: {reason}")]
-    Duration {
-        /// Of the annotation.
-        key: String,
-        /// What is wrong.
-        reason: String,
-    },
+    Duration { key: String, reason: String },
     /// With it, the annotations are too large.
     #[error(
         "annotation {key:.300} is too large: those of Kuma may have {LEN_MAX} bytes and {ITEMS_MAX} items or lines together"
     )]
-    TooLarge {
-        /// Of the annotation.
-        key: String,
-    },
+    TooLarge { key: String },
     /// It is no list of keys and values.
     #[error("invalid format. Map in {key:?} has to be provided in the following format: key1=value1;key2=value2")]
-    Map {
-        /// Of the annotation.
-        key: String,
-    },
+    Map { key: String },
 }
 
 /// The annotations or labels of an object.

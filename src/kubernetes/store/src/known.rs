@@ -35,7 +35,7 @@ pub(crate) struct KnownObjects {
     writing: BTreeSet<ObjectId>,
     /// Watch events buffered during our write.
     waiting: Vec<(Kind, WatchEvent<StoredObject>)>,
-    /// Those that a list did not have in the meantime, with the version of that list.
+    /// The objects that a list did not have in the meantime, with the version of that list.
     unlisted: BTreeMap<ObjectId, u64>,
     progress: BTreeMap<Kind, Progress>,
     /// Objects that are ignored, with the reason.
@@ -177,7 +177,7 @@ impl KnownObjects {
         self.take(None, id, object)
     }
 
-    /// Notes that this process has deleted an object, or found that it is gone.
+    /// Records that this process has deleted an object, or found that it is gone.
     pub(crate) fn deleted(&mut self, id: &ObjectId) -> Vec<Observation> {
         if let Some(known) = self.objects.get(id) {
             self.deleted.insert(known.uid.clone(), id.kind);

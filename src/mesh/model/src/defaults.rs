@@ -116,11 +116,8 @@ fn retries() -> serde_json::Value {
 /// A default hostname generator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefaultGenerator {
-    /// Its name.
     pub name: &'static str,
-    /// Its labels.
     pub labels: crate::meta::Labels,
-    /// Its spec.
     pub spec: HostnameGenerator,
 }
 

@@ -24,9 +24,7 @@ pub struct Submission {
     pub mesh: String,
     /// What it says its name is; may be empty.
     pub name: String,
-    /// Its labels.
     pub labels: Labels,
-    /// Its spec.
     pub spec: Spec,
     /// The `creationTime` of a Mesh. Only a document that was read from a control plane has one.
     pub creation_time: Option<crate::Timestamp>,

@@ -109,7 +109,6 @@ impl Site {
 /// A Kubernetes namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Namespace<'a> {
-    /// Its name.
     pub name: &'a str,
     /// Whether it is the control plane's own.
     pub is_system: bool,
@@ -118,9 +117,7 @@ pub struct Namespace<'a> {
 /// A resource whose labels are computed.
 #[derive(Clone, Debug)]
 pub struct LabelSubject<'a> {
-    /// Its kind.
     pub kind: Kind,
-    /// Its spec.
     pub spec: &'a Spec,
     /// Its mesh, empty for global kinds.
     pub mesh: &'a str,

@@ -35,7 +35,7 @@ pub struct Schema {
     is_duration: bool,
     /// The values that it may have; empty for any.
     choices: Vec<Value>,
-    /// What it is when it is absent.
+    /// The value of an absent field.
     default: Option<Value>,
     minimum: Option<f64>,
     maximum: Option<f64>,
@@ -114,7 +114,7 @@ impl Schema {
         self
     }
 
-    /// What it is when it is absent.
+    /// Sets the value of an absent field.
     #[must_use]
     pub fn default_to(mut self, value: impl Into<Value>) -> Self {
         self.default = Some(value.into());

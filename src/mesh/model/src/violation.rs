@@ -11,10 +11,10 @@ pub struct Violation {
     pub message: String,
 }
 
-/// How many violations are told. More help nobody, and a large input may have millions.
+/// How many violations are reported. More help nobody, and a large input may have millions.
 pub const VIOLATIONS_MAX: usize = 100;
 
-/// What stands behind the last violation that is told.
+/// The message that follows the last reported violation.
 const MORE: &str = "there are more violations, only the first 100 are listed";
 
 /// A text that somebody else wrote, as one line for a terminal or a log: control characters become spaces.

@@ -31,7 +31,7 @@ const MERGES_MAX: usize = 1000;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct BadYaml {
-    /// What the parser says.
+    /// The message of the parser.
     pub message: String,
 }
 

@@ -60,7 +60,7 @@ impl RowFaults {
         Ok(resource)
     }
 
-    /// Those that have not been replaced or deleted since.
+    /// Lists the unreadable rows that have not been replaced or deleted since.
     pub(crate) fn unapplied(&self, state: &State) -> Vec<Unapplied> {
         let is_unreadable = |stored: &Arc<Resource>| stored.spec::<()>().or(stored.status()).is_some();
         let report = |(key, fault): (&Key, &String)| {

@@ -184,7 +184,7 @@ impl Txn {
         self.put_with(Put { key, labels, spec, status: StatusChange::Keep, owner: Some(owner), times: None })
     }
 
-    /// Any put.
+    /// Adds a put with all its options.
     #[must_use]
     pub fn put_with(mut self, put: Put) -> Self {
         self.ops.push(Op::Put(put));

@@ -25,7 +25,6 @@ pub enum ProgramsError {
     NotRun {
         /// Its path.
         program: PathBuf,
-        /// Why.
         source: std::io::Error,
     },
     /// A program failed.
@@ -33,7 +32,7 @@ pub enum ProgramsError {
     Failed {
         /// Its path.
         program: PathBuf,
-        /// What it says.
+        /// The output of the program.
         output: String,
     },
     /// The machine is reached over IPv6, and the rules for it could not be installed.

@@ -146,11 +146,12 @@ impl Maker<'_> {
         let (mut lines, uid, port) = (Vec::new(), &self.machine.uid, dns.port);
         let servers: Vec<_> =
             if dns.capture_all { vec![None] } else { self.machine.dns_servers.iter().map(Some).collect() };
-        let of = |flag: &str, server: &Option<&String>| server.map(|ip| format!("{flag} {ip} ")).unwrap_or_default();
+        let match_server =
+            |flag: &str, server: &Option<&String>| server.map(|ip| format!("{flag} {ip} ")).unwrap_or_default();
         let mut prerouting = self.chain("PREROUTING", &mut lines);
         for server in &servers {
             let whose = server.map_or_else(|| "all DNS responses".to_owned(), |ip| format!("DNS responses from {ip}"));
-            let rule = format!("{}-p udp --sport {DNS_PORT} -j CT --zone 1", of("-s", server));
+            let rule = format!("{}-p udp --sport {DNS_PORT} -j CT --zone 1", match_server("-s", server));
             prerouting.append(&rule, &format!("assign connection tracking zone 1 to {whose}"));
         }
         let mut output = self.chain("OUTPUT", &mut lines);
@@ -164,7 +165,7 @@ impl Maker<'_> {
         );
         for server in &servers {
             let whose = server.map_or_else(|| "all DNS requests".to_owned(), |ip| format!("DNS requests to {ip}"));
-            let rule = format!("{}-p udp --dport {DNS_PORT} -j CT --zone 2", of("-d", server));
+            let rule = format!("{}-p udp --dport {DNS_PORT} -j CT --zone 2", match_server("-d", server));
             output.append(&rule, &format!("assign connection tracking zone 2 to {whose}"));
             if let Some(ip) = server.filter(|ip| is_loopback(ip)) {
                 let rule = format!("-s {ip} -d {} -p udp -j CT --zone 1", self.localhost());

@@ -39,39 +39,19 @@ impl TlsFiles {
 pub enum TlsFileError {
     /// The certificate cannot be read.
     #[error("could not read certificate {}", path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: io::Error,
-    },
+    Unreadable { path: PathBuf, source: io::Error },
     /// The file is damaged.
     #[error("{} is not a PEM certificate", path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: pem::Error,
-    },
+    Damaged { path: PathBuf, source: pem::Error },
     /// The file has no certificate.
     #[error("{} contains no certificate", .0.display())]
     Empty(PathBuf),
     /// The key cannot be read.
     #[error("could not read private key {}", path.display())]
-    Key {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        source: pem::Error,
-    },
+    Key { path: PathBuf, source: pem::Error },
     /// Certificate and key do not belong together.
     #[error("{} is not the key of {}", .files.key.display(), .files.certificate.display())]
-    Mismatch {
-        /// The files.
-        files: TlsFiles,
-        /// The reason.
-        source: rustls::Error,
-    },
+    Mismatch { files: TlsFiles, source: rustls::Error },
 }
 
 /// The current certificate of one server.
@@ -155,8 +135,8 @@ impl ResolvesServerCert for ServedCertificate {
 }
 
 fn modified(files: &TlsFiles) -> Option<SystemTime> {
-    let of = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
-    of(&files.certificate).max(of(&files.key))
+    let read_time = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
+    read_time(&files.certificate).max(read_time(&files.key))
 }
 
 fn read(files: &TlsFiles) -> Result<Loaded, TlsFileError> {

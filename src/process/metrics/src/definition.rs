@@ -18,7 +18,6 @@ pub struct MetricGroup {
     pub title: &'static str,
     /// The programs that serve it.
     pub sources: &'static [MetricSource],
-    /// Its metrics.
     pub metrics: &'static [MetricDefinition],
 }
 

@@ -87,7 +87,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
     .collect()
 }
 
-/// What came back.
+/// The response of the control plane.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bootstrap {
     /// Envoy's bootstrap.

@@ -28,7 +28,7 @@ pub(crate) trait Handler: Send + Sync {
 /// A handler and what it has processed last.
 struct Subscription {
     handler: Box<dyn Handler>,
-    /// Of the last configuration that was processed.
+    /// The ETag of the last configuration that was processed.
     etag: Option<String>,
     configured: bool,
 }

@@ -49,7 +49,6 @@ pub enum ZoneRefused {
     BadToken {
         /// Name of the zone.
         zone: String,
-        /// Why.
         cause: TokenError,
     },
     /// Its token belongs to another zone.

@@ -14,7 +14,7 @@ use super::{Missing, edit};
 /// The instances of this control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveInstances {
-    /// Those that answer.
+    /// The instances that answer.
     pub ids: BTreeSet<String>,
     /// Whether there are no others. An instance that does not answer may still hold connections.
     pub is_complete: bool,

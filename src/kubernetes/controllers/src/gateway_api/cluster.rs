@@ -30,7 +30,7 @@ impl QueueItem for Owner {
 type RouteId = (GatewayRouteKind, ObjectId);
 type RouteQueue = FairQueue<Owner>;
 
-/// What a watch tells.
+/// An event of one of the watches.
 pub(super) enum RouteNews {
     Routes(GatewayRouteKind, WatchEvent<Arriving<HttpRouteView>>),
     Grants(WatchEvent<Arriving<ReferenceGrantView>>),

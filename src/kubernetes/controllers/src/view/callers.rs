@@ -13,7 +13,7 @@ use crate::objects::{Arriving, Known, ObjectId, Replaced};
 #[derive(Debug, PartialEq)]
 struct Caller {
     ports: Vec<CalledPort>,
-    /// Those of the controller of an Ingress.
+    /// The addresses of the controller of an Ingress.
     addresses: Vec<String>,
 }
 

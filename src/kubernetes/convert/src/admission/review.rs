@@ -12,7 +12,7 @@ use crate::objects::{BadObject, read};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct AdmissionRequest {
-    /// Tells it from other questions.
+    /// Identifies the review; the response repeats it.
     pub uid: String,
     /// The kind of the object.
     pub kind: RequestedKind,
@@ -20,9 +20,8 @@ pub struct AdmissionRequest {
     pub name: String,
     /// Its namespace; empty for cluster-scoped kinds.
     pub namespace: String,
-    /// What is done with it.
     pub operation: WriteOperation,
-    /// Who does it.
+    /// The author of the write.
     pub user_info: UserInfo,
     /// The object as it will be; `null` when it is deleted.
     pub object: Value,
@@ -49,7 +48,7 @@ pub struct RequestedKind {
     pub kind: String,
 }
 
-/// Who writes.
+/// The author of a write.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct UserInfo {
@@ -57,31 +56,28 @@ pub struct UserInfo {
     pub username: String,
 }
 
-/// What is done with an object.
+/// The operation that a review is about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum WriteOperation {
-    /// It is created.
     #[default]
     Create,
-    /// It is changed.
     Update,
-    /// It is deleted.
     Delete,
     /// It is connected to.
     Connect,
 }
 
-/// A write that may go on.
+/// A write that is admitted.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Allowance {
-    /// What the writer should know.
+    /// Warnings for the author.
     pub warnings: Vec<String>,
     /// Changes of the object, as RFC 6902 writes them.
     pub patch: Vec<Value>,
 }
 
-/// A write that must not go on.
+/// Why a write is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The object may not be there.
@@ -90,7 +86,6 @@ pub enum Refusal {
     /// The writer may not write it.
     #[error("{message}")]
     Forbidden {
-        /// Why.
         message: String,
         /// The fields that say so.
         causes: Violations,
@@ -100,9 +95,7 @@ pub enum Refusal {
     Invalid {
         /// Name of the object.
         name: String,
-        /// Its kind.
         kind: String,
-        /// The rules.
         violations: Violations,
     },
     /// The question cannot be answered with yes.
@@ -110,7 +103,6 @@ pub enum Refusal {
     Failed {
         /// An HTTP status.
         code: u16,
-        /// Why.
         message: String,
     },
 }

@@ -15,12 +15,12 @@ const OF_KUBERNETES: [&str; 2] = [
     "system:serviceaccount:kube-system:storage-version-migrator-controller",
 ];
 
-/// What the operator sets.
+/// The settings of the admission webhooks.
 #[derive(Clone, Debug)]
 pub struct AdmissionSettings {
     /// The control plane.
     pub site: Site,
-    /// Its namespace.
+    /// The namespace of the control plane.
     pub system_namespace: String,
     /// Who may write what belongs to others, the control plane itself among them.
     pub allowed_users: Vec<String>,

@@ -19,7 +19,7 @@ use crate::objects::{
     EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServicePortView, ServiceView, SliceEndpoint,
 };
 
-/// What the operator sets.
+/// The settings for the Dataplanes of Pods.
 #[derive(Clone, Debug)]
 pub struct DataplaneSettings {
     /// The control plane, whose labels its resources carry.
@@ -73,7 +73,6 @@ pub enum DataplaneError {
     ZoneProxyType {
         /// Namespace and name.
         service: String,
-        /// The value.
         value: String,
     },
     /// Zone proxies get the keys for external services and the requests of others, so whoever may write Services does not
@@ -90,7 +89,6 @@ pub enum DataplaneError {
     /// A port cannot be both ingress and egress.
     #[error("conflicting listener types on port {port}: services {:?} and {:?} have different k8s.kuma.io/zone-proxy-type labels, please remove one of the Services", .services[0], .services[1])]
     ConflictingListeners {
-        /// The port.
         port: u32,
         /// The Services that disagree.
         services: [String; 2],

@@ -10,7 +10,7 @@ use crate::objects::{ObjectMeta, OwnerReference};
 /// What should exist for an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Derived {
-    /// What there is.
+    /// Keep the stored resources.
     Unchanged,
     /// These, and no others that the object owns.
     Exactly(Vec<DerivedObject>),
@@ -24,19 +24,15 @@ impl Derived {
 /// A resource as it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DerivedObject {
-    /// Its kind.
     pub kind: Kind,
     /// Its name in its namespace.
     pub name: String,
-    /// Its namespace.
     pub namespace: String,
-    /// Its mesh.
     pub mesh: String,
     /// Its labels, all of them.
     pub labels: Labels,
     /// Whose deletion deletes it.
     pub owner: Option<OwnerReference>,
-    /// Its spec.
     pub spec: Value,
     /// What of its status follows from the object; others keep the rest.
     pub status: Option<Value>,

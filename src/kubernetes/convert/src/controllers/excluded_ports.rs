@@ -58,7 +58,7 @@ pub(super) fn for_dataplane(pod: &PodView) -> Vec<u16> {
     if inbound.enabled && ports.len() <= LISTED_PORTS_MAX { ports } else { vec![0] }
 }
 
-/// The warning for a Pod that excludes more ports than its callers are told.
+/// The warning for a Pod that excludes more ports than are published to its callers.
 pub fn too_many_excluded_ports(pod: &PodView) -> Option<ObjectWarning> {
     (for_dataplane(pod) == [0] && redirection(pod)?.enabled).then(|| ObjectWarning {
         reason: "TooManyExcludedPorts",

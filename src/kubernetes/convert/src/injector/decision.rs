@@ -33,7 +33,7 @@ pub enum SkipReason {
 }
 
 impl SkipReason {
-    /// What the author of the Pod is told. `None` if nobody has asked for a sidecar.
+    /// The warning for the author of the Pod. `None` if nobody has asked for a sidecar.
     pub fn warning(self) -> Option<String> {
         let cause = match self {
             Self::Exception | Self::Disabled | Self::NotEnabled => return None,

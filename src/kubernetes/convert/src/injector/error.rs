@@ -91,19 +91,13 @@ pub enum InjectionError {
     NameTaken {
         /// The list that has it.
         field: &'static str,
-        /// The name.
         name: String,
     },
     /// An annotation gives the sidecar a port that is in use.
     #[error(
         "annotation {key:?}: the port {port} is already used in this Pod; choose another one, or remove the annotation"
     )]
-    PortTaken {
-        /// Of the annotation.
-        key: &'static str,
-        /// The port.
-        port: u16,
-    },
+    PortTaken { key: &'static str, port: u16 },
     /// The Pod declares all ports that the sidecar could move to.
     #[error("spec.containers[].ports: no port is left for the sidecar; declare fewer ports, or {OPT_OUT}")]
     NoFreePort,
@@ -115,7 +109,6 @@ pub enum InjectionError {
     Patch {
         /// All patches of the container.
         names: Vec<String>,
-        /// What is wrong.
         reason: ContainerPatchError,
     },
     /// The volume with the token is none of the Pod.
@@ -134,20 +127,13 @@ pub enum InjectionError {
     TransparentProxy(#[from] BadTproxySettings),
     /// A list of ports cannot be used.
     #[error("annotation {key:?}: {reason}")]
-    Ports {
-        /// Of the annotation.
-        key: &'static str,
-        /// What is wrong.
-        reason: BadPort,
-    },
+    Ports { key: &'static str, reason: BadPort },
     /// A family mode cannot be used.
     #[error("invalid IP Family Mode in {place}: {value}: {reason}")]
     FamilyMode {
         /// Where it stands.
         place: String,
-        /// What it says.
         value: String,
-        /// What is wrong.
         reason: BadFamilyMode,
     },
     /// The application listens where the proxy should.

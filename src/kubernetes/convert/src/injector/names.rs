@@ -15,7 +15,7 @@ pub(super) const INIT_TMP_VOLUME: &str = "kuma-init-tmp";
 pub(super) const SIDECAR_TMP_VOLUME: &str = "kuma-sidecar-tmp";
 /// The settings of transparent proxying that the Pod carries in an annotation.
 pub(super) const BASE_VOLUME: &str = "transparent-proxy-base";
-/// Those of a ConfigMap that the Pod names.
+/// The volume of a ConfigMap that the Pod names.
 pub(super) const CUSTOM_VOLUME: &str = "transparent-proxy-custom";
 /// The socket of SPIRE's agent.
 pub(super) const SPIRE_VOLUME: &str = "kuma-spire-agent-socket";

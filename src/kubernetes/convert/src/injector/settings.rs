@@ -72,7 +72,6 @@ impl Default for InjectionExceptions {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SidecarSettings {
-    /// Its image.
     pub image: String,
     /// As whom it runs; traffic of this user is not redirected.
     pub uid: i64,
@@ -96,7 +95,7 @@ pub struct SidecarSettings {
     pub liveness_probe: ProbeSettings,
     /// Whether it has started.
     pub startup_probe: ProbeSettings,
-    /// What it may use.
+    /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
@@ -147,9 +146,9 @@ pub struct ProbeSettings {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ContainerResources {
-    /// What it is promised.
+    /// The amounts that are reserved for the container.
     pub requests: ResourceAmounts,
-    /// What it may use.
+    /// The amounts that the container may use at most.
     pub limits: ResourceAmounts,
 }
 
@@ -177,9 +176,8 @@ pub struct ResourceAmounts {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
 pub struct InitContainerSettings {
-    /// Its image.
     pub image: String,
-    /// What it may use.
+    /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
@@ -196,7 +194,7 @@ impl Default for InitContainerSettings {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
 pub struct ValidationContainerSettings {
-    /// What it may use.
+    /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
@@ -228,7 +226,6 @@ pub struct SidecarTrafficSettings {
 pub struct BuiltinDnsSettings {
     /// Whether there is one.
     pub enabled: bool,
-    /// Its port.
     pub port: u16,
 }
 

@@ -53,7 +53,6 @@ impl CallerKind {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct CallerView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "or_default")]

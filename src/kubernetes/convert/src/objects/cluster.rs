@@ -9,7 +9,6 @@ use super::metadata::{ObjectMeta, or_default};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct MetadataView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
 }
@@ -18,13 +17,11 @@ pub struct MetadataView {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct NodeView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
     /// Which Pods it takes.
     #[serde(deserialize_with = "or_default")]
     pub spec: NodeSpec,
-    /// How it fares.
     #[serde(deserialize_with = "or_default")]
     pub status: NodeStatus,
 }
@@ -42,7 +39,6 @@ pub struct NodeSpec {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct NodeStatus {
-    /// Its addresses.
     #[serde(deserialize_with = "or_default")]
     pub addresses: Vec<NodeAddress>,
 }
@@ -54,7 +50,6 @@ pub struct NodeAddress {
     /// `ExternalIP`, `InternalIP` or another type.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The address.
     pub address: String,
 }
 
@@ -62,10 +57,8 @@ pub struct NodeAddress {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointSliceView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// Its endpoints.
     #[serde(deserialize_with = "or_default")]
     pub endpoints: Vec<SliceEndpoint>,
     /// The ports that all of them have.
@@ -118,7 +111,7 @@ pub struct SliceEndpoint {
     /// Whether it takes traffic.
     #[serde(deserialize_with = "or_default")]
     pub conditions: EndpointConditions,
-    /// What it is an address of.
+    /// The object that has the address, usually a Pod.
     pub target_ref: Option<TargetObject>,
     /// Which callers should use it.
     #[serde(deserialize_with = "or_default")]
@@ -129,7 +122,7 @@ pub struct SliceEndpoint {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct EndpointHints {
-    /// Those in these topology zones.
+    /// The topology zones whose clients should use the endpoint.
     #[serde(deserialize_with = "or_default")]
     pub for_zones: Vec<HintTarget>,
     /// Those on these nodes.
@@ -141,7 +134,6 @@ pub struct EndpointHints {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct HintTarget {
-    /// Its name.
     pub name: String,
 }
 
@@ -168,10 +160,8 @@ pub struct EndpointConditions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct TargetObject {
-    /// Its kind.
     #[serde(deserialize_with = "or_default")]
     pub kind: String,
-    /// Its name.
     #[serde(deserialize_with = "or_default")]
     pub name: String,
     /// Its namespace; that of the slice when empty.

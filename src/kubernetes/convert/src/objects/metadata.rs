@@ -35,7 +35,6 @@ pub struct ObjectMeta {
     pub resource_version: String,
     /// How often its spec changed.
     pub generation: i64,
-    /// Its labels.
     #[serde(deserialize_with = "or_default")]
     pub labels: BTreeMap<String, String>,
     /// Its annotations.
@@ -56,9 +55,7 @@ pub struct ObjectMeta {
 pub struct OwnerReference {
     /// Group and version of its kind.
     pub api_version: String,
-    /// Its kind.
     pub kind: String,
-    /// Its name.
     pub name: String,
     /// Its unique identifier.
     pub uid: String,

@@ -12,28 +12,23 @@ use super::pod_status::PodStatus;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct PodView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// What it runs.
     #[serde(deserialize_with = "or_default")]
     pub spec: PodSpec,
-    /// How it fares.
     #[serde(deserialize_with = "or_default")]
     pub status: PodStatus,
 }
 
-/// What a Pod runs.
+/// The spec of a Pod.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodSpec {
-    /// Its containers.
     #[serde(deserialize_with = "or_default")]
     pub containers: Vec<ContainerView>,
     /// Containers that start before those; native sidecars are among them.
     #[serde(deserialize_with = "or_default")]
     pub init_containers: Vec<ContainerView>,
-    /// Its volumes.
     #[serde(deserialize_with = "or_default")]
     pub volumes: Vec<VolumeView>,
     /// Resources for all containers together.
@@ -102,7 +97,6 @@ pub struct PodOs {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerView {
-    /// Its name.
     pub name: String,
     /// `Always` makes an init container a native sidecar.
     pub restart_policy: Option<String>,
@@ -150,7 +144,6 @@ impl ContainerPort {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct VolumeView {
-    /// Its name.
     pub name: String,
 }
 
@@ -166,7 +159,6 @@ pub struct SecurityContext {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ProbeView {
-    /// By a request.
     pub http_get: Option<HttpProbeView>,
     /// By a connection.
     pub tcp_socket: Option<TcpProbeView>,

@@ -25,10 +25,8 @@ pub struct PodStatus {
     /// What holds for it.
     #[serde(deserialize_with = "or_default")]
     pub conditions: Vec<PodCondition>,
-    /// Of its containers.
     #[serde(deserialize_with = "or_default")]
     pub container_statuses: Vec<ContainerStatus>,
-    /// Of its init containers.
     #[serde(deserialize_with = "or_default")]
     pub init_container_statuses: Vec<ContainerStatus>,
 }
@@ -85,9 +83,7 @@ impl PodStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerStatus {
-    /// Its name.
     pub name: String,
-    /// Its image.
     #[serde(deserialize_with = "or_default")]
     pub image: String,
     /// Whether it takes requests.

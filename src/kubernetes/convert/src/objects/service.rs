@@ -12,10 +12,8 @@ use crate::annotations::{Annotations, IGNORE};
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ServiceView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// Which Pods it stands for.
     #[serde(deserialize_with = "or_default")]
     pub spec: ServiceSpec,
     /// Where it is reached from outside.
@@ -23,14 +21,13 @@ pub struct ServiceView {
     pub status: ServiceStatus,
 }
 
-/// Which Pods a Service stands for, and how it is reached.
+/// The spec of a Service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ServiceSpec {
     /// Labels that its Pods have; without any, its endpoints are listed elsewhere.
     #[serde(deserialize_with = "or_default")]
     pub selector: BTreeMap<String, String>,
-    /// Its ports.
     #[serde(deserialize_with = "or_default")]
     pub ports: Vec<ServicePortView>,
     /// `ClusterIP` when empty.
@@ -90,7 +87,7 @@ pub struct ServicePortView {
     /// `TCP` when empty.
     #[serde(deserialize_with = "or_default")]
     pub protocol: String,
-    /// What is spoken on it.
+    /// The application protocol, such as `http`.
     pub app_protocol: Option<String>,
     /// Its port on every node.
     pub node_port: Option<u16>,

@@ -171,7 +171,7 @@ impl RefusedResources {
         conflict.map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// Notes a refusal, and returns a conflict. Other errors concern all parts.
+    /// Records a refusal, and returns a conflict. Other errors concern all parts.
     fn conflict_of<T>(
         &mut self,
         key: Option<Key>,

@@ -76,7 +76,7 @@ pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSetti
     retire(pass, &expired);
 }
 
-/// Of the Dataplanes that get no calls, deletes those of proxies, and lets those of users wait for their proxies.
+/// Deletes the expired Dataplanes that proxies registered. Those that users wrote wait for their proxies.
 fn retire(pass: &mut Pass, expired: &[Arc<Resource>]) {
     let called = called_dataplanes(pass, expired);
     for dataplane in expired.iter().filter(|dataplane| !called.contains(&dataplane.key)) {

@@ -26,7 +26,6 @@ pub enum FormatError {
     Parameter {
         /// Its name.
         operator: String,
-        /// What is wrong.
         why: &'static str,
     },
 }

@@ -22,7 +22,6 @@ pub enum Re2Error {
     /// A part of it has no meaning.
     #[error("{reason}: {part}")]
     Syntax {
-        /// What is wrong.
         reason: &'static str,
         /// The part that is wrong.
         part: String,
@@ -297,7 +296,7 @@ fn repetitions(rest: &mut Cursor<'_>) -> Option<(u32, Option<u32>)> {
 }
 
 fn syntax(reason: &'static str, part: &str) -> Re2Error {
-    /// How much of a wrong part is told, in characters.
+    /// How many characters of an invalid part are quoted.
     const PART_LEN_MAX: usize = 60;
     Re2Error::Syntax { reason, part: part.chars().take(PART_LEN_MAX).collect() }
 }

@@ -181,7 +181,7 @@ pub fn is_like_synced(name: &str) -> bool {
     name.rsplit_once('-').is_some_and(|(_, code)| code.len() == 16 && code.chars().all(is_of_hash))
 }
 
-/// What stands for a hexadecimal digit in the name of a copy.
+/// The letter that replaces a hexadecimal digit in the name of a copy.
 fn letter_of(digit: u8) -> char {
     // Letters and digits that cannot be confused, and form no words.
     const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";

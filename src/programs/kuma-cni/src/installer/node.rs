@@ -162,7 +162,7 @@ impl CniNode<'_> {
         }
     }
 
-    /// Tells Kubernetes whether Pods can start here.
+    /// Reports to Kubernetes whether Pods can start here.
     ///
     /// # Errors
     /// If the file cannot be written.

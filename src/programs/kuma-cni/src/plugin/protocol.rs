@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 /// The versions that this plugin speaks.
 const VERSIONS: [&str; 7] = ["0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0"];
 
-/// What a runtime wants.
+/// The command of the container runtime.
 #[derive(Clone, Debug)]
 pub(super) enum CniCommand {
     /// Set up the network of a container.

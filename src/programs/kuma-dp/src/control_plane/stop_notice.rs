@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 
 use super::client::ProxyClient;
 
-/// How long the control plane may take. Stopping goes on without its answer.
+/// How long the control plane may take. The proxy then stops without its answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Logged when the notice was not accepted.

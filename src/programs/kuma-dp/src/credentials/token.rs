@@ -9,7 +9,7 @@ use credential_files::CredentialFile;
 
 use crate::machine::private_files;
 
-/// What the operator is told when a token is unusable.
+/// The advice in errors about an unusable token.
 const ADVICE: &str = "dataplane token is invalid, in Kubernetes you must mount a serviceAccount token, in universal you \
                       must start your proxy with a generated token.";
 

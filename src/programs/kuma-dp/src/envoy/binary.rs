@@ -13,7 +13,7 @@ use crate::machine::own_path;
 /// The versions of Envoy that this kuma-dp was made for. Earlier ones have CVE-2026-73548.
 const MADE_FOR: Range<[u32; 3]> = [1, 39, 1]..[1, 41, 0];
 
-/// The version of an Envoy, as it is told to the control plane.
+/// The version of an Envoy, as it is reported to the control plane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Version {

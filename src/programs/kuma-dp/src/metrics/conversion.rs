@@ -9,7 +9,7 @@ const SCOPE_NAME: &str = "otel_scope_name";
 const SCOPE_VERSION: &str = "otel_scope_version";
 const QUANTILE: &str = "quantile";
 
-/// The families that are told, each once, with the labels that every sample gets.
+/// Merges the families with the same name, and adds `extra_labels` to every sample.
 pub(super) fn convert(scraped: Vec<Family>, extra_labels: &BTreeMap<String, String>, version: &str) -> Vec<Family> {
     let mut told: Vec<Family> = Vec::new();
     let mut places: HashMap<String, usize> = HashMap::new();

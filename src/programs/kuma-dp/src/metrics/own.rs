@@ -8,7 +8,7 @@ use metric_catalog::{MetricRegistry, MetricSource};
 use super::conversion::add_labels;
 use super::exposition::{self, Family};
 
-/// What the names begin with when they are told.
+/// The prefix of the exported names.
 const PREFIX: &str = "kuma_dp_";
 
 /// Holds what the parts of this process count.
@@ -46,7 +46,7 @@ impl OwnMetrics {
         (Self(recorder.clone()), metrics::set_default_local_recorder(recorder))
     }
 
-    /// What is told of it.
+    /// Renders the metrics in the format of Prometheus.
     pub(crate) fn text(&self) -> String {
         exposition::write(&self.families(&BTreeMap::from([("mesh".to_owned(), "default".to_owned())])))
     }

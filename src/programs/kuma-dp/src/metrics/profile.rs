@@ -10,7 +10,7 @@ use super::exposition::Family;
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Sidecar {
     profiles: Option<Profiles>,
-    /// Whether metrics that were never updated are told as well.
+    /// Whether metrics that were never updated are exported as well.
     pub(super) include_unused: bool,
 }
 
@@ -123,7 +123,7 @@ impl Selection {
         }
     }
 
-    /// What of Envoy's metrics is told.
+    /// Keeps the selected metrics of Envoy.
     pub(super) fn apply(&self, families: Vec<Family>) -> Vec<Family> {
         let mut selected: Vec<_> = families.into_iter().filter(|family| self.selects(&family.name)).collect();
         if self.profile == Profile::Basic {

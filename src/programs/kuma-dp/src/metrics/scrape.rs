@@ -67,7 +67,7 @@ impl Scraper {
         Ok(Self { envoy, applications, address, config, version, own: None })
     }
 
-    /// Tells the metrics of kuma-dp too.
+    /// Exports the metrics of kuma-dp too.
     pub(crate) fn with_own(self, own: OwnMetrics) -> Self {
         Self { own: Some(own), ..self }
     }

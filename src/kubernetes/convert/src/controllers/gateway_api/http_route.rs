@@ -65,7 +65,7 @@ fn route_name(kind: GatewayRouteKind, meta: &ObjectMeta, parent: &str) -> String
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
 
-/// The MeshHTTPRoutes of a route in `mesh`, and what its author is told.
+/// Converts a route in `mesh` to MeshHTTPRoutes, and computes its status.
 pub fn http_route(
     route: &HttpRouteView,
     mesh: &str,

@@ -18,13 +18,11 @@ pub struct RouteTarget {
 }
 
 impl RouteTarget {
-    /// That of a Service.
     pub fn from_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
         let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name(), None)).collect();
         Self { display_name: metadata.name.clone(), is_headless: spec.cluster_ip == "None", ports }
     }
 
-    /// That of a MeshService.
     pub fn from_mesh_service(service: &MeshServiceView) -> Self {
         let ports =
             service.spec.ports.iter().map(|port| (port.number(), port.section_name(), Some(port.protocol()))).collect();

@@ -47,10 +47,8 @@ impl GatewayRouteKind {
 pub struct HttpRouteView {
     /// Its kind. Custom resources have this field in lists too.
     pub kind: GatewayRouteKind,
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// What it does.
     #[serde(deserialize_with = "or_default")]
     pub spec: HttpRouteSpec,
     /// What controllers say about it.
@@ -58,14 +56,13 @@ pub struct HttpRouteView {
     pub status: HttpRouteStatus,
 }
 
-/// What an HTTPRoute does.
+/// The spec of an HTTPRoute.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HttpRouteSpec {
     /// The destinations whose requests it routes.
     #[serde(deserialize_with = "or_default")]
     pub parent_refs: Vec<ParentObject>,
-    /// Its rules.
     #[serde(deserialize_with = "or_default")]
     pub rules: Vec<HttpRouteRuleView>,
     /// The hosts that it serves at Gateways. They mean nothing for a Service.
@@ -91,7 +88,6 @@ pub struct ParentObject {
     /// Its namespace; that of the route if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Its name.
     pub name: String,
     /// The name of one of its ports.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -111,7 +107,7 @@ pub struct HttpRouteRuleView {
     /// The requests that it applies to.
     #[serde(deserialize_with = "or_default")]
     pub matches: Vec<Value>,
-    /// What it changes.
+    /// Changes of the request or response.
     #[serde(deserialize_with = "or_default")]
     pub filters: Vec<Value>,
     /// Where it sends requests.
@@ -138,9 +134,7 @@ pub struct BackendObject {
     pub kind: Option<String>,
     /// Its namespace; that of the route if absent.
     pub namespace: Option<String>,
-    /// Its name.
     pub name: String,
-    /// Its port.
     pub port: Option<u16>,
     /// Its share of the requests; 1 if absent.
     pub weight: Option<u32>,
@@ -165,10 +159,8 @@ pub struct HttpRouteStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ReferenceGrantView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// What it permits.
     #[serde(deserialize_with = "or_default")]
     pub spec: ReferenceGrantSpec,
 }
@@ -177,10 +169,10 @@ pub struct ReferenceGrantView {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ReferenceGrantSpec {
-    /// Who may refer.
+    /// The objects that may refer.
     #[serde(deserialize_with = "or_default")]
     pub from: Vec<ReferenceFrom>,
-    /// To what.
+    /// The objects that they may refer to.
     #[serde(deserialize_with = "or_default")]
     pub to: Vec<ReferenceTo>,
 }
@@ -191,7 +183,6 @@ pub struct ReferenceGrantSpec {
 pub struct ReferenceFrom {
     /// Their API group.
     pub group: String,
-    /// Their kind.
     pub kind: String,
     /// Their namespace.
     pub namespace: String,
@@ -203,7 +194,6 @@ pub struct ReferenceFrom {
 pub struct ReferenceTo {
     /// Their API group.
     pub group: String,
-    /// Their kind.
     pub kind: String,
     /// Only the one of this name.
     pub name: Option<String>,
@@ -213,10 +203,8 @@ pub struct ReferenceTo {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct MeshServiceView {
-    /// Its metadata.
     #[serde(deserialize_with = "or_default")]
     pub metadata: ObjectMeta,
-    /// Its spec.
     #[serde(deserialize_with = "or_default")]
     pub spec: MeshService,
 }

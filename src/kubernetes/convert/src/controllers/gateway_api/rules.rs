@@ -54,7 +54,7 @@ struct Translator<'a> {
     facts: &'a RouteFacts<'a>,
     role: RouteRole,
     result: Translation,
-    /// Those of the current rule.
+    /// The violations of the current rule.
     violations: Violations,
 }
 

@@ -191,12 +191,12 @@ pub(super) fn makes_one_line(operator: &str) -> bool {
     ONE_LINE.contains(&operator) || ONE_LINE_ENDS.iter().any(|end| operator.ends_with(end))
 }
 
-/// What an operator takes.
+/// The arguments that an operator accepts.
 struct Usage {
     takes_length: bool,
     /// Whether it takes this parameter; `None` when it has none.
     takes: fn(&str) -> bool,
-    /// What is told when it does not.
+    /// The message for other arguments.
     expected: &'static str,
 }
 
