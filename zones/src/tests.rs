@@ -15,7 +15,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use model::{Key, Kind, Labels};
 use serde_json::Value;
-use store::{Event, KindFilter, Revision, State, Store, Txn};
+use store::{Event, KindFilter, State, Store, Txn};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -25,9 +25,7 @@ use tonic::service::Routes;
 use crate::global::{
     self, ConnectedZones, GlobalContext, GlobalInstances, GlobalSettings, LiveInstances, ZoneAuthentication,
 };
-use crate::zone::{
-    AdminPage, ConfigQuestion, GlobalStatus, GlobalTrust, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings,
-};
+use crate::zone::{GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings};
 
 /// How long anything may take.
 const SOON: Duration = Duration::from_secs(60);
@@ -43,25 +41,13 @@ enum Protocol {
 struct Answers;
 
 impl ZoneAnswers for Answers {
-    fn admin(&self, mesh: &str, dataplane: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        let page = if dataplane == "web" { Ok(format!("{mesh}/{dataplane}").into_bytes()) } else { Err("no".into()) };
-        async { page }.boxed()
-    }
-
-    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("not asked".into()) }.boxed()
-    }
-
-    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        self.faults()
-    }
-
-    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("not asked".into()) }.boxed()
-    }
-
-    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("not asked".into()) }.boxed()
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        let answer = match question {
+            LinkQuestion::Admin(asked) if asked.dataplane == "web" => Ok(format!("{}/web", asked.mesh).into_bytes()),
+            LinkQuestion::Admin(_) => Err("no".into()),
+            _ => Err("not asked".into()),
+        };
+        async { answer }.boxed()
     }
 
     fn settled(&self) -> BoxFuture<'static, ()> {

@@ -1,40 +1,37 @@
-//! The handlers. A global control plane asks the zone of the caller, and then those of the servers.
+//! `_explain`: which policy set each value of a proxy, and what happens to a request. A global control plane asks the zone of
+//! the caller, and then those of the servers.
 
-use answers::explain::{
-    CallerSide, DataplaneExplanation, ExplainError, RequestExplanation, SampleRequest, find_dataplane,
-};
+use answers::explain::{ArrivingCall, ExplainError, SampleRequest, ServerSide, find_dataplane};
+use api_types::{DataplaneExplanation, RequestExplanation};
 use futures::future::join_all;
-use identity::Action;
+use inspection::{
+    ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, ONLY_GLOBAL, ProxyInZone, RequestTopic, is_online,
+};
 use model::registry::DATAPLANE;
-use serde::de::DeserializeOwned;
+use status::NoAnswer;
 
-use super::in_zone::{self, ExplainQuestion, is_online};
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
-use crate::response::silent::Silent;
-use crate::zones::admin::ProxyInZone;
-use crate::zones::zone_query::{self, ZoneQuery};
 
 const TITLE: &str = "Could not explain";
-
-/// Why the answer of a zone lacks the other zones.
-pub(crate) const ONLY_GLOBAL: &str = "only the global control plane can ask other zones; use it for the whole answer";
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
     const NAME: &str =
         "`name` is a Dataplane or a workload, as `name[.namespace][@zone]`, or the identifier of a Dataplane.";
     const TO: &str = "The service, as `name[.namespace][@zone|@any|@external][:port]`, hostname or identifier.";
+    // The answers show parts of Envoy's configuration.
     routes
-        .get("/meshes/{mesh}/dataplanes/{name}/_explain", dataplane)
+        .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain", Needs::ViewAllConfigDumps, dataplane)
         .summary("Explain which policy or default set each value of a proxy")
         .description(NAME)
         .query::<String>("to", TO)
         .returns::<DataplaneExplanation>();
     routes
-        .get("/meshes/{mesh}/dataplanes/{name}/_explain/request", request)
+        .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain/request", Needs::ViewAllConfigDumps, request)
         .summary("Explain what happens to a request of a proxy, without sending it")
         .description(NAME)
         .required_query::<String>("to", "A service, named as for `_explain`; `IP:port`; `pod.service:port`; or `https://`, `http://` or `tcp://` with a host.")
@@ -46,8 +43,7 @@ pub(crate) fn add(routes: &mut Routes) {
 
 async fn dataplane(call: Call) -> Answer {
     let to = call.query.get("to").map(str::to_owned);
-    let explanation: DataplaneExplanation =
-        ask_zone_of_proxy(&call, |name| ExplainQuestion::Dataplane { name, to }).await?;
+    let explanation = ask_zone_of_proxy(&call, |name| DataplaneTopic::Dataplane { name, to }).await?;
     json::bounded_response(&explanation)
 }
 
@@ -56,51 +52,41 @@ async fn request(call: Call) -> Answer {
     let to = query.get("to").ok_or_else(|| Problem::bad_request("to: expected the name of a service"))?.to_owned();
     let (method, path) = (query.get("method").unwrap_or("GET"), query.get("path").unwrap_or("/"));
     let request = SampleRequest::new(method, path, query.all("header")).map_err(problem)?;
-    let side: CallerSide = ask_zone_of_proxy(&call, |from| ExplainQuestion::Request { from, to, request }).await?;
+    let side = ask_zone_of_proxy(&call, |from| RequestTopic::Request { from, to, request }).await?;
     let mut asked = Vec::new();
     for (zone, arriving) in &side.questions {
-        asked.push(ask(&call, zone, ExplainQuestion::Arrival(arriving.clone())));
+        asked.push(explain_arrival(&call, zone, arriving.clone()));
     }
-    let answers = join_all(asked).await.into_iter().map(|answer| answer?.map_err(|error| error.to_string()));
+    let answers = join_all(asked).await;
     json::bounded_response(&side.complete(answers))
 }
 
-/// Finds the proxy in the path. `question` gets its name in its zone.
-async fn ask_zone_of_proxy<T: DeserializeOwned>(
+/// Finds the proxy in the path. `topic` gets its name in its zone.
+async fn ask_zone_of_proxy<T: ExplainTopic>(
     call: &Call,
-    question: impl FnOnce(String) -> ExplainQuestion,
-) -> Result<T, Problem> {
-    // The answers show parts of Envoy's configuration.
-    call.may(Action::ViewConfigDump)?;
-    call.may_access(DATAPLANE)?;
+    topic: impl FnOnce(String) -> T,
+) -> Result<T::Explanation, Problem> {
     let (state, mesh) = (call.state().await?, call.param("mesh"));
     call.mesh_or_hint(&state, TITLE)?;
     let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
     let found = find_dataplane(&all, call.param("name"), |it| is_online(&state, &it.key)).map_err(problem)?;
+    let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
     if call.settings().zone().is_some() {
-        let answer = in_zone::answer(&call.api, mesh, &question(found.key.name.to_string())).await.map_err(problem)?;
-        return serde_json::from_value(answer).map_err(|error| Problem::internal(TITLE, error));
+        return call.api.inspector.explain(question(found.key.name.to_string())).await.map_err(problem);
     }
-    let ProxyInZone { zone, dataplane, .. } = ProxyInZone::of(&state, found);
-    let answer = ask(call, zone, question(dataplane)).await;
+    let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(&state, found);
+    let answer = call.api.status.ask_zone(zone, &question(dataplane)).await;
     answer
         .map_err(|why| Problem::unavailable(format!("zone {zone} of the proxy could not be asked: {why}")))?
         .map_err(problem)
 }
 
-/// The outer error says why the zone did not answer.
-async fn ask<T: DeserializeOwned>(
-    call: &Call,
-    zone: &str,
-    question: ExplainQuestion,
-) -> Result<Result<T, ExplainError>, String> {
+async fn explain_arrival(call: &Call, zone: &str, arriving: ArrivingCall) -> Result<ServerSide, NoAnswer> {
     if call.settings().zone().is_some() {
-        return Err(ONLY_GLOBAL.to_owned());
+        return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
     }
-    let query = ZoneQuery::Explain { mesh: call.param("mesh").to_owned(), question };
-    zone_query::ask(&call.api, zone, &query)
-        .await
-        .map_err(|(Silent::Replica { why, .. } | Silent::Zone { why, .. })| why)
+    let question = ExplainQuestion { mesh: call.param("mesh").to_owned(), topic: ArrivalTopic::Arrival(arriving) };
+    call.api.status.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
 }
 
 fn problem(error: ExplainError) -> Problem {

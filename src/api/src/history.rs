@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use api_types::{HistoryChange, HistoryEntry, HistoryPage};
 use history::{AGE_MAX_DAYS, HistoryFilter, PER_RESOURCE_MAX};
+use inspection::{ChangeQuestion, HistoryQuestion};
 use model::registry::{self, SECRET};
+use status::{Gathered, with_timeout};
 use store::{Snapshot, State};
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;
-use crate::request::question_timeout::with_timeout;
+use crate::request::paging;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
-use crate::response::silent::Silent;
-use crate::response::{json, paging};
-use crate::zones::zone_query::{self, ZoneQuery};
+use crate::response::json;
 
 const TITLE: &str = "Could not retrieve the history";
 const ANONYMOUS: &str = "Authors and their addresses are shown only to users who have signed in.";
@@ -23,9 +23,6 @@ const STALE: &str = "This replica cannot confirm that it has the newest writes: 
 
 /// The history is needed during outages too. After this time a replica answers from what it has.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A zone only reads its memory. After this time it counts as silent, so that the other writes are shown soon.
-const ZONE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
@@ -56,7 +53,7 @@ fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
     let [mesh, kind, name, author, until] =
         ["mesh", "type", "name", "author", "until"].map(|name| call.query.non_empty(name).map(str::to_owned));
     if let Some(name) = &kind {
-        call.may_read(crate::meta::served_kind(TITLE, name)?)?;
+        call.may_read(crate::kinds::served_kind(TITLE, name)?)?;
     }
     if author.is_some() && call.user.is_anonymous() {
         return Err(Problem::access_denied(ANONYMOUS));
@@ -75,15 +72,10 @@ async fn newest_state(call: &Call) -> (Snapshot, Option<String>) {
     }
 }
 
-/// The zones that this control plane can ask.
-fn zones(call: &Call, state: &State) -> Vec<String> {
-    call.api.zones.as_ref().map(|_| crate::zones::propagation::zones(state)).unwrap_or_default()
-}
-
 /// The parameter `zone`, unless it names this control plane.
 fn other_zone(call: &Call, state: &State) -> Result<Option<String>, Problem> {
     match call.query.non_empty("zone").map(str::to_owned).filter(|zone| call.settings().zone() != Some(zone)) {
-        Some(zone) if !zones(call, state).contains(&zone) => {
+        Some(zone) if !call.api.status.zone_names(state).contains(&zone) => {
             Err(Problem::not_found_because(TITLE, format!("zone: this control plane has no zone {zone:?}")))
         }
         zone => Ok(zone),
@@ -96,20 +88,20 @@ async fn list(call: Call) -> Answer {
     let mut filter = filter(&call, end)?;
     let (state, stale) = newest_state(&call).await;
     let (mut only_zone, unknown_name) = (other_zone(&call, &state)?, filter.describe_unknown_name(&state));
-    if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.zones.is_some()) {
+    if let Some((zone, name)) = filter.find_original(&state).filter(|_| call.api.status.zones.is_some()) {
         (only_zone, filter.name) = (Some(zone), Some(name));
     }
     let (mut page, mut zones) = match only_zone {
         Some(zone) => (HistoryPage::default(), vec![zone]),
-        None => (call.api.history.page(&state, &filter), zones(&call, &state)),
+        None => (call.api.inspector.history.page(&state, &filter), call.api.status.zone_names(&state)),
     };
     if call.query.get("local") == Some("true") {
         zones.clear();
     }
-    let timeout = call.query.duration("timeout")?.unwrap_or(ZONE_TIMEOUT).min(ZONE_TIMEOUT);
-    let (answers, silent) = zone_query::ask_each(&call.api, zones, &ZoneQuery::History(filter), timeout).await;
-    answers.into_iter().for_each(|(zone, of_zone)| page.add_zone(&zone, of_zone));
-    page.unknown = silent;
+    let (timeout, question) = (call.query.duration("timeout")?, HistoryQuestion(filter));
+    let Gathered { answers, unreachable } = with_timeout(timeout, call.api.status.ask_zones(zones, &question)).await;
+    answers.into_iter().for_each(|(zone, answer)| page.add_zone(&zone, answer));
+    page.unknown = unreachable;
     page.items = page.items.into_iter().take(end).skip(offset).collect();
     page.items.iter_mut().for_each(|entry| restrict(&call, entry));
     page.next = (end < page.total).then(|| paging::next_url(&call, end));
@@ -124,14 +116,11 @@ async fn change(call: Call) -> Answer {
     let revision = call.param("revision").parse().map_err(|_| Problem::bad_request("revision: expected a number"))?;
     let (state, stale) = newest_state(&call).await;
     let zone = other_zone(&call, &state)?;
-    let query = ZoneQuery::Change { revision };
     let found = match &zone {
-        None => call.api.history.change(&state, revision),
+        None => call.api.inspector.history.change(&state, revision),
         Some(zone) => {
-            with_timeout(Some(ZONE_TIMEOUT), zone_query::ask(&call.api, zone, &query)).await.map_err(|silent| {
-                let (Silent::Zone { why, .. } | Silent::Replica { why, .. }) = silent;
-                Problem::unavailable(format!("zone {zone} does not answer: {why}"))
-            })?
+            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision }).await;
+            answer.map_err(|why| Problem::unavailable(format!("zone {zone} does not answer: {why}")))?
         }
     };
     if let Some(stale) = stale.filter(|_| found.is_none()) {

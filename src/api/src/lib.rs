@@ -1,52 +1,55 @@
 //! The REST API: Kuma's paths, bodies, status codes and messages.
 //!
-//! [`router`] is the whole API as one service. The binary adds listeners and TLS, and passes in what the API
-//! needs as [`ApiState`]. No lower crate knows HTTP: errors become responses in [`response::errors`], and
-//! nowhere else.
+//! [`router`] is the whole API as one service. The binary adds listeners and TLS, and passes in what the API needs as
+//! [`ApiState`]. This crate only serves HTTP: the crates `status`, `inspection`, `history` and `joining` compute the answers, and
+//! their errors become status codes here.
+//!
+//! | directory or module | what it contains |
+//! |---|---|
+//! | `server` | the router and its layers, and the table of all paths in `endpoints.rs` |
+//! | `request` | routes and their permissions; the input of handlers: user, parameters, filters, pages, body; the audit log |
+//! | `response` | JSON, and conversion of errors to HTTP responses |
+//! | `state` | what all requests share: services, queues and the limits of streams |
+//! | `openapi` | the OpenAPI document, from the descriptions of routes and the schemas of kinds |
+//! | `resources` | read, list, write and delete resources |
+//! | `streams` | watches of lists, and the live stream of the web interface |
+//! | `status` | `/faults`, `/propagation`, `/check`, `/replicas`, `_identity` and `/zones/_vitals` |
+//! | `inspect` | policies, rules, configuration and admin pages of a proxy; insights |
+//! | `inventory` | services and proxies with their health, who may call a service, and the search |
+//! | `explain`, `traffic`, `preview`, `history` | the paths with these names |
+//! | `editing` | the states of policies, and the manifests and schemas for an editor |
+//! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
+//! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |
+//! | `web` | the files of the web interface, and the permissions of its user |
+//! | `meta` | the identity of the control plane, its settings, and the kinds that it serves |
 
-mod check;
-pub mod control_plane;
-pub mod control_plane_ca;
+mod admin;
+mod cluster_id;
 mod editing;
-mod envoy_admin;
 mod explain;
 mod history;
 mod inspect;
 mod inventory;
 pub mod joining;
-mod mesh_ca;
+mod kinds;
 mod meta;
 mod openapi;
 mod preview;
-mod replicas;
 mod request;
 mod resources;
 mod response;
 mod server;
 mod settings;
+mod state;
 mod status;
 mod streams;
 mod tokens;
 mod traffic;
 mod web;
-mod zones;
 
-pub use self::zones::{zone_answers, zone_query, zone_question};
 pub use ::server::http::Connection;
-pub use control_plane::{ExpirySource, UnappliedSource};
-pub use envoy_admin::direct_admin::DirectAdmin;
-pub use history::audit::AUDIT_LOG;
-pub use history::record::{HistoryRecord, has_history, is_recorded};
-pub use history::recording::predicted_changes;
-pub use history::retention::prune_history;
-pub use mesh_ca::acknowledger::acknowledge_trusts;
-pub use preview::settings::{ObjectAdmission, ObjectRefusal, PreviewSettings};
-pub use replicas::joining_endpoints::admit_joining_endpoints;
-pub use replicas::replica_admin;
-pub use replicas::replica_admin::ReplicaPeers;
-pub use replicas::replica_question::answer_replica;
 pub use request::auth::administrators_only;
 pub use server::router::router;
-pub use settings::{ApiState, GuiSettings, Settings};
-pub use status::list::UnappliedList;
-pub use status::readiness::{PolicyGeneration, ReadinessTracker};
+pub use settings::{GuiSettings, Settings, read_access_rules};
+pub use state::ApiState;
+pub use state::preview::{ObjectAdmission, ObjectRefusal, PreviewSettings};

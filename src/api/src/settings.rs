@@ -1,24 +1,17 @@
-//! The settings of the API, and the components that it uses.
+//! The settings of the API.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use identity::AccessRules;
+use api_types::StoreType;
 use identity::token::PublicKeyEntry;
+use identity::{AccessRules, Allowed};
 use model::labels::Site;
 use serde_json::Value;
+use settings::{Setting, SettingsTree, Strings, keys};
+use status::StatusService;
 use store::{QuotaTracker, Store};
-use tokio::sync::Semaphore;
-use xds::ViewSettings;
-use xds::view::Mode;
-
-use crate::control_plane::{EnvoyAdmin, ExpirySource, JoinServer, RunningControlPlane, UnappliedSource};
-use crate::preview::settings::PreviewSettings;
-use crate::replicas::replica_admin::{Group, ReplicaPeers};
-use crate::request::queues::Queues;
-use crate::streams::limits::Subscriptions;
-use crate::zones::zone_question::ZoneConnections;
 
 #[derive(Clone, Debug)]
 pub struct GuiSettings {
@@ -68,7 +61,7 @@ pub struct Settings {
     /// `store.unsafeDelete`: meshes with dataplanes and connected zones can be deleted.
     pub unsafe_delete: bool,
     /// `store.type`, shown by `/gui`.
-    pub store_type: String,
+    pub store_type: StoreType,
     /// `store.kubernetes.systemNamespace`: namespace of Kubernetes objects in responses.
     pub system_namespace: String,
     /// `quotas.namespace`.
@@ -81,44 +74,82 @@ pub struct Settings {
 }
 
 impl Default for Settings {
-    /// Kuma's defaults: a standalone zone called `default`.
     fn default() -> Self {
+        Self::from_tree(SettingsTree::defaults())
+    }
+}
+
+/// Reads `access.static`.
+pub fn read_access_rules(tree: &SettingsTree) -> AccessRules {
+    let allowed = |users: Setting<Strings>, groups: Setting<Strings>| Allowed {
+        users: tree.get(users),
+        groups: tree.get(groups),
+    };
+    AccessRules {
+        admin_resources: allowed(keys::ACCESS_ADMIN_RESOURCES_USERS, keys::ACCESS_ADMIN_RESOURCES_GROUPS),
+        write_resources: allowed(keys::ACCESS_WRITE_RESOURCES_USERS, keys::ACCESS_WRITE_RESOURCES_GROUPS),
+        reference_secrets: allowed(keys::ACCESS_REFERENCE_SECRETS_USERS, keys::ACCESS_REFERENCE_SECRETS_GROUPS),
+        generate_dp_token: allowed(keys::ACCESS_GENERATE_DP_TOKEN_USERS, keys::ACCESS_GENERATE_DP_TOKEN_GROUPS),
+        generate_user_token: allowed(keys::ACCESS_GENERATE_USER_TOKEN_USERS, keys::ACCESS_GENERATE_USER_TOKEN_GROUPS),
+        generate_zone_token: allowed(keys::ACCESS_GENERATE_ZONE_TOKEN_USERS, keys::ACCESS_GENERATE_ZONE_TOKEN_GROUPS),
+        view_config_dump: allowed(keys::ACCESS_VIEW_CONFIG_DUMP_USERS, keys::ACCESS_VIEW_CONFIG_DUMP_GROUPS),
+        view_stats: allowed(keys::ACCESS_VIEW_STATS_USERS, keys::ACCESS_VIEW_STATS_GROUPS),
+        view_clusters: allowed(keys::ACCESS_VIEW_CLUSTERS_USERS, keys::ACCESS_VIEW_CLUSTERS_GROUPS),
+        control_plane_metadata: allowed(
+            keys::ACCESS_CONTROL_PLANE_METADATA_USERS,
+            keys::ACCESS_CONTROL_PLANE_METADATA_GROUPS,
+        ),
+    }
+}
+
+impl Settings {
+    /// Reads the settings of a control plane. The caller adds public keys, quotas, `config` and the names of the process.
+    pub fn from_tree(tree: &SettingsTree) -> Self {
+        let links = [
+            ("serviceDashboard", keys::GUI_LINKS_SERVICE_DASHBOARD),
+            ("proxyDashboard", keys::GUI_LINKS_PROXY_DASHBOARD),
+            ("traces", keys::GUI_LINKS_TRACES),
+        ];
+        let links = links.map(|(name, key)| (name, tree.get(key).to_owned()));
         Self {
-            site: Site::universal_zone("default"),
-            read_timeout: Some(Duration::from_secs(10)),
-            read_only: false,
-            base_path: "/".to_owned(),
-            root_url: String::new(),
-            cors_allowed_domains: Vec::new(),
+            site: tree.site(),
+            read_timeout: Some(tree.get(keys::API_READ_TIMEOUT)).filter(|limit| !limit.is_zero()),
+            read_only: tree.get(keys::API_READ_ONLY),
+            base_path: tree.get(keys::API_BASE_PATH).to_owned(),
+            root_url: tree.get(keys::API_ROOT_URL).to_owned(),
+            cors_allowed_domains: tree.get(keys::API_CORS_ALLOWED_DOMAINS),
             gui: GuiSettings {
-                enabled: true,
-                root_url: String::new(),
-                base_path: "/gui".to_owned(),
-                links: BTreeMap::new(),
+                enabled: tree.get(keys::GUI_ENABLED),
+                root_url: tree.get(keys::GUI_ROOT_URL).to_owned(),
+                base_path: tree.get(keys::GUI_BASE_PATH).to_owned(),
+                links: links.into_iter().filter(|(_, template)| !template.is_empty()).collect(),
             },
-            localhost_is_admin: true,
-            certificates_are_users: false,
+            localhost_is_admin: tree.get(keys::API_AUTHN_LOCALHOST_IS_ADMIN),
+            certificates_are_users: tree.get(keys::API_AUTHN_CLIENT_CERTIFICATES),
             user_token_public_keys: Vec::new(),
-            validate_user_tokens_with_secrets: true,
-            access: AccessRules::default(),
-            issue_user_tokens: true,
-            issue_dataplane_tokens: true,
-            issue_zone_tokens: true,
-            unsafe_delete: false,
-            store_type: "raft".to_owned(),
-            system_namespace: "kuma-system".to_owned(),
+            validate_user_tokens_with_secrets: tree.get(keys::USER_TOKEN_USE_SECRETS),
+            access: read_access_rules(tree),
+            issue_user_tokens: tree.get(keys::USER_TOKEN_ENABLE_ISSUER),
+            issue_dataplane_tokens: tree.get(keys::DP_TOKEN_ENABLE_ISSUER),
+            issue_zone_tokens: tree.get(keys::ZONE_TOKEN_ENABLE_ISSUER),
+            unsafe_delete: tree.get(keys::STORE_UNSAFE_DELETE),
+            store_type: StoreType::from_name(tree.store_type()),
+            system_namespace: tree.get(keys::SYSTEM_NAMESPACE).to_owned(),
             quotas: QuotaTracker::default(),
             config: Value::Object(serde_json::Map::new()),
             instance_id: String::new(),
             hostname: String::new(),
         }
     }
-}
 
-impl Settings {
     /// `global` or `zone`.
     pub fn mode_name(&self) -> &'static str {
         self.site.origin()
+    }
+
+    /// The status service of a control plane with these settings. It has no components yet.
+    pub fn new_status(&self, store: Arc<dyn Store>) -> StatusService {
+        StatusService::new(store, self.store_type, self.site.clone(), self.instance_id.clone())
     }
 
     /// The zone's name; `None` on global.
@@ -132,69 +163,5 @@ impl Settings {
     /// Whether this is a zone of a global control plane.
     pub fn is_federated_zone(&self) -> bool {
         matches!(self.site, Site::Zone { federated: true, .. })
-    }
-}
-
-/// The settings and components of the API.
-#[derive(Clone)]
-pub struct ApiState {
-    pub store: Arc<dyn Store>,
-    pub settings: Settings,
-    /// Settings for views of meshes, equal to those of the running control plane.
-    pub view_settings: Arc<ViewSettings>,
-    /// The part that serves proxies; `None` if this process serves none.
-    pub running: Option<Arc<dyn RunningControlPlane>>,
-    /// Access to Envoy's admin API, if available.
-    pub envoy_admin: Option<Arc<dyn EnvoyAdmin>>,
-    /// The connected zones; `None` if this is not a global control plane.
-    pub zones: Option<Arc<dyn ZoneConnections>>,
-    /// The Raft group that keeps the store; `None` for other stores.
-    pub group: Option<Arc<dyn Group>>,
-    /// The other replicas of this control plane; `None` if the store cannot be shared.
-    pub peers: Option<Arc<dyn ReplicaPeers>>,
-    /// What previews need to repeat the work of other components.
-    pub preview: PreviewSettings,
-    /// Further components that know of resources that are not in effect.
-    pub unapplied_sources: Vec<UnappliedSource>,
-    /// Components whose tokens or certificates expire.
-    pub expiry_sources: Vec<ExpirySource>,
-    /// Who new CAs wait for. It is current only on the leader.
-    pub(crate) trust_waits: tokio::sync::watch::Sender<Vec<model::Unapplied>>,
-    /// Set when that server is bound, unless it has no TLS.
-    pub join_server: Arc<OnceLock<Box<dyn JoinServer>>>,
-    /// Lets one join at a time commit on this replica.
-    pub(crate) join_turn: Arc<Semaphore>,
-    pub(crate) queues: Queues,
-    pub(crate) subscriptions: Subscriptions,
-}
-
-impl ApiState {
-    /// The API with nothing but a store.
-    pub fn new(store: Arc<dyn Store>, settings: Settings) -> Self {
-        let view_settings = match &settings.site {
-            Site::Global => ViewSettings { zone: "".into(), mode: Mode::Global, ..ViewSettings::default() },
-            Site::Zone { name, kubernetes, .. } => {
-                ViewSettings { zone: name.as_str().into(), kubernetes: *kubernetes, ..ViewSettings::default() }
-            }
-        };
-        let view_settings = Arc::new(view_settings);
-        Self {
-            store,
-            settings,
-            view_settings,
-            running: None,
-            envoy_admin: None,
-            zones: None,
-            group: None,
-            peers: None,
-            preview: PreviewSettings::default(),
-            unapplied_sources: Vec::new(),
-            expiry_sources: Vec::new(),
-            trust_waits: tokio::sync::watch::Sender::default(),
-            join_server: Arc::default(),
-            join_turn: Arc::new(Semaphore::new(1)),
-            queues: Queues::default(),
-            subscriptions: Subscriptions::default(),
-        }
     }
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::Response;
+use controllers::mesh_defaults::lacks_signing_key;
 use http::StatusCode;
 use identity::Action;
 use identity::token::{
-    Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKey, SigningKeyError, TokenError, UserClaims,
-    Validator, ZoneClaims, expiry, issue, latest_signing_key, secret_data, token_id,
+    Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, expiry, issue,
+    token_id,
 };
 use jiff::SignedDuration;
 use model::input::{Successors, unknown_keys};
@@ -19,10 +20,10 @@ use model::{Key, Timestamp, Violations, registry};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use store::{CommitError, KindFilter, Snapshot, State, Txn};
+use store::{CommitError, KindFilter, Snapshot, Txn};
 use tokio::time::Instant;
 
-use crate::history::audit::with_detail;
+use crate::request::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::mesh_defaults;
@@ -96,7 +97,7 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     }
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
-    call.may(Action::GenerateDataplaneToken)?;
+    call.may(Action::GenerateDataplaneToken(&request.mesh))?;
     allowed(call.settings().issue_dataplane_tokens)?;
     // Values are a set: sorted and without duplicates.
     let tags = request.tags.unwrap_or_default().into_iter().map(|(tag, values)| {
@@ -121,11 +122,10 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
 pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Problem> {
     let state = call.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
     let (ring, mesh) = (KeyRing::dataplane(mesh), Key::global(registry::MESH, mesh));
-    let secrets = state.in_mesh(registry::SECRET, &mesh.name).map(|secret| &**secret);
-    if state.get(&mesh).is_none() || !latest_signing_key(&ring, secrets).is_err_and(|e| e.is_not_found()) {
+    if state.get(&mesh).is_none() || !lacks_signing_key(&state, &mesh.name) {
         return Ok(());
     }
-    let mut put = mesh_defaults::signing_key(call, &mesh).await.map_err(|e| Problem::internal(TITLE, e))?;
+    let mut put = mesh_defaults::generate_signing_key(call, &mesh.name, TITLE).await?;
     // The zone may go back to Kuma, which needs the low numbers for the private keys of its global control plane.
     if state.get(&Key::global(registry::CONFIG, model::kinds::config::IMPORTED_AT)).is_some() {
         put.key = ring.secret("1001");
@@ -155,7 +155,6 @@ pub(crate) async fn zone(call: Call) -> Answer {
 
 /// `POST /tokens/user`.
 pub(crate) async fn user(call: Call) -> Answer {
-    call.may(Action::GenerateUserToken)?;
     let Some(request) = read::<UserRequest>(&call)? else { return Ok(unreadable()) };
     let mut faults = Violations::new();
     if request.name.is_empty() {
@@ -222,7 +221,7 @@ pub(crate) async fn state_with_key(call: &Call, ring: &KeyRing) -> Result<Snapsh
     let limit = Instant::now() + KEY_LIMIT;
     loop {
         let state = call.api.store.consistent().await.map_err(|e| Problem::from_read(&e))?;
-        let has_key = || state.of_kind(registry::GLOBAL_SECRET).any(|secret| ring.has(&secret.key));
+        let has_key = || state.list_kind(registry::GLOBAL_SECRET).any(|secret| ring.has(&secret.key));
         if matches!(ring, KeyRing::Dataplane { .. }) || has_key() {
             return Ok(state);
         }
@@ -239,7 +238,7 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
     call.check_credential(&state)?;
     let grants = serde_json::json!(claims);
     let sign = move || {
-        let key = signing_key(&state, &ring).map_err(|e| match e {
+        let key = joining::find_signing_key(&state, &ring).map_err(|e| match e {
             SigningKeyError::NotFound(missing) => Problem::signing_key_missing(missing.to_string()),
             SigningKeyError::Key(error) => Problem::internal(TITLE, error),
         })?;
@@ -248,20 +247,4 @@ async fn signed<C: Claims + Send + 'static>(call: Call, ring: KeyRing, claims: C
     let token = tokio::task::spawn_blocking(sign).await.map_err(|e| Problem::internal(TITLE, e))??;
     let issued = format!("token {} expires {:.0}: {grants}", token_id(&token), expiry(&token).unwrap_or_default());
     Ok(with_detail(text::response(token), issued))
-}
-
-/// The stored key that signs new tokens.
-pub(crate) fn signing_key(state: &State, ring: &KeyRing) -> Result<SigningKey, SigningKeyError> {
-    let secrets: Vec<_> = match ring {
-        KeyRing::User | KeyRing::Zone => state.of_kind(registry::GLOBAL_SECRET).collect(),
-        KeyRing::Dataplane { mesh } => state.in_mesh(registry::SECRET, mesh).collect(),
-    };
-    latest_signing_key(ring, secrets.into_iter().map(|secret| &**secret))
-}
-
-/// Whether a token is valid and has the signature of a stored key, whatever it grants.
-pub(crate) fn validate_with_secrets(state: &State, ring: KeyRing, token: &str) -> Result<(), TokenError> {
-    let validator = Validator { ring, public_keys: &[], use_secrets: true, in_memory: false };
-    // Missing claims are empty, so any type of claims will do.
-    validator.validate::<ZoneClaims>(token, &|key| secret_data(state.get(key)?), Timestamp::now()).map(drop)
 }

@@ -1,10 +1,7 @@
 //! What a zone answers to questions of the global control plane.
 
 use futures::future::BoxFuture;
-use wire::zone_link::request::Question;
-
-/// Why a zone has no answer to a question. Its text is sent to the global control plane, which shows it to the user.
-pub type AnswerFailure = Box<dyn std::error::Error + Send + Sync>;
+pub use wire::zone_link::request::Question as LinkQuestion;
 
 /// What a zone tells of itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,7 +19,7 @@ pub type ZoneAnswerError = Box<dyn std::error::Error + Send + Sync>;
 pub trait ZoneAnswers: Send + Sync + 'static {
     /// Answers a question, as `zone_link.proto` describes. The revision in a question about propagation has been replaced by
     /// that of the zone's own store.
-    fn answer(&self, question: Question) -> BoxFuture<'static, Result<Vec<u8>, AnswerFailure>>;
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>>;
 
     /// Ends when all proxies of the zone run everything that its store holds now, or one of them has refused
     /// something.

@@ -19,7 +19,7 @@ use wire::kds::global_kds_service_client::GlobalKdsServiceClient;
 use wire::kds::kds_sync_service_client::KdsSyncServiceClient;
 use wire::zone_link::AdminQuestion;
 
-use super::answers::ZoneAnswers;
+use super::answers::{LinkQuestion, ZoneAnswers};
 use super::dial::dial;
 use super::global_connection::GlobalStatus;
 use super::link_session::{LinkError, check_version, introduced};
@@ -183,12 +183,13 @@ impl<'a> Session<'a> {
             Err(status) => return Err(LinkError::Refused(status)),
         };
         while let Some(question) = questions.message().await.map_err(broken)? {
-            let (id, AdminQuestion { mesh, dataplane, page }) = question.read();
+            let (id, question): (_, AdminQuestion) = question.read();
             let (answers, responses) = (Arc::clone(answers), responses.clone());
             tokio::spawn(async move {
                 let read = async {
                     let turn = turn_for_page().await?;
-                    let page = answers.admin(&mesh, &dataplane, page.ok_or(ReplyError::EmptyQuestion)?).await?;
+                    question.page.as_ref().ok_or(ReplyError::EmptyQuestion)?;
+                    let page = answers.answer(LinkQuestion::Admin(question)).await?;
                     check_page_len(&page).map(|()| (page, turn))
                 };
                 // The turn is held until the page is queued.

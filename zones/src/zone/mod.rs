@@ -13,7 +13,7 @@ mod reports;
 mod settings;
 mod unencrypted;
 
-pub use answers::{AdminPage, ConfigQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
+pub use answers::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 pub use credential_files::CredentialFile;
 pub use dial::grpc_channel;
 pub use former_global::forget_global;

@@ -94,10 +94,7 @@ async fn find(
     question: Option<Question>,
     mut revisions: watch::Receiver<ReceivedRevisions>,
 ) -> Result<Vec<u8>, ReplyError> {
-    let answer = match question {
-        Some(Question::Admin(AdminQuestion { mesh, dataplane, page: Some(page) })) => {
-            answers.admin(&mesh, &dataplane, page).await
-        }
+    let question = match question {
         Some(Question::Propagation(PropagationQuestion { revision, wait_ms, newest })) => {
             let begun = Instant::now();
             let wait = Duration::from_millis(wait_ms);
@@ -108,12 +105,14 @@ async fn find(
             }
             let own = if newest { None } else { revisions.borrow().own(revision) };
             let left = wait.saturating_sub(begun.elapsed());
-            answers.propagation(own, u64::try_from(left.as_millis()).unwrap_or(u64::MAX)).await
+            Question::Propagation(PropagationQuestion {
+                revision: own.map_or(0, |own| own.0),
+                newest: own.is_none(),
+                wait_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
+            })
         }
-        Some(Question::Config(question)) => answers.config(question).await,
-        Some(Question::Query(query)) => answers.query(query).await,
-        Some(Question::Faults(_)) => answers.faults().await,
-        Some(Question::Admin(_)) | None => return Err(ReplyError::UnknownQuestion),
+        Some(Question::Admin(AdminQuestion { page: None, .. })) | None => return Err(ReplyError::UnknownQuestion),
+        Some(question) => question,
     };
-    Ok(answer?)
+    Ok(answers.answer(question).await?)
 }

@@ -1,59 +1,43 @@
 //! `/control-plane-ca`: the rotation of the CA. The client asks for each next stage, and every stage is safe to stay in.
 
+use api_types::{CaAdvance, CaRotationStatus};
 use identity::Action;
-use identity::x509::{CaStage, CaStep, CaUpdate, ServerCa};
+use identity::x509::{CaStage, ServerCa};
 use model::Timestamp;
+use model::labels::Site;
 use model::registry::CONFIG;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use store::Txn;
+use status::control_plane_ca::{CaAcknowledgement, list_unacknowledged, read, secret_key, write};
+use store::{CommitError, State, Txn};
 
-use super::progress::{Unacknowledged, unacknowledged};
-use super::stored::{CaAcknowledgement, TITLE, change, in_use};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::state::ApiState;
+
+pub(super) const TITLE: &str = "Could not change the certificates of the control plane";
+
+/// Each replica writes the CA once in a stage. After more conflicts than that, the client gets the last one.
+const ATTEMPTS_MAX: usize = 10;
 
 /// A transaction has a limited size, so more acknowledgements are deleted in several.
 const DELETIONS_MAX: usize = 1000;
 
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct CaRotationStatus {
-    step: CaStep,
-    /// The CAs that clients should trust.
-    update: CaUpdate,
-    /// The replicas, proxies and zones that have not acknowledged the step.
-    waiting_for: Vec<Unacknowledged>,
-}
-
 /// `GET /control-plane-ca`.
 pub(crate) async fn status(call: Call) -> Answer {
-    call.may(Action::ManageReplicas)?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
-    let waiting_for = unacknowledged(&call.api, &state, &ca).await;
+    let waiting_for = list_unacknowledged(&call.api.status, &state, &ca).await;
     Ok(json::response(&CaRotationStatus { step: ca.step, update: ca.update(), waiting_for }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-pub(crate) struct CaAdvance {
-    /// The current `step`. Nothing changes if the rotation has left it.
-    from: CaStep,
-    /// Advances even if some have not acknowledged the step.
-    #[serde(default)]
-    force: bool,
 }
 
 /// `POST /control-plane-ca/advance` with `{"from": step, "force": false}`: goes to the next stage if the rotation is still in
 /// that step, and all have acknowledged it or `force` is set. Answers with the step afterwards.
 pub(crate) async fn advance(call: Call) -> Answer {
-    call.may(Action::ManageReplicas)?;
     let CaAdvance { from, force } = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
-    if ca.step != from || !force && !unacknowledged(&call.api, &state, &ca).await.is_empty() {
+    if ca.step != from || !force && !list_unacknowledged(&call.api.status, &state, &ca).await.is_empty() {
         return Ok(json::response(&ca.step));
     }
     let edit = |ca: &mut ServerCa| {
@@ -71,4 +55,50 @@ pub(crate) async fn advance(call: Call) -> Answer {
         }
     }
     Ok(json::response(&step))
+}
+
+/// The CA, if this replica serves its proxies or zones with it. Otherwise the error says where their certificate comes from.
+pub(super) fn in_use(api: &ApiState, state: &State) -> Result<ServerCa, Problem> {
+    let server = if api.settings.site == Site::Global { "multizone.global.kds" } else { "dpServer" };
+    let supplied = ["general", server].into_iter().find_map(|section| {
+        let file = api.settings.config.pointer(&format!("/{}/tlsCertFile", section.replace('.', "/")))?.as_str()?;
+        (!file.is_empty()).then_some((section, file))
+    });
+    let why = match (supplied, read(state).map_err(|error| Problem::internal(TITLE, error))?) {
+        (None, Some(ca)) => return Ok(ca),
+        (Some((section, file)), _) => format!(
+            "it serves your own certificate ({section}.tlsCertFile: {file}). Add the new CA to the CA files of the clients, \
+             then replace the certificate and its key; all of these files are reloaded"
+        ),
+        (None, None) => format!(
+            "only raft and postgres keep a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",
+            api.settings.store_type
+        ),
+    };
+    Err(Problem::invalid_because(TITLE, why))
+}
+
+/// Changes the CA for an administrator, and returns the result.
+pub(super) async fn change(
+    call: &Call,
+    edit: impl Fn(&mut ServerCa) -> Result<(), Problem>,
+) -> Result<ServerCa, Problem> {
+    let mut attempts = 1..ATTEMPTS_MAX;
+    loop {
+        let state = call.acknowledged_state().await?;
+        let before = in_use(&call.api, &state)?;
+        let mut ca = before.clone();
+        edit(&mut ca)?;
+        if ca == before {
+            return Ok(ca);
+        }
+        // `POST /tokens/join` can add names too, and its route does not need this permission.
+        call.may(Action::ManageReplicas)?;
+        let txn = write(&state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
+        match call.commit(txn).await? {
+            Ok(_) => return Ok(ca),
+            Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
+            Err(error) => return Err(Problem::from_commit(TITLE, &secret_key(), &error)),
+        }
+    }
 }

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
 use controllers::identities::mesh_ca::has_provider;
 use controllers::identities::rotation::{check_rotatable, published};
 use controllers::identities::zone_trust::authorities;
-use identity::Action;
 use model::kinds::mesh_trust::rollout::{
     ROTATING, ROTATION, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
-use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Resource, Timestamp};
-use schemars::JsonSchema;
-use serde::Serialize;
 use store::{State, Txn};
 
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
@@ -27,41 +26,14 @@ const TITLE: &str = "Could not rotate the CA";
 /// How long a request to skip holds, in seconds. It must not apply to a later change, so after that stages wait again.
 const SKIP_DURATION_S: i64 = 600;
 
-/// The progress of a rotation.
-#[derive(Serialize, JsonSchema)]
-struct MeshRotationReport<'a> {
-    /// The last requested rotation, as a Unix time; 0 if the Mesh has none.
-    rotation: i64,
-    /// By zone. A control plane that is not global has one, with an empty name.
-    zones: BTreeMap<&'a str, ZoneProgress>,
-    /// Why a rotation cannot replace all CAs.
-    obstacles: Vec<String>,
-}
-
-#[derive(Default, Serialize, JsonSchema)]
-struct ZoneProgress {
-    /// The earliest stage that is in progress.
-    stage: Option<TrustStage>,
-    /// Whether the zone has a CA from before the rotation.
-    outdated: bool,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct MeshRotationStart {
-    /// Identifies the rotation, as a Unix time.
-    rotation: i64,
-    /// Whether this request started it.
-    started: bool,
-}
-
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get("/meshes/{mesh}/_ca-rotation", progress)
+        .get("/meshes/{mesh}/_ca-rotation", Needs::Write(SECRET), progress)
         .summary("Get the progress of the rotation of a mesh CA")
         .query::<i64>("rotation", "The rotation to report on; by default the last one.")
-        .returns::<MeshRotationReport<'_>>();
+        .returns::<MeshRotationReport>();
     routes
-        .post("/meshes/{mesh}/_ca-rotation", request)
+        .post("/meshes/{mesh}/_ca-rotation", Needs::WriteMeshAndSecrets, request)
         .summary("Start to replace the CAs of a mesh")
         .query::<bool>("resume", "Starts no new rotation.")
         .query::<bool>("skipUnreachable", "Continues without zones and proxies that do not acknowledge.")
@@ -70,14 +42,13 @@ pub(crate) fn add(routes: &mut Routes) {
 
 /// Reports on the rotation in the parameter `rotation`, or on the last one.
 async fn progress(call: Call) -> Answer {
-    call.may(Action::Write(SECRET))?;
     let state = call.acknowledged_state().await?;
     let (mesh, rotation) = (call.param("mesh"), time_label(&*call.mesh(&state)?, ROTATION));
     let asked = call.query.get("rotation").map_or(Ok(rotation), str::parse);
     let asked = asked.map_err(|_| Problem::bad_request("rotation: expected a number"))?;
     let mut zones = BTreeMap::<_, ZoneProgress>::new();
     for trust in published(&state, mesh) {
-        let zone = zones.entry(zone_of(&call, trust).unwrap_or_default()).or_default();
+        let zone = zones.entry(zone_of(&call, trust).unwrap_or_default().to_owned()).or_default();
         zone.stage = zone.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
         zone.outdated |= time_label(trust, ROTATION) < asked;
     }
@@ -86,8 +57,6 @@ async fn progress(call: Call) -> Answer {
 
 /// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
 async fn request(call: Call) -> Answer {
-    call.may(Action::Write(SECRET))?;
-    call.may(Action::Write(MESH))?;
     if call.settings().is_federated_zone() {
         return Err(Problem::invalid_because(TITLE, "run the command on the global control plane of this zone"));
     }

@@ -3,24 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api_types::{
+    GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ReplicaVitalsList, RestoreSummary, StoreType,
+};
 use axum::body::Body;
 use axum::response::Response;
-use axum::routing::MethodFilter;
 use bytes::{Bytes, BytesMut};
-use http::{HeaderValue, header};
-use identity::Action;
+use http::{HeaderValue, Method, header};
 use model::registry::MESH;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use status::{Group, GroupChange, GroupError, list_ingress_replicas};
 use tokio::fs::File;
 use tokio::io::AsyncReadExt;
 
-use super::ingress_replicas::{self, IngressReplicaStatus};
-use crate::request::audit::with_detail;
 use crate::openapi::operation::Payload;
-use crate::replicas::replica_admin::{Group, GroupChange, GroupError, GroupStatus, ReplicaVitals, RestoreSummary};
-use crate::request::body::Takes;
+use crate::request::audit::with_detail;
+use crate::request::body::BodyKind;
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
@@ -32,91 +31,78 @@ const CHUNK_LEN: usize = 64 << 10;
 /// Adds the paths below `/raft`.
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get("/raft", status)
+        .get("/raft", Needs::ManageReplicas, status)
         .summary("Get the state of the Raft group")
-        .description("All paths below `/raft` need an administrator and the Raft store.")
-        .returns::<RaftStatus<'_>>();
+        .description("All paths below `/raft` need the Raft store.")
+        .returns::<RaftStatus>();
     routes
-        .get("/raft/join-token", join_token)
+        .get("/raft/join-token", Needs::ManageReplicas, join_token)
         .summary("Get the token with which replicas join")
         .returns::<ReplicaJoinToken>();
-    routes.get("/raft/backup", backup).summary("Download a backup").responds(Payload::Binary);
+    routes.get("/raft/backup", Needs::ManageReplicas, backup).summary("Download a backup").responds(Payload::Binary);
     routes
-        .get("/raft/vitals", vitals)
+        .get_forwarded("/raft/vitals", Needs::ManageReplicas, vitals)
         .summary("Ask every replica for its state and latencies")
         .returns::<ReplicaVitalsList>();
     routes
-        .on(MethodFilter::POST, "/raft/restore", Takes::Backup, restore)
+        .on(Method::POST, "/raft/restore", Needs::ManageReplicas, BodyKind::Backup, restore)
         .summary("Restore the resources of a backup")
         .query::<bool>("secrets", "Also restores secrets and MeshTrusts.")
         .returns::<RestoreSummary>()
         .accepts(Payload::Binary);
     routes
-        .post("/raft/settings", set)
+        .post("/raft/settings", Needs::ManageReplicas, set)
         .summary("Change settings of the group")
         .description("The body maps keys to their new values. All replicas restart.")
         .body::<BTreeMap<String, String>>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/promote", |call| change_one(call, GroupChange::Promote))
+        .post("/raft/promote", Needs::ManageReplicas, |call| change_one(call, GroupChange::Promote))
         .summary("Make a learner a voter")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/remove", |call| change_one(call, GroupChange::Remove))
+        .post("/raft/remove", Needs::ManageReplicas, |call| change_one(call, GroupChange::Remove))
         .summary("Remove a replica permanently")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/handover", |call| change_one(call, GroupChange::TransferLeadership))
+        .post("/raft/handover", Needs::ManageReplicas, |call| change_one(call, GroupChange::TransferLeadership))
         .summary("Transfer the leadership")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-key", |call| change(call, GroupChange::RotateKey))
+        .post("/raft/rotate-key", Needs::ManageReplicas, |call| change(call, GroupChange::RotateKey))
         .summary("Encrypt secrets with a new key")
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-join-token", |call| change(call, GroupChange::RotateJoinToken))
+        .post("/raft/rotate-join-token", Needs::ManageReplicas, |call| change(call, GroupChange::RotateJoinToken))
         .summary("Replace the token with which replicas join")
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-authority", |call| change(call, GroupChange::RotateCa))
+        .post("/raft/rotate-authority", Needs::ManageReplicas, |call| change(call, GroupChange::RotateCa))
         .summary("Replace the CA with which replicas authenticate each other")
         .returns::<GroupStatus>();
 }
 
-/// The Raft group, if the user is an administrator.
+/// The Raft group, or an error that says what to use with another store.
 fn group(call: &Call) -> Result<Arc<dyn Group>, Problem> {
-    call.may(Action::ManageReplicas)?;
     let none = || {
-        let store = &call.settings().store_type;
-        let instead = match store.as_str() {
-            "postgres" => ": use pg_dump for backups, 'kumactl check' for replicas, and the configuration for settings",
+        let store = call.settings().store_type;
+        let instead = match store {
+            StoreType::Postgres => {
+                ": use pg_dump for backups, 'kumactl check' for replicas, and the configuration for settings"
+            }
             _ => "",
         };
         Problem::not_implemented(format!("this needs a Raft group, but store.type is {store}{instead}"))
     };
-    call.api.group.clone().ok_or_else(none)
-}
-
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct RaftStatus<'a> {
-    #[serde(flatten)]
-    group: GroupStatus,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ingress_replicas: Vec<IngressReplicaStatus<'a>>,
+    call.api.status.group.clone().ok_or_else(none)
 }
 
 async fn status(call: Call) -> Answer {
     let state = call.api.store.snapshot();
-    Ok(json::response(&RaftStatus { group: group(&call)?.status(), ingress_replicas: ingress_replicas::list(&state) }))
-}
-
-#[derive(Serialize, JsonSchema)]
-struct ReplicaJoinToken {
-    token: String,
+    Ok(json::response(&RaftStatus { group: group(&call)?.status(), ingress_replicas: list_ingress_replicas(&state) }))
 }
 
 async fn join_token(call: Call) -> Answer {
@@ -129,12 +115,6 @@ async fn join_token(call: Call) -> Answer {
     let token = group(&call)?.join_token().ok_or_else(none)?;
     call.confirm_token().await?;
     Ok(json::response(&ReplicaJoinToken { token }))
-}
-
-#[derive(Deserialize, JsonSchema)]
-struct ReplicaChoice {
-    /// The ID of the replica.
-    id: u64,
 }
 
 /// A change to one replica. The body is `{"id": 1}`.
@@ -158,11 +138,6 @@ async fn set(call: Call) -> Answer {
     let changed = group.set(changes, call.user.name.clone()).await;
     changed.map_err(|error| explain("Could not change the settings", error))?;
     Ok(with_detail(json::response(&group.status()), names))
-}
-
-#[derive(Serialize, JsonSchema)]
-struct ReplicaVitalsList {
-    items: Vec<ReplicaVitals>,
 }
 
 /// `GET /raft/vitals`: the state of every replica.

@@ -1,42 +1,22 @@
 //! `/raft/names`: the names for which the certificates of all replicas are valid.
 
-use std::collections::BTreeSet;
-
-use identity::Action;
+use api_types::{ServerNames, ServerNamesChange};
 use identity::x509::ServerCa;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 
-use super::stored::{TITLE, change, in_use};
+use super::control_plane_ca::{TITLE, change, in_use};
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json;
-use crate::settings::ApiState;
-
-#[derive(Serialize, JsonSchema)]
-pub(crate) struct ServerNames {
-    names: BTreeSet<String>,
-}
+use crate::state::ApiState;
 
 /// `GET /raft/names`: answers `{"names": ["cp.example.com"]}`.
 pub(crate) async fn list_names(call: Call) -> Answer {
-    call.may(Action::ManageReplicas)?;
     Ok(json::response(&ServerNames { names: in_use(&call.api, &*call.state().await?)?.names }))
-}
-
-#[derive(Default, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct ServerNamesChange {
-    /// DNS names or IP addresses to add.
-    add: Vec<String>,
-    /// Those to remove.
-    remove: Vec<String>,
 }
 
 /// `POST /raft/names` with `{"add": [...], "remove": [...]}`: answers as `GET`.
 pub(crate) async fn change_names(call: Call) -> Answer {
-    call.may(Action::ManageReplicas)?;
     let body: ServerNamesChange = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
     let edit = |ca: &mut ServerCa| {
         for text in &body.remove {
@@ -60,7 +40,9 @@ pub(crate) async fn add_names(call: &Call, hosts: &[String]) -> Result<bool, Pro
 /// The advertised hosts of the replicas that serve with the CA of the group.
 pub(crate) fn replica_hosts(api: &ApiState) -> Vec<String> {
     let Ok(ca) = in_use(api, &api.store.snapshot()) else { return Vec::new() };
-    let Some(group) = &api.group else { return ca.replicas.into_values().filter_map(|replica| replica.host).collect() };
+    let Some(group) = &api.status.group else {
+        return ca.replicas.into_values().filter_map(|replica| replica.host).collect();
+    };
     group.status().replicas.iter().filter_map(|replica| ca.replicas.get(&replica.id)?.host.clone()).collect()
 }
 

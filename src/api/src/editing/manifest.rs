@@ -2,14 +2,12 @@
 
 use std::borrow::Cow;
 
-use identity::Action;
 use model::labels::{self, MANAGED_BY, Site, ZONE};
 use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::history::version::manifest_of;
-use crate::meta;
+use crate::kinds;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::read::TITLE;
@@ -52,37 +50,38 @@ struct StoredManifest {
 
 /// `GET /_schema`.
 pub(super) async fn schema(call: Call) -> Answer {
-    let kind = meta::served_kind(TITLE, call.query.get("type").unwrap_or_default())?;
-    Ok(json::response_of(crate::openapi::schemas::of_manifest(kind).to_string()))
+    let kind = kinds::served_kind(TITLE, call.query.get("type").unwrap_or_default())?;
+    Ok(json::response_of(crate::openapi::schemas::build_manifest_schema(kind).to_string()))
 }
 
-/// The kind with this name, if the user may read it and it holds no secrets.
-pub(super) fn readable_kind(call: &Call, name: &str) -> Result<Kind, Problem> {
-    let kind = meta::served_kind(TITLE, name)?;
+/// The kind with this name, unless it holds secrets.
+pub(super) fn editable_kind(name: &str) -> Result<Kind, Problem> {
+    let kind = kinds::served_kind(TITLE, name)?;
     if kind.admin_only {
         return Err(Problem::invalid_field(TITLE, "type", format!("a {kind} is not shown here: use kumactl get")));
     }
-    call.may_access(kind).map(|()| kind)
+    Ok(kind)
 }
 
 /// `GET /_manifest`.
 pub(super) async fn read(call: Call) -> Answer {
     let param = |name| call.query.get(name).unwrap_or_default();
-    let (kind, settings) = (readable_kind(&call, param("type"))?, call.settings());
+    let (kind, settings) = (editable_kind(param("type"))?, call.settings());
     let key = Key::new(kind, if kind.scope == Scope::Mesh { param("mesh") } else { "" }, param("name"));
+    call.may_read(&key)?;
     let (state, kubernetes) = (call.state().await?, call.api.preview.objects.is_some());
-    let shown = state.get(&key).map(|stored| sources::shown(&call, stored)).transpose()?;
+    let shown = state.get(&key).map(|stored| sources::redact_for_client(&call, stored)).transpose()?;
     let no_labels = Labels::new();
     let labels = shown.as_ref().map_or(&no_labels, |shown| &shown.meta.labels);
     let obstacles = [
         (kubernetes && kind == registry::DATAPLANE, "It is generated from a Pod. Change the Pod instead."),
         (settings.read_only && !kubernetes, "The API of this control plane is read-only (apiServer.readOnly)."),
-        (call.may(Action::Write(kind)).is_err(), "You may not change resources. Sign in as a user who may."),
+        (call.may_write(&key).is_err(), "You may not change resources. Sign in as a user who may."),
         (matches!(shown, Some(Cow::Owned(_))), "It has a private key that you may not read. Edit its original file."),
     ];
     let obstacle = obstacles.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned());
     Ok(json::response(&ManifestReport {
-        stored: shown.as_deref().map(StoredManifest::of).transpose().map_err(|e| Problem::internal(TITLE, e))?,
+        stored: shown.as_deref().map(StoredManifest::new).transpose().map_err(|e| Problem::internal(TITLE, e))?,
         read_only: other_owner(kind, labels, &settings.site).or(obstacle),
         kubernetes,
         system_namespace: (kubernetes && crd::is_namespaced(kind)).then(|| settings.system_namespace.clone()),
@@ -90,10 +89,10 @@ pub(super) async fn read(call: Call) -> Answer {
 }
 
 impl StoredManifest {
-    fn of(resource: &Resource) -> Result<Self, serde_json::Error> {
+    fn new(resource: &Resource) -> Result<Self, serde_json::Error> {
         let status = resource.status.as_ref().filter(|_| resource.key.kind.has_status);
         Ok(Self {
-            manifest: manifest_of(resource)?.to_string(),
+            manifest: history::render_manifest(resource)?.to_string(),
             revision: resource.meta.version,
             labels: resource.meta.labels.clone(),
             status: status.map(|status| status.json().to_owned()),

@@ -3,23 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use answers::preview::Excerpt;
+use api_types::{
+    Excerpt, NamedResource, PolicyFaultGroup, PolicyState, PolicyStateItem, PolicyStateList, UnappliedStatus,
+};
 use identity::AccessTarget;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::{DISPLAY_NAME, NAMESPACE, Site, WORKLOAD, ZONE};
 use model::{Key, Kind, Resource, UnappliedReason};
 use policy::{Policy, PolicyRole};
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use super::manifest::editable_kind;
-use super::policy_state::{PolicyState, SelectionCheck};
-use crate::control_plane::{NamedResource, UnappliedStatus};
+use super::policy_state::SelectionCheck;
 use crate::request::call::Call;
+use crate::request::paging;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
-use crate::response::silent::Silent;
-use crate::response::{json, paging};
+use crate::response::json;
 
 const TITLE: &str = "Could not list policies";
 
@@ -30,7 +29,7 @@ pub(super) async fn list(call: Call) -> Answer {
     let wanted = wanted.map_err(|error| Problem::invalid_field(TITLE, "state", error.to_string()))?;
     let kinds: Vec<Kind> = match param("type") {
         Some(name) => vec![editable_kind(name)?],
-        None => crate::meta::served().filter(|kind| kind.is_policy).collect(),
+        None => crate::kinds::served().filter(|kind| kind.is_policy).collect(),
     };
     let mesh = param("mesh").unwrap_or_default();
     kinds.iter().try_for_each(|&kind| call.may_read(AccessTarget { kind, mesh, name: "" }))?;
@@ -54,7 +53,7 @@ pub(super) async fn list(call: Call) -> Answer {
     // Any policy of its mesh can be the cause of such a rejection.
     let is_unexplained = |it: &&UnappliedStatus| it.reason == UnappliedReason::RejectedByEnvoy && it.origins.is_empty();
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
-    let mut selection = SelectionCheck::new(&state, call.api.view_settings.trusts_producers);
+    let mut selection = SelectionCheck::new(&state, call.api.inspector.view_settings.trusts_producers);
     let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
     for resource in kinds.iter().flat_map(|kind| state.list_kind(*kind)).filter(|resource| matches(&resource.key)) {
         let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
@@ -107,7 +106,7 @@ fn item(call: &Call, resource: &Arc<Resource>, state: PolicyState, faults: &[&Un
 /// The top-level target, with the namespace and the zone that the policy is limited to.
 fn selected_proxies(call: &Call, policy: &Policy) -> String {
     let is_limited =
-        policy.role != PolicyRole::Producer || policy.is_confined && !call.api.view_settings.trusts_producers;
+        policy.role != PolicyRole::Producer || policy.is_confined && !call.api.inspector.view_settings.trusts_producers;
     let mut words = in_words(&policy.spec.target_ref, "all proxies");
     if let Some(namespace) =
         policy.resource.label(NAMESPACE).filter(|_| is_limited && policy.role != PolicyRole::System)

@@ -2,41 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use model::{Resource, UnappliedReason, registry};
+use api_types::PolicyState;
+use model::{Resource, registry};
 use policy::Policy;
 use policy::selection::required_labels;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use store::State;
 
 use crate::inspect::proxies::selects;
-
-/// Whether a policy is in effect, worst first. `unknown`: no fault is known, but a replica or zone did not answer,
-/// or a proxy of the mesh rejects its configuration for an unknown cause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum PolicyState {
-    Rejected,
-    NotApplied,
-    SelectsNothing,
-    Warning,
-    Shadow,
-    Unknown,
-    InEffect,
-}
-
-impl PolicyState {
-    /// The state of a policy with this fault.
-    pub(super) fn of_fault(reason: UnappliedReason) -> Self {
-        if reason == UnappliedReason::RejectedByEnvoy {
-            Self::Rejected
-        } else if reason.is_warning() {
-            Self::Warning
-        } else {
-            Self::NotApplied
-        }
-    }
-}
 
 /// The Dataplanes of a mesh by the value of one label.
 type ByValue<'a> = BTreeMap<&'a str, Vec<&'a Resource>>;

@@ -13,12 +13,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use store::State;
 
-use crate::meta;
+use crate::kinds;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
+use crate::request::paging;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
-use crate::response::{json, paging};
+use crate::response::json;
 
 /// Proxies and zones choose the names of versions and backends. Further ones, and longer ones, count as unknown.
 const NAMES_MAX: usize = 256;
@@ -86,7 +87,7 @@ pub(crate) async fn mesh_insights(call: Call) -> Answer {
     let state = call.state().await?;
     let all: Vec<_> = state
         .list_kind(registry::MESH)
-        .filter_map(|mesh| of_mesh(&state, mesh))
+        .filter_map(|mesh| compute_insight(&state, mesh))
         .filter(|insight| filters.admit(insight))
         .collect();
     let page: Vec<_> = all.iter().skip(offset).take(size).map(|insight| document::render(insight)).collect();
@@ -98,13 +99,13 @@ pub(crate) async fn mesh_insights(call: Call) -> Answer {
 pub(crate) async fn mesh_insight(call: Call) -> Answer {
     let state = call.state().await?;
     let mesh = state.get(&Key::global(registry::MESH, call.param("name")));
-    let insight = mesh.and_then(|mesh| of_mesh(&state, mesh));
+    let insight = mesh.and_then(|mesh| compute_insight(&state, mesh));
     let insight = insight.ok_or_else(|| Problem::not_found(crate::resources::read::TITLE))?;
     crate::resources::read::answer(&call, &insight, crate::resources::read::TITLE, None)
 }
 
 /// The insight of a mesh: the stored one, or one that is computed now.
-fn of_mesh(state: &State, mesh: &Resource) -> Option<Arc<Resource>> {
+fn compute_insight(state: &State, mesh: &Resource) -> Option<Arc<Resource>> {
     let key = Key::global(registry::MESH_INSIGHT, &mesh.key.name);
     if let Some(stored) = state.get(&key) {
         return Some(Arc::clone(stored));
@@ -121,7 +122,7 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
         let Some(spec) = dataplane.spec::<Dataplane>() else { continue };
         let insight = state.get(&Key::new(registry::DATAPLANE_INSIGHT, mesh, &dataplane.key.name));
         let insight = insight.and_then(|insight| insight.spec::<DataplaneInsight>());
-        let health = Health::of(spec, insight);
+        let health = Health::new(spec, insight);
         health.count(&mut all);
         let version = insight.and_then(|i| i.last_subscription()).and_then(|s| s.version.as_ref());
         let kuma_dp = version.and_then(|v| v.kuma_dp.as_ref()).map_or("", |v| &v.version);
@@ -135,7 +136,7 @@ fn count(state: &State, mesh: &str) -> MeshInsight {
             }
         }
     }
-    let kinds = meta::served().filter(|kind| kind.scope == Scope::Mesh && !is_insight(*kind));
+    let kinds = kinds::served().filter(|kind| kind.scope == Scope::Mesh && !is_insight(*kind));
     let totals = kinds.map(|kind| (kind.name.to_owned(), total_of(state.in_mesh(kind, mesh).count())));
     MeshInsight {
         dataplanes: Some(all),
@@ -161,7 +162,7 @@ enum Health {
 }
 
 impl Health {
-    fn of(dataplane: &Dataplane, insight: Option<&DataplaneInsight>) -> Self {
+    fn new(dataplane: &Dataplane, insight: Option<&DataplaneInsight>) -> Self {
         if !insight.is_some_and(DataplaneInsight::is_online) {
             return Self::Offline;
         }
@@ -196,7 +197,7 @@ impl Health {
 /// `GET /global-insights`: counts of resources outside meshes.
 pub(crate) async fn global_insights(call: Call) -> Answer {
     let state = call.state().await?;
-    let kinds = meta::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind));
+    let kinds = kinds::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind));
     let resources: BTreeMap<_, _> = kinds.map(|kind| (kind.name, Total { total: state.count(kind) })).collect();
     Ok(json::response(&GlobalInsights {
         creation_time: Timestamp::now().to_string(),
@@ -211,7 +212,7 @@ pub(crate) async fn global_insight(call: Call) -> Answer {
     let insights: Vec<_> = state.list_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
     let dataplanes = insights.iter().filter_map(|insight| insight.dataplanes).fold(DataplaneStat::default(), add);
     let resources = resources(&state, &insights);
-    let policies: usize = meta::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind)).sum();
+    let policies: usize = kinds::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind)).sum();
     let zones = state.count(registry::ZONE);
     let online =
         state.list_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
@@ -251,7 +252,7 @@ fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total>
         *totals.entry(kind.clone()).or_default() += stat.total as usize;
     }
     let left_out = [registry::GLOBAL_SECRET, registry::MESH, registry::ZONE, registry::CONFIG];
-    for kind in meta::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind)) {
+    for kind in kinds::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind)) {
         if !left_out.contains(&kind) {
             totals.insert(kind.name.to_owned(), state.count(kind));
         }

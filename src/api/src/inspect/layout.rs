@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use model::Labels;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_identity::MeshIdentityStatus;
-use model::{Labels, registry};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -53,10 +53,9 @@ struct LayoutListener {
 /// `GET …/dataplanes/{name}/_layout`.
 pub(crate) async fn layout(call: Call) -> Answer {
     let state = call.state().await?;
-    call.may_access(registry::DATAPLANE)?;
     let title = "Failed to build MeshContext".to_owned();
     call.mesh(&state).map_err(|problem| Problem { title, ..problem })?;
-    let view = DataplaneView::of(&call, &state, "Failed to retrieve Dataplane")?;
+    let view = DataplaneView::find(&call, &state, "Failed to retrieve Dataplane")?;
     Ok(json::response(&DataplaneLayout {
         inbounds: inbounds(&view),
         kri: view.kri().to_string(),

@@ -79,8 +79,7 @@ struct RouteConf {
 /// The dataplane in the path, after the checks that all these endpoints share.
 fn view(call: &Call, state: &State) -> Result<DataplaneView, Problem> {
     call.mesh(state)?;
-    call.may_access(registry::DATAPLANE)?;
-    DataplaneView::of(call, state, "Could not retrieve Dataplane")
+    DataplaneView::find(call, state, "Could not retrieve Dataplane")
 }
 
 fn kri(call: &Call, param: &str) -> Result<Kri, Problem> {
@@ -92,7 +91,7 @@ fn policies(policies: Vec<MergedPolicy>) -> Answer {
 }
 
 /// `…/_policies`: configuration for the whole proxy.
-pub(crate) async fn of_proxy(call: Call) -> Answer {
+pub(crate) async fn list_for_proxy(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let confs = policy_kinds().filter_map(|kind| {
@@ -104,7 +103,7 @@ pub(crate) async fn of_proxy(call: Call) -> Answer {
 }
 
 /// `…/_inbounds/{inbound}/_policies`: rules for incoming traffic.
-pub(crate) async fn of_inbound(call: Call) -> Answer {
+pub(crate) async fn list_for_inbound(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let inbound = kri(&call, "inbound")?;
@@ -130,7 +129,7 @@ fn find_inbound(view: &DataplaneView, section: &str) -> Option<InboundKey> {
 }
 
 /// `…/_outbounds/{outbound}/_policies`: configuration for outgoing traffic, including routes.
-pub(crate) async fn of_outbound(call: Call) -> Answer {
+pub(crate) async fn list_for_outbound(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let outbound = kri(&call, "outbound")?;
@@ -139,7 +138,7 @@ pub(crate) async fn of_outbound(call: Call) -> Answer {
 
 /// `…/_outbounds/{outbound}/_routes/{route}/_policies`: configuration for one route. What is not set for the
 /// route comes from the outbound.
-pub(crate) async fn of_route(call: Call) -> Answer {
+pub(crate) async fn list_for_route(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let (outbound, route) = (kri(&call, "outbound")?, kri(&call, "route")?);

@@ -15,9 +15,10 @@ use super::{policy_kinds, summary};
 use crate::inventory::selection::selector_of;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
+use crate::request::paging;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
-use crate::response::{json, paging};
+use crate::response::json;
 
 const TITLE: &str = "Could not retrieve policy";
 
@@ -58,18 +59,17 @@ struct PolicyMetadata {
 }
 
 /// `…/{policy}/{name}/_resources/dataplanes`: proxies that its top-level `targetRef` selects.
-pub(crate) async fn of_policy(call: Call, kind: Kind) -> Answer {
+pub(crate) async fn list_for_policy(call: Call, kind: Kind) -> Answer {
     paging::size(&call, TITLE)?;
     let state = call.state().await?;
     call.mesh(&state)?;
-    call.may_access(kind)?;
     let policy = find(&call, &state, kind)?;
     let policy = Policy::read(&policy).map_err(|e| Problem::internal("failed inspect", e))?;
-    page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.view_settings.trusts_producers))
+    page(&call, &state, |dataplane| selects(&policy, dataplane, call.api.inspector.view_settings.trusts_producers))
 }
 
 /// `…/meshservices/{name}/_dataplanes`: the proxies of a service.
-pub(crate) async fn of_service(call: Call) -> Answer {
+pub(crate) async fn list_for_service(call: Call) -> Answer {
     paging::size(&call, TITLE)?;
     let state = call.state().await?;
     let service = find(&call, &state, registry::MESH_SERVICE)?;
@@ -106,7 +106,7 @@ fn page(call: &Call, state: &State, matches: impl Fn(&Resource) -> bool) -> Answ
 pub(crate) async fn policies_of(call: Call) -> Answer {
     let state = call.state().await?;
     call.mesh(&state)?;
-    let view = DataplaneView::of(&call, &state, "Could not retrieve Dataplane")?;
+    let view = DataplaneView::find(&call, &state, "Could not retrieve Dataplane")?;
     let mut matched = BTreeMap::new();
     for kind in policy_kinds() {
         let Some(rules) = view.rules(kind) else { continue };
@@ -126,7 +126,7 @@ fn older_meta(policy: &Resource) -> PolicyMetadata {
     let (key, meta) = (&policy.key, &policy.meta);
     PolicyMetadata {
         creation_time: meta.creation_time.to_string(),
-        kri: Kri::of(policy).to_string(),
+        kri: Kri::from_resource(policy).to_string(),
         labels: (!meta.labels.is_empty()).then(|| meta.labels.clone()),
         mesh: key.mesh.to_string(),
         modification_time: meta.modification_time.to_string(),

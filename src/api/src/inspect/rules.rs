@@ -22,15 +22,14 @@ use crate::response::json::{self, Items};
 pub(crate) async fn rules(call: Call) -> Answer {
     let state = call.state().await?;
     call.mesh(&state)?;
-    call.may_access(registry::DATAPLANE)?;
-    let view = DataplaneView::of(&call, &state, "Could not retrieve Dataplane")?;
+    let view = DataplaneView::find(&call, &state, "Could not retrieve Dataplane")?;
     let all: Vec<_> = policy_kinds().filter_map(|kind| view.rules(kind)).collect();
     let routes = all.iter().find(|rules| rules.kind == registry::MESH_HTTP_ROUTE);
     let matches = routes.map(|routes| http_matches(&routes.to)).unwrap_or_default();
     json::bounded_response(&AllRules {
         http_matches: Items::new(|| matches.iter().map(|(hash, matched)| HashedMatches { hash, r#match: matched })),
         resource: summary::meta(view.resource()),
-        rules: Items::new(|| all.iter().filter_map(|rules| of_kind(&view, rules))),
+        rules: Items::new(|| all.iter().filter_map(|rules| describe_kind(&view, rules))),
     })
 }
 
@@ -103,7 +102,7 @@ struct ToRule<'a> {
 }
 
 /// The rules of one kind; `None` when there are none.
-fn of_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<RulesOfKind<'a>> {
+fn describe_kind<'a>(view: &'a DataplaneView, rules: &'a Rules) -> Option<RulesOfKind<'a>> {
     let mut inbounds: Vec<_> = rules.inbound.iter().filter(|(_, rules)| !rules.rules.is_empty()).collect();
     inbounds.sort_by_key(|(key, _)| (key.port, &key.address));
     let mut to: Vec<_> = rules.to.iter().map(|(_, rule)| &**rule).collect();

@@ -1,86 +1,23 @@
 //! The proxies of a mesh with their health, and the details of one.
 
-use std::time::Duration;
-
 use answers::explain::{find_dataplane, host_port};
 use answers::namespaced_name;
+use api_types::{ProxyDetails, ProxyPort, ProxySummary, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, MESH_SERVICE};
-use model::{Key, Kri, Labels, Resource};
-use schemars::JsonSchema;
-use serde::Serialize;
+use model::{Key, Kri, Resource};
+use status::{ProxyReports, StoredProxy, is_on_proxy};
 use store::State;
 
-use super::page::StatusPage;
-use super::proxy_health::{ProxyHealth, ProxyReports, StoredProxy};
+use super::page::status_page;
 use super::selection::{self, selector_of};
-use crate::control_plane::UnappliedStatus;
-use crate::explain::routes::problem_titled;
-use crate::replicas::propagation::of_everybody;
-use crate::replicas::propagation_query::Awaited;
+use crate::explain::problem_titled;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::resources::list::insight_of;
 use crate::response::json;
-use crate::status::routes::is_on_proxy;
-
-/// A proxy and its health. Texts are empty if they are unknown.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ProxySummary {
-    /// The name under which this control plane stores its Dataplane.
-    name: String,
-    /// `name[.namespace]` in its zone.
-    display_name: String,
-    namespace: String,
-    zone: String,
-    workload: String,
-    address: String,
-    /// False for a proxy that is known only by its fault, such as one that is locked out.
-    has_dataplane: bool,
-    status: ProxyHealth,
-    /// The reason for the status, in words.
-    message: String,
-    kuma_dp_version: String,
-    envoy_version: String,
-    /// The replica of its last connection.
-    replica: String,
-    /// When that connection was opened, in RFC 3339.
-    connect_time: Option<String>,
-    /// When it was closed.
-    disconnect_time: Option<String>,
-    /// When its certificate expires.
-    certificate_expiration_time: Option<String>,
-    /// The identifier of the MeshIdentity that issued it.
-    certificate_issuer: String,
-}
-
-/// One proxy.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct ProxyDetails {
-    #[serde(flatten)]
-    summary: ProxySummary,
-    labels: Labels,
-    ports: Vec<ProxyPort>,
-    /// The MeshServices that select it: their stored names, each with `name[.namespace]`.
-    services: std::collections::BTreeMap<String, String>,
-    /// What is not in effect on it.
-    faults: Vec<UnappliedStatus>,
-    warnings: Vec<UnappliedStatus>,
-}
-
-/// A port in a Dataplane.
-#[derive(Serialize, JsonSchema)]
-struct ProxyPort {
-    /// Its purpose, in words.
-    role: &'static str,
-    /// `address:port`.
-    address: String,
-    /// Where it leads, in words.
-    target: String,
-}
 
 #[derive(Clone, Copy)]
 struct Proxy<'a> {
@@ -90,13 +27,12 @@ struct Proxy<'a> {
 }
 
 pub(super) async fn list(call: Call) -> Answer {
-    call.may_access(DATAPLANE)?;
     let (state, mesh) = (call.state().await?, call.param("mesh"));
     call.mesh(&state)?;
     let service = call.query.non_empty("service").map(|name| selection::find(&call, &state, name)).transpose()?;
-    let total = of_everybody(&call.api, &Awaited::Newest, Duration::ZERO).await?;
+    let total = call.api.status.collect_propagation().await?;
     let reports = ProxyReports::new(&total, mesh);
-    let mut all: Vec<_> = state.in_mesh(DATAPLANE, mesh).map(|it| Proxy::of(&state, it)).collect();
+    let mut all: Vec<_> = state.in_mesh(DATAPLANE, mesh).map(|it| Proxy::new(&state, it)).collect();
     let faults = reports.faults.values().filter(|it| state.get(&Key::new(DATAPLANE, mesh, &it.dataplane)).is_none());
     all.extend(faults.map(|fault| Proxy::without_dataplane(fault)));
     if let Some(name) = call.query.non_empty("name") {
@@ -107,21 +43,20 @@ pub(super) async fn list(call: Call) -> Answer {
         all.retain(|it| it.dataplane.is_some_and(|dataplane| selectors.iter().any(|selects| selects(dataplane))));
     }
     let rows = all.into_iter().map(|it| (reports.health(it.stored).0, it.stored.zone, it)).collect();
-    Ok(json::response(&StatusPage::new(&call, rows, &total.unknown, |it: Proxy<'_>| it.summary(&reports))?))
+    Ok(json::response(&status_page(&call, rows, &total.unknown, |it: Proxy<'_>| it.summary(&reports))?))
 }
 
 pub(super) async fn one(call: Call) -> Answer {
-    call.may_access(DATAPLANE)?;
     let (state, mesh, name) = (call.state().await?, call.param("mesh"), call.param("name"));
     call.mesh(&state)?;
-    let total = of_everybody(&call.api, &Awaited::Newest, Duration::ZERO).await?;
+    let total = call.api.status.collect_propagation().await?;
     let reports = ProxyReports::new(&total, mesh);
     let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
     let proxy = match reports.faults.get(name).filter(|_| state.get(&Key::new(DATAPLANE, mesh, name)).is_none()) {
         Some(fault) => Proxy::without_dataplane(fault),
         None => {
             let found = find_dataplane(&all, name, |_| true);
-            Proxy::of(&state, found.map_err(|error| problem_titled("Could not find the proxy", error))?)
+            Proxy::new(&state, found.map_err(|error| problem_titled("Could not find the proxy", error))?)
         }
     };
     let key = Key::new(DATAPLANE, mesh, proxy.stored.name);
@@ -134,7 +69,7 @@ pub(super) async fn one(call: Call) -> Answer {
         summary: proxy.summary(&reports),
         labels: proxy.dataplane.map(|it| it.meta.labels.clone()).unwrap_or_default(),
         ports: proxy.stored.spec.and_then(|spec| spec.networking.as_ref()).map(ports).unwrap_or_default(),
-        services: services.map(|it| (it.key.name.to_string(), namespaced_name(&Kri::of(it)))).collect(),
+        services: services.map(|it| (it.key.name.to_string(), namespaced_name(&Kri::from_resource(it)))).collect(),
         faults,
         warnings,
     }))
@@ -142,7 +77,7 @@ pub(super) async fn one(call: Call) -> Answer {
 
 fn ports(networking: &Networking) -> Vec<ProxyPort> {
     let inbounds = networking.inbound.iter().map(|it| ProxyPort {
-        role: "Inbound",
+        role: "Inbound".to_owned(),
         address: host_port(networking.inbound_address(it), it.port),
         target: format!("The workload at {}", host_port(networking.workload_address(it), it.workload_port())),
     });
@@ -151,18 +86,26 @@ fn ports(networking: &Networking) -> Vec<ProxyPort> {
             true => ("Zone ingress", "The services of this zone"),
             false => ("Zone egress", "External services"),
         };
-        ProxyPort { role, address: host_port(networking.listener_address(it), it.port), target: target.to_owned() }
+        ProxyPort {
+            role: role.to_owned(),
+            address: host_port(networking.listener_address(it), it.port),
+            target: target.to_owned(),
+        }
     });
     let outbounds = networking.outbound.iter().map(|it| {
         let words = it.backend_ref.iter().flat_map(|to| [&to.kind, &to.name].into_iter().chain(to.labels.values()));
         let words: Vec<_> = words.map(String::as_str).filter(|word| !word.is_empty()).collect();
-        ProxyPort { role: "Outbound", address: host_port(it.listen_address(), it.port), target: words.join(" ") }
+        ProxyPort {
+            role: "Outbound".to_owned(),
+            address: host_port(it.listen_address(), it.port),
+            target: words.join(" "),
+        }
     });
     inbounds.chain(listeners).chain(outbounds).collect()
 }
 
 impl<'a> Proxy<'a> {
-    fn of(state: &'a State, dataplane: &'a Resource) -> Self {
+    fn new(state: &'a State, dataplane: &'a Resource) -> Self {
         let insight = insight_of(state, dataplane).and_then(|it| it.spec::<DataplaneInsight>());
         let stored = StoredProxy {
             name: &dataplane.key.name,
@@ -186,7 +129,8 @@ impl<'a> Proxy<'a> {
         let (version, mtls) = (stream.and_then(|it| it.version.as_ref()), insight.and_then(|it| it.mtls.as_ref()));
         ProxySummary {
             name: stored.name.to_owned(),
-            display_name: dataplane.map_or_else(|| stored.name.to_owned(), |it| namespaced_name(&Kri::of(it))),
+            display_name: dataplane
+                .map_or_else(|| stored.name.to_owned(), |it| namespaced_name(&Kri::from_resource(it))),
             namespace: label(NAMESPACE),
             zone: stored.zone.to_owned(),
             workload: label(WORKLOAD),

@@ -1,9 +1,9 @@
 //! The paths and their descriptions.
 
-use super::page::StatusPage;
-use super::proxies::{self, ProxyDetails, ProxySummary};
-use super::services::{self, ServiceSummary};
-use super::{neighbors, search};
+use api_types::{ProxyDetails, ProxySummary, SearchResults, ServiceNeighbors, ServiceSummary, StatusPage};
+
+use super::{neighbors, proxies, search, services};
+use crate::request::needs::Needs;
 use crate::request::routes::Routes;
 
 /// Adds the routes.
@@ -13,7 +13,7 @@ pub(crate) fn add(routes: &mut Routes) {
     const ZONE: &str = "Only items of this zone.";
     const STATUS: &str = "Only items with this `status`.";
     routes
-        .get("/meshes/{mesh}/_services", services::list)
+        .get_forwarded("/meshes/{mesh}/_services", Needs::ReadAll, services::list)
         .summary("List the services of all kinds with their health, the worst first")
         .paged()
         .query::<String>("type", TYPE)
@@ -21,13 +21,13 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("status", STATUS)
         .returns::<StatusPage<ServiceSummary>>();
     routes
-        .get("/meshes/{mesh}/_services/{name}", services::one)
+        .get_forwarded("/meshes/{mesh}/_services/{name}", Needs::ReadAll, services::one)
         .summary("Get the health of a service")
         .description(SERVICE)
         .query::<String>("type", TYPE)
         .returns::<ServiceSummary>();
     routes
-        .get("/meshes/{mesh}/_services/{name}/_neighbors", neighbors::answer)
+        .get_forwarded("/meshes/{mesh}/_services/{name}/_neighbors", Needs::ReadAll, neighbors::answer)
         .summary("List who may call a service and which services it may call, with the deciding rules")
         .description(SERVICE)
         .query::<String>("type", TYPE)
@@ -38,9 +38,9 @@ pub(crate) fn add(routes: &mut Routes) {
             "first",
             "A neighbor to list first: `name@zone`, a SPIFFE ID, or the identifier of a called service.",
         )
-        .returns::<neighbors::ServiceNeighbors>();
+        .returns::<ServiceNeighbors>();
     routes
-        .get("/meshes/{mesh}/_proxies", proxies::list)
+        .get_forwarded("/meshes/{mesh}/_proxies", Needs::ReadAll, proxies::list)
         .summary("List the proxies with their health, the worst first")
         .paged()
         .query::<String>("service", "Only the proxies of this service, by name or identifier.")
@@ -48,12 +48,12 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("status", STATUS)
         .returns::<StatusPage<ProxySummary>>();
     routes
-        .get("/meshes/{mesh}/_proxies/{name}", proxies::one)
+        .get_forwarded("/meshes/{mesh}/_proxies/{name}", Needs::ReadAll, proxies::one)
         .summary("Get the health, ports, services and certificate of a proxy")
         .returns::<ProxyDetails>();
     routes
-        .get("/_search", search::answer)
+        .get_forwarded("/_search", Needs::PerItem, search::answer)
         .summary("Find out what a name, address, SPIFFE ID, identifier or line of Envoy's log refers to")
         .query::<String>("q", "The text, at most 4096 bytes.")
-        .returns::<search::SearchResults>();
+        .returns::<SearchResults>();
 }

@@ -18,7 +18,7 @@ pub(super) fn services<'a>(call: &'a Call, state: &'a State) -> Result<Vec<&'a A
     call.mesh(state)?;
     let kinds =
         KINDS.iter().filter(|it| it.is_destination && call.query.non_empty("type").is_none_or(|name| name == it.name));
-    let kinds = kinds.map(|kind| call.may_access(*kind).map(|()| *kind)).collect::<Result<Vec<_>, _>>()?;
+    let kinds: Vec<_> = kinds.copied().collect();
     if kinds.is_empty() {
         return Err(Problem::bad_request("type: expected MeshService, MeshMultiZoneService or MeshExternalService"));
     }
@@ -27,7 +27,7 @@ pub(super) fn services<'a>(call: &'a Call, state: &'a State) -> Result<Vec<&'a A
 
 pub(super) fn find<'a>(call: &'a Call, state: &'a State, name: &str) -> Result<&'a Arc<Resource>, Problem> {
     find_stored_service(&services(call, state)?, name)
-        .map_err(|error| crate::explain::routes::problem_titled("Could not find the service", error))
+        .map_err(|error| crate::explain::problem_titled("Could not find the service", error))
 }
 
 /// The MeshServices of a MeshMultiZoneService; otherwise the service itself.
@@ -46,7 +46,8 @@ pub(crate) fn selector_of(service: &Resource) -> impl Fn(&Resource) -> bool {
             _ if service.label(ZONE).zip(dataplane.label(ZONE)).is_some_and(|(a, b)| a != b) => false,
             _ if listed.contains(&*dataplane.key.name) => true,
             (Some(named), _) => {
-                *dataplane.key.name == *named.name || answers::namespaced_name(&Kri::of(dataplane)) == named.name
+                *dataplane.key.name == *named.name
+                    || answers::namespaced_name(&Kri::from_resource(dataplane)) == named.name
             }
             (None, Some(labels)) => labels.matches(&dataplane.meta.labels),
             (None, None) => false,

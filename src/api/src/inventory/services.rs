@@ -3,24 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api_types::{ServiceHealth, ServicePortSummary, ServiceSummary, UnappliedList, UnappliedStatus, UnreachablePeer};
 use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus};
 use model::labels::ZONE;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
 use model::{Key, Kri, Resource, UnappliedReason};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use status::{has_instances, is_unavailable};
 use store::State;
 use xds::view::Destination;
 
 use super::page::status_page;
 use super::selection;
-use crate::control_plane::UnappliedStatus;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::json;
-use crate::response::silent::Silent;
-use crate::status::list::UnappliedList;
-use crate::status::outages::{has_instances, is_unavailable};
 use crate::status::routes::collect;
 
 pub(super) async fn list(call: Call) -> Answer {
@@ -43,7 +39,7 @@ pub(super) async fn one(call: Call) -> Answer {
 
 struct ServiceFacts<'a> {
     state: &'a State,
-    silent: &'a [Silent],
+    unreachable: &'a [UnreachablePeer],
     faults: BTreeMap<Key, &'a UnappliedStatus>,
     /// Whether this zone gets no news of other zones.
     is_disconnected: bool,
@@ -54,7 +50,7 @@ impl<'a> ServiceFacts<'a> {
         let faults =
             list.items.iter().flat_map(|item| item.origins.iter().filter_map(move |it| Some((it.key()?, item))));
         let is_disconnected = list.items.iter().any(|it| it.reason == UnappliedReason::ZoneDisconnected);
-        Self { state, silent: &list.unknown, faults: faults.collect(), is_disconnected }
+        Self { state, unreachable: &list.unknown, faults: faults.collect(), is_disconnected }
     }
 
     fn summary(&self, service: &Arc<Resource>) -> ServiceSummary {
@@ -81,11 +77,11 @@ impl<'a> ServiceFacts<'a> {
         let (status, message) = if service.key.kind == MESH_EXTERNAL_SERVICE {
             (ServiceHealth::External, "the control plane does not check its endpoints".to_owned())
         } else if service.key.kind == MESH_MULTI_ZONE_SERVICE {
-            of_members(
+            judge_members(
                 &selection::members(self.state, service).into_iter().map(|it| self.health(it).0).collect::<Vec<_>>(),
             )
         } else {
-            self.of_instances(service)
+            self.judge_instances(service)
         };
         match self.faults.get(&service.key) {
             Some(fault) => (status.min(ServiceHealth::Degraded), format!("{:.500}; {message}", fault.message)),
@@ -93,9 +89,9 @@ impl<'a> ServiceFacts<'a> {
         }
     }
 
-    fn of_instances(&self, service: &Resource) -> (ServiceHealth, String) {
+    fn judge_instances(&self, service: &Resource) -> (ServiceHealth, String) {
         let own = service.label(ZONE).unwrap_or_default();
-        if self.silent.iter().any(|it| it.is_cut_off(own)) || self.is_disconnected && !service.is_local() {
+        if self.unreachable.iter().any(|it| it.is_cut_off(own)) || self.is_disconnected && !service.is_local() {
             return (ServiceHealth::Unknown, format!("there is no current report from zone {own}"));
         }
         let DataplaneProxies { connected, healthy, total } =
@@ -115,7 +111,7 @@ impl<'a> ServiceFacts<'a> {
     }
 }
 
-fn of_members(members: &[ServiceHealth]) -> (ServiceHealth, String) {
+fn judge_members(members: &[ServiceHealth]) -> (ServiceHealth, String) {
     use ServiceHealth::{Available, Degraded, Empty, Unavailable, Unknown};
     let available = members.iter().filter(|it| **it == Available).count();
     let status = match available {

@@ -5,7 +5,7 @@ use identity::Action;
 use joining::NewJoinToken;
 use model::Timestamp;
 
-use crate::control_plane_ca::{add_names, replica_hosts};
+use crate::admin::server_names::{add_names, replica_hosts};
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -24,7 +24,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
         ensure_own_key(&call, grant.mesh()).await?;
     }
     let state = state_with_key(&call, &joining::key_ring(grant)).await?;
-    let replica_count = call.api.peers.as_ref().map_or(1, |peers| peers.members().len());
+    let replica_count = call.api.status.peers.as_ref().map_or(1, |peers| peers.members().len());
     let mut draft = call.api.joining.draft_token(&state, &request, replica_hosts(&call.api), replica_count)?;
     if !draft.uncovered_hosts().is_empty() && add_names(&call, draft.uncovered_hosts()).await? {
         draft.mark_hosts_covered();

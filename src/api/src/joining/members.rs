@@ -12,9 +12,9 @@ use join::messages::{CA_PATH, LEAVE_PATH, REDEEM_PATH, RENEW_PATH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::control_plane_ca::replica_hosts;
+use crate::admin::server_names::replica_hosts;
 use crate::response::json;
-use crate::settings::ApiState;
+use crate::state::ApiState;
 
 /// Enough for a zone with a thousand meshes. A longer request is refused before it is parsed.
 const REQUEST_BYTES_MAX: usize = 64 * 1024;

@@ -23,9 +23,9 @@ const PATH_PARAMETERS: [(&str, &str); 10] = [
 ];
 
 /// The document for these operations.
-pub(crate) fn generate(operations: &[RestOperation]) -> Value {
+pub(crate) fn generate<'a>(operations: impl Iterator<Item = &'a RestOperation>) -> Value {
     let (mut schemas, mut paths, mut tags) = (NamedSchemas::new(), json!({}), Vec::new());
-    for operation in operations.iter().filter(|operation| !operation.always_fails) {
+    for operation in operations.filter(|operation| !operation.always_fails) {
         paths[&operation.path][operation.method.as_str().to_lowercase()] = describe(operation, &mut schemas);
         let tag = json!({"name": operation.section});
         if !tags.contains(&tag) {
@@ -65,6 +65,7 @@ fn describe(operation: &RestOperation, schemas: &mut NamedSchemas) -> Value {
     let mut described = json!({
         "tags": [operation.section],
         "summary": operation.summary,
+        "x-kuma-permission": operation.permission,
         "parameters": parameters(operation),
         "responses": {"200": success, "4XX": error, "5XX": error},
     });
@@ -73,7 +74,7 @@ fn describe(operation: &RestOperation, schemas: &mut NamedSchemas) -> Value {
         described["responses"]["201"] = success;
     }
     if let Some(payload) = operation.request {
-        let schema = if let Payload::Json(schema) = payload { inline(schema) } else { schemas.of(payload) };
+        let schema = if let Payload::Json(schema) = payload { inline(schema) } else { schemas.describe(payload) };
         described["requestBody"] = json!({"required": true, "content": {media_type(payload): {"schema": schema}}});
     } else if operation.method == Method::POST {
         // Without a body, generated clients would not send the `Content-Type` that every POST needs.
@@ -117,7 +118,7 @@ fn parameters(operation: &RestOperation) -> Vec<Value> {
 }
 
 fn content(payloads: &[Payload], schemas: &mut NamedSchemas) -> Value {
-    payloads.iter().map(|payload| (media_type(*payload), json!({"schema": schemas.of(*payload)}))).collect()
+    payloads.iter().map(|payload| (media_type(*payload), json!({"schema": schemas.describe(*payload)}))).collect()
 }
 
 fn media_type(payload: Payload) -> &'static str {

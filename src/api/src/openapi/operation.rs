@@ -40,12 +40,14 @@ pub(super) struct QueryParameter {
 /// A method on a path. A test requires a summary and a response of each.
 #[derive(Default)]
 pub(crate) struct RestOperation {
-    pub(super) method: Method,
-    pub(super) path: String,
+    pub(crate) method: Method,
+    pub(crate) path: String,
     /// The heading under which it is listed.
     pub(super) section: &'static str,
+    /// Who may call it, in Markdown.
+    pub(super) permission: &'static str,
     /// Set if other kinds have the same operation.
-    pub(super) kind: Option<Kind>,
+    pub(crate) kind: Option<Kind>,
     pub(super) summary: &'static str,
     pub(super) description: &'static str,
     pub(super) query: Vec<QueryParameter>,
@@ -58,8 +60,8 @@ pub(crate) struct RestOperation {
 }
 
 impl RestOperation {
-    pub(crate) fn new(method: Method, path: &str, section: &'static str) -> Self {
-        Self { method, path: path.to_owned(), section, ..Self::default() }
+    pub(crate) fn new(method: Method, path: &str, section: &'static str, permission: &'static str) -> Self {
+        Self { method, path: path.to_owned(), section, permission, ..Self::default() }
     }
 
     /// What it does, in a few words without a period.
@@ -75,7 +77,7 @@ impl RestOperation {
     }
 
     /// Marks it as one of the operations that many kinds have.
-    pub(crate) fn of_kind(&mut self, kind: Kind) -> &mut Self {
+    pub(crate) fn for_kind(&mut self, kind: Kind) -> &mut Self {
         self.kind = Some(kind);
         self
     }
@@ -91,7 +93,7 @@ impl RestOperation {
         self
     }
 
-    /// The parameters of [`crate::response::paging`], and the filter by name.
+    /// The parameters of a page, and the filter by name.
     pub(crate) fn paged(&mut self) -> &mut Self {
         self.query::<u32>("size", "The number of items on a page: 100 by default, at most 1000.")
             .query::<u32>("offset", "The number of items to skip.")

@@ -22,7 +22,7 @@ impl NamedSchemas {
     }
 
     /// The schema of a response, or of a resource in a request.
-    pub(super) fn of(&mut self, payload: Payload) -> Value {
+    pub(super) fn describe(&mut self, payload: Payload) -> Value {
         match payload {
             Payload::Json(schema) | Payload::Events(schema) => schema(&mut self.responses).to_value(),
             Payload::Text => json!({"type": "string"}),
@@ -39,7 +39,7 @@ impl NamedSchemas {
             }),
             Payload::AnyResource => {
                 let kinds = registry::KINDS.iter().filter(|kind| !kind.short.is_empty());
-                json!({"oneOf": kinds.map(|kind| self.of(Payload::Resource(*kind))).collect::<Value>()})
+                json!({"oneOf": kinds.map(|kind| self.describe(Payload::Resource(*kind))).collect::<Value>()})
             }
             Payload::Overview(kind) => self.named(kind.overview.to_owned(), |all| {
                 let (mut schema, field) = (metadata(kind, kind.overview), kind.name.to_lowercase());
@@ -94,7 +94,7 @@ impl NamedSchemas {
 }
 
 /// The schema of the body of a `PUT`, without references.
-pub(crate) fn of_manifest(kind: Kind) -> Value {
+pub(crate) fn build_manifest_schema(kind: Kind) -> Value {
     let mut schema = NamedSchemas::new().with_spec(kind, names(kind, kind.name));
     if kind.form == Form::Spec {
         schema["properties"]["spec"] = inline(kind.codec.describe);

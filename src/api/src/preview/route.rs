@@ -3,37 +3,36 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use answers::preview::Excerpt;
-use axum::routing::MethodFilter;
+use api_types::{Excerpt, NamedResource, PreviewReport, PreviewRequest, WriteAction, WriteOutcome, ZoneEffects};
 use futures::future::join_all;
+use http::Method;
 use identity::Action;
+use inspection::{EffectsError, PreviewQuestion};
 use model::kinds::references::is_for_tokens;
+use model::registry::{DATAPLANE, MESH};
 use store::DraftState;
 use zones::flow::ZonePeer;
 use zones::link::ProposedCopies;
 
-use super::effects::{self, EffectsError};
-use super::report::{MeshPreview, PreviewReport, PreviewRequest, WriteAction, WriteOutcome, ZoneEffects};
 use super::writes::{DraftWrites, Verb, is_object, outcome};
-use crate::control_plane::{NamedResource, UnappliedStatus};
-use crate::request::body::Takes;
+use crate::request::body::BodyKind;
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::resources::admission::check_parsed_size;
 use crate::response::errors::Problem;
 use crate::response::json;
-use crate::settings::ApiState;
-use crate::zones::zone_query::{self, ZoneQuery};
+use crate::state::ApiState;
 
 /// Adds the route.
 pub(crate) fn add(routes: &mut Routes) {
     // All kinds but secrets need the same permission as a Mesh. Each resource is checked again.
     routes
-        .on(MethodFilter::POST, "/preview", Takes::Resource(model::registry::MESH), preview)
+        .on(Method::POST, "/preview", Needs::Write(MESH), BodyKind::Resource, preview)
         .summary("Preview writes")
         .description(
             "Writes nothing. Shows which writes would be refused, which proxies would change, and which calls would become \
-             allowed or denied. It needs the permission to write the resources. The status is 200 even if a write would be refused.",
+             allowed or denied. The status is 200 even if a write would be refused.",
         )
         .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
         .body::<PreviewRequest>()
@@ -42,9 +41,11 @@ pub(crate) fn add(routes: &mut Routes) {
 
 async fn preview(call: Call) -> Answer {
     let body = call.body.clone();
-    let parse =
-        move || check_parsed_size(&body).and_then(|()| serde_json::from_slice(&body).map_err(|e| e.to_string()));
-    let PreviewRequest { apply, delete } = call.compute(parse).await?.map_err(Problem::bad_request)?;
+    let parse = move || {
+        check_parsed_size(&body).map_err(Problem::bad_request)?;
+        serde_json::from_slice(&body).map_err(Problem::bad_request)
+    };
+    let PreviewRequest { apply, delete } = call.compute(parse).await??;
     if call.api.preview.objects.is_none() && apply.iter().chain(&delete).any(is_object) {
         return Err(Problem::not_implemented(
             "Kubernetes objects need a control plane on Kubernetes: send type, mesh, name and spec",
@@ -65,7 +66,7 @@ async fn preview(call: Call) -> Answer {
     if !has_effects {
         let effects =
             ZoneEffects { not_covered: vec!["all effects: effects=false".to_owned()], ..ZoneEffects::default() };
-        let (revision, derived, unknown) = (draft.base().revision().0, Excerpt::of([]), Vec::new());
+        let (revision, derived, unknown) = (draft.base().revision().0, Excerpt::new([]), Vec::new());
         return json::bounded_response(&PreviewReport {
             revision,
             complete: false,
@@ -77,16 +78,16 @@ async fn preview(call: Call) -> Answer {
     }
     let computed = call.compute(move || report(&api, draft, resources)).await?;
     let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
-    let answers = join_all(queries.iter().map(|(zone, query)| zone_query::ask(&call.api, zone, query))).await;
+    let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
     for ((zone, _), answer) in queries.iter().zip(answers) {
         match answer {
             Ok(effects) => report.effects.add_zone(zone, effects),
-            Err(silent) => report.unknown.push(silent),
+            Err(why) => report.unknown.push(why.for_zone(zone)),
         }
     }
     let effects = &mut report.effects;
-    if call.may(Action::ViewConfigDump).is_err() && !effects.meshes.is_empty() {
-        effects.meshes.iter_mut().for_each(|mesh| mesh.effect.groups = Excerpt::of([]));
+    if call.may(Action::ViewConfigDump(DATAPLANE.into())).is_err() && !effects.meshes.is_empty() {
+        effects.meshes.iter_mut().for_each(|mesh| mesh.effect.groups = Excerpt::new([]));
         effects
             .not_covered
             .push("the differences of proxies: they need the permission access.static.viewConfigDump".to_owned());
@@ -100,19 +101,19 @@ fn report(
     api: &ApiState,
     mut draft: DraftState,
     resources: Vec<WriteOutcome>,
-) -> Result<(PreviewReport, Vec<(String, ZoneQuery)>), EffectsError> {
-    let mut effects = effects::of_draft(api, &mut draft)?;
+) -> Result<(PreviewReport, Vec<(String, PreviewQuestion)>), EffectsError> {
+    let mut effects = api.inspector.preview_draft(&mut draft)?;
     let skipped: BTreeSet<_> =
         resources.iter().filter(|it| it.action == WriteAction::Skipped).map(|it| &it.resource.kind).collect();
     effects
         .not_covered
         .extend(skipped.iter().map(|kind| format!("objects of kind {kind}: only Kuma resources are previewed")));
     let (changes, mut queries, mut withheld) = (draft.changes(), Vec::new(), BTreeSet::new());
-    for zone in api.zones.iter().flat_map(|_| crate::zones::propagation::zones(draft.state())) {
+    for zone in api.status.zone_names(draft.state()) {
         let peer = api.preview.global.as_ref().map_or_else(|| ZonePeer::new(&zone), |global| global.peer(&zone));
         let (copies, secrets) = ProposedCopies::between(&peer, draft.base(), draft.state(), &changes);
         withheld.extend(secrets.into_iter().filter(|key| !is_for_tokens(&key.name)).map(|key| key.kind));
-        queries.push((zone, ZoneQuery::Preview(copies)));
+        queries.push((zone, PreviewQuestion(copies)));
     }
     let withheld = withheld
         .iter()
@@ -123,17 +124,7 @@ fn report(
         !it.key.kind.admin_only && !it.key.kind.read_only && !written.contains(&NamedResource::from(&it.key))
     });
     let derived =
-        Excerpt::of(derived.map(outcome).filter(|it| it.action != WriteAction::Unchanged).collect::<Vec<_>>());
+        Excerpt::new(derived.map(outcome).filter(|it| it.action != WriteAction::Unchanged).collect::<Vec<_>>());
     let revision = draft.base().revision().0;
     Ok((PreviewReport { revision, complete: false, resources, derived, effects, unknown: Vec::new() }, queries))
-}
-
-impl ZoneEffects {
-    fn add_zone(&mut self, zone: &str, other: Self) {
-        let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
-        self.meshes.extend(other.meshes.into_iter().map(|mesh| MeshPreview { zone: zone.to_owned(), ..mesh }));
-        self.unapplied.extend(other.unapplied.into_iter().map(in_zone));
-        self.warnings.extend(other.warnings.into_iter().map(in_zone));
-        self.not_covered.extend(other.not_covered.iter().map(|what| format!("zone {zone}: {what}")));
-    }
 }

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use answers::preview::{Excerpt, field_changes};
+use answers::preview::field_changes;
+use api_types::{Excerpt, NamedResource, WriteAction, WriteOutcome, WriteViolation};
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, Timestamp, registry};
 use serde_json::{Value, json};
 use store::{CommitError, DraftState, Put, QuotaTracker, Snapshot, StatusChange, Txn};
 
-use super::report::{WriteAction, WriteOutcome};
 use super::settings::{ObjectAdmission, ObjectRefusal};
-use crate::control_plane::NamedResource;
 use crate::request::call::Call;
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::write::{Checked, check_not_internal};
@@ -68,7 +67,7 @@ impl<'a> DraftWrites<'a> {
         if let Some(objects) = self.call.api.preview.objects.as_ref().filter(|_| is_object(document)) {
             return objects.key(document).map_err(|why| refused(&why));
         }
-        let kind = crate::meta::served_kind(admission::TITLE, &named.kind)?;
+        let kind = crate::kinds::served_kind(admission::TITLE, &named.kind)?;
         Ok(Some(Key::new(kind, if kind.scope == Scope::Mesh { &named.mesh } else { "" }, &named.name)))
     }
 

@@ -3,25 +3,26 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use api_types::StoreType;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderMap, Uri, header};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
-use identity::{Action, LocalRequest, User};
-use model::{Key, Kind, Timestamp};
+use identity::{AccessTarget, Action, LocalRequest, User};
+use model::{Key, Timestamp};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
 
-use crate::history::audit::AuditLine;
+use crate::request::audit::AuditLine;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
-use crate::settings::ApiState;
+use crate::state::ApiState;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
 
-/// By what a user was authenticated. It has no `Debug`, so that a token gets into no log.
+/// How a user was authenticated. It has no `Debug`, so that a token gets into no log.
 #[derive(Clone, Default)]
 pub(crate) enum Credential {
     #[default]
@@ -40,17 +41,19 @@ pub(crate) enum Credential {
 /// When the bearer token is invalid, or the certificate has expired since the handshake.
 pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
     if api.settings.localhost_is_admin
-        && let Some(admin) = of_connection(request, identity::local_admin)
+        && let Some(admin) = identify_by_connection(request, identity::local_admin)
     {
         return Ok((admin, Credential::Localhost));
     }
     let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
     if let Some(token) = authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        return Ok((of_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+        return Ok((validate_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
     }
     let certificate =
         request.extensions().get::<TlsClientCertificate>().filter(|_| api.settings.certificates_are_users);
-    match certificate.and_then(|der| of_connection(request, |request| identity::certificate_user(request, &der.0))) {
+    match certificate
+        .and_then(|der| identify_by_connection(request, |request| identity::certificate_user(request, &der.0)))
+    {
         Some((_, expires)) if expires < Timestamp::now() => Err(Problem::unauthenticated()),
         Some((user, expires)) => Ok((user, Credential::Certificate { expires })),
         None => Ok((User::anonymous(), Credential::None)),
@@ -58,7 +61,7 @@ pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credentia
 }
 
 /// Lets `identify` find a user by the connection of a request.
-fn of_connection<T>(request: &Request, identify: impl FnOnce(&LocalRequest<'_>) -> Option<T>) -> Option<T> {
+fn identify_by_connection<T>(request: &Request, identify: impl FnOnce(&LocalRequest<'_>) -> Option<T>) -> Option<T> {
     let (headers, peer) = (request.headers(), request.extensions().get::<Connection>()?.peer);
     let server_name = request.extensions().get::<TlsServerName>().map(|name| &*name.0);
     let values = |name: &str| {
@@ -69,14 +72,14 @@ fn of_connection<T>(request: &Request, identify: impl FnOnce(&LocalRequest<'_>) 
     identify(&LocalRequest { peer, host: &host, server_name, header: &values })
 }
 
-/// The user of a token. `reads` is told each Secret that decides about it.
-fn of_token(api: &ApiState, state: &store::State, token: &str, reads: &dyn Fn(&Key)) -> Result<User, Problem> {
+/// Returns the user of a valid token. `reads` is called with the key of each Secret that the validation reads.
+fn validate_token(api: &ApiState, state: &store::State, token: &str, reads: &dyn Fn(&Key)) -> Result<User, Problem> {
     let settings = &api.settings;
     let validator = Validator {
         ring: KeyRing::User,
         public_keys: &settings.user_token_public_keys,
         use_secrets: settings.validate_user_tokens_with_secrets,
-        in_memory: settings.store_type == "memory",
+        in_memory: settings.store_type == StoreType::Memory,
     };
     let secret = |key: &Key| {
         reads(key);
@@ -137,11 +140,11 @@ impl Call {
         self.api.store.caught_up().await.map_err(|e| Problem::from_read(&e))
     }
 
-    /// Makes a transaction that of the user. It fails if his token is withdrawn before it is applied.
+    /// Sets the user as the author of a transaction. It then fails if their token is revoked before it is applied.
     pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
         let (state, read) = (self.api.store.snapshot(), RefCell::new(Vec::new()));
         if let Credential::Token(token) = &self.credential {
-            of_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
+            validate_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
         }
         Ok(read.into_inner().into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key)).by(&self.user.name))
     }
@@ -149,20 +152,26 @@ impl Call {
     /// Returns an error if the user has a token that is not valid in this state, or a certificate that has expired.
     pub(crate) fn check_credential(&self, state: &store::State) -> Result<(), Problem> {
         match &self.credential {
-            Credential::Token(token) => of_token(&self.api, state, token, &|_| {}).map(drop),
+            Credential::Token(token) => validate_token(&self.api, state, token, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
             Credential::Certificate { .. } | Credential::Localhost | Credential::None => Ok(()),
         }
     }
 
-    /// Returns an error if the user lacks the permission.
+    /// Checks a permission that depends on the query, the body or stored data. All others belong into the
+    /// [`Needs`](crate::request::needs::Needs) of the route.
     pub(crate) fn may(&self, action: Action<'_>) -> Result<(), Problem> {
         let rules = &self.settings().access;
         rules.check(&self.user, action).map_err(|denied| Problem::access_denied(denied.reason))
     }
 
-    /// Returns an error if the user may not read this kind.
-    pub(crate) fn may_access(&self, kind: Kind) -> Result<(), Problem> {
-        self.may(Action::Resource(kind))
+    /// Checks that the user may read a resource (a `&Key`), or all resources of a `Kind`.
+    pub(crate) fn may_read<'a>(&self, target: impl Into<AccessTarget<'a>>) -> Result<(), Problem> {
+        self.may(Action::Read(target.into()))
+    }
+
+    /// Checks that the user may write a resource (a `&Key`), or all resources of a `Kind`.
+    pub(crate) fn may_write<'a>(&self, target: impl Into<AccessTarget<'a>>) -> Result<(), Problem> {
+        self.may(Action::Write(target.into()))
     }
 }

@@ -12,7 +12,8 @@ use store::{Atomicity, Snapshot};
 
 use crate::request::auth::Credential;
 use crate::response::errors::Problem;
-use crate::settings::{ApiState, Settings};
+use crate::settings::Settings;
+use crate::state::ApiState;
 
 /// A request whose route was found.
 #[derive(Clone)]
@@ -27,8 +28,7 @@ pub(crate) struct Call {
     pub(crate) drain: ConnectionDrain,
     /// The path of the route with its parameters in braces.
     pub(crate) template: Arc<str>,
-    /// The decoded parameters of the path.
-    pub(crate) params: Vec<(Arc<str>, String)>,
+    pub(crate) params: PathParams,
     /// The path as requested.
     pub(crate) path: String,
     pub(crate) query: Query,
@@ -41,7 +41,7 @@ pub(crate) struct Call {
 impl Call {
     /// A parameter of the path; empty if the route has no such parameter.
     pub(crate) fn param(&self, name: &str) -> &str {
-        self.params.iter().find(|(n, _)| &**n == name).map_or("", |(_, value)| value)
+        self.params.get(name)
     }
 
     pub(crate) fn settings(&self) -> &Settings {
@@ -99,7 +99,7 @@ impl Call {
     pub(crate) fn mesh_or_hint(&self, state: &store::State, title: &str) -> Result<Arc<Resource>, Problem> {
         self.mesh(state).map_err(|_| {
             let mesh = self.param("mesh");
-            let nearest = model::input::hint(mesh, None, state.of_kind(registry::MESH).map(|it| &*it.key.name));
+            let nearest = model::input::hint(mesh, None, state.list_kind(registry::MESH).map(|it| &*it.key.name));
             Problem::not_found_because(title, format!("there is no mesh {mesh:?}{nearest}"))
         })
     }
@@ -108,6 +108,23 @@ impl Call {
     pub(crate) fn mesh(&self, state: &store::State) -> Result<Arc<Resource>, Problem> {
         let key = Key::global(registry::MESH, self.param("mesh"));
         state.get(&key).cloned().ok_or_else(|| Problem::not_found("Failed to retrieve Mesh"))
+    }
+}
+
+/// The decoded parameters of a path.
+#[derive(Clone)]
+pub(crate) struct PathParams(Vec<(String, String)>);
+
+impl PathParams {
+    /// The value of a parameter; empty if the route has no such parameter.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+}
+
+impl<'a> FromIterator<(&'a str, &'a str)> for PathParams {
+    fn from_iter<I: IntoIterator<Item = (&'a str, &'a str)>>(pairs: I) -> Self {
+        Self(pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 }
 

@@ -18,20 +18,20 @@ pub(crate) struct Filters {
 impl Filters {
     /// Reads the filters of a list of `kind`.
     pub(crate) fn parse(call: &Call, kind: Kind, title: &str) -> Result<Self, Problem> {
-        let mut faults = Violations::new();
+        let mut violations = Violations::new();
         let mut filters = Self { name: call.query.get("name").unwrap_or_default().to_owned(), ..Self::default() };
         for (key, value) in call.query.iter().filter(|(key, _)| key.starts_with("filter[")) {
-            match label_of(key) {
+            match parse_label(key) {
                 Ok(label) => {
                     filters.labels.insert(label.to_owned(), value.to_owned());
                 }
-                Err(why) => faults.add(format!("{}.{key}", call.template), why),
+                Err(error) => violations.add(format!("{}.{key}", call.template), error.to_string()),
             }
         }
         if kind == registry::DATAPLANE {
             filters.parse_tags(call);
         }
-        faults.into_result().map_err(|faults| Problem::invalid(title, faults))?;
+        violations.into_result().map_err(|violations| Problem::invalid(title, violations))?;
         Ok(filters)
     }
 
@@ -64,12 +64,21 @@ impl Filters {
     }
 }
 
+/// Why a parameter `filter[…]` is refused.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum FilterError {
+    #[error("filters are only supported on labels")]
+    NotALabel,
+    #[error("advanced filters are not supported")]
+    Advanced,
+}
+
 /// The label in a parameter `filter[labels.KEY]`.
-fn label_of(parameter: &str) -> Result<&str, &'static str> {
+fn parse_label(parameter: &str) -> Result<&str, FilterError> {
     let inner = parameter.strip_prefix("filter[").unwrap_or_default();
-    let (inner, rest) = inner.split_once(']').ok_or("filters are only supported on labels")?;
-    let label = inner.strip_prefix("labels.").ok_or("filters are only supported on labels")?;
-    if rest.is_empty() { Ok(label) } else { Err("advanced filters are not supported") }
+    let (inner, rest) = inner.split_once(']').ok_or(FilterError::NotALabel)?;
+    let label = inner.strip_prefix("labels.").ok_or(FilterError::NotALabel)?;
+    if rest.is_empty() { Ok(label) } else { Err(FilterError::Advanced) }
 }
 
 #[cfg(test)]
@@ -78,9 +87,9 @@ mod tests {
 
     #[test]
     fn only_plain_label_filters_are_understood() {
-        assert_eq!(label_of("filter[labels.k8s.kuma.io/namespace]"), Ok("k8s.kuma.io/namespace"));
-        assert_eq!(label_of("filter[labels.k][eq]"), Err("advanced filters are not supported"));
-        assert_eq!(label_of("filter[name]"), Err("filters are only supported on labels"));
-        assert_eq!(label_of("filter[labels.foo"), Err("filters are only supported on labels"));
+        assert_eq!(parse_label("filter[labels.k8s.kuma.io/namespace]"), Ok("k8s.kuma.io/namespace"));
+        assert_eq!(parse_label("filter[labels.k][eq]"), Err(FilterError::Advanced));
+        assert_eq!(parse_label("filter[name]"), Err(FilterError::NotALabel));
+        assert_eq!(parse_label("filter[labels.foo"), Err(FilterError::NotALabel));
     }
 }

@@ -1,9 +1,11 @@
 //! What a handler receives: the user, the parameters and the body.
 
+pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod body;
 pub(crate) mod call;
+mod commit;
 pub(crate) mod filters;
-pub(crate) mod question_timeout;
-pub(crate) mod queues;
+pub(crate) mod needs;
+pub(crate) mod paging;
 pub(crate) mod routes;

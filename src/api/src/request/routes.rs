@@ -1,6 +1,5 @@
-//! Routes: how a handler receives its request and sends its response.
+//! Routes: what they declare, and the steps that every request takes before and after its handler.
 
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -10,6 +9,7 @@ use axum::extract::{FromRequestParts, MatchedPath, OriginalUri, RawPathParams, R
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
 use identity::User;
@@ -18,66 +18,104 @@ use server::limits::Client;
 
 use crate::openapi::operation::RestOperation;
 use crate::request::auth;
-use crate::request::body::{self, Takes};
-use crate::request::call::{Call, Query};
-use crate::request::queues::run_read;
+use crate::request::body::BodyKind;
+use crate::request::call::{Call, PathParams, Query};
+use crate::request::needs::Needs;
 use crate::response::errors::{Problem, Refusal};
 use crate::response::text::EVENT_STREAM;
-use crate::settings::ApiState;
+use crate::state::ApiState;
+use crate::state::queues::{Reach, run_read};
 
 /// The result of a handler.
 pub(crate) type Answer = Result<Response, Problem>;
 
+/// An async function from a [`Call`] to an [`Answer`].
+pub(crate) trait Handler: Send + Sync + 'static {
+    fn handle(&self, call: Call) -> BoxFuture<'static, Answer>;
+}
+
+impl<F, Fut> Handler for F
+where
+    F: Fn(Call) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Answer> + Send + 'static,
+{
+    fn handle(&self, call: Call) -> BoxFuture<'static, Answer> {
+        Box::pin(self(call))
+    }
+}
+
+/// A method on a path.
+pub(crate) struct Route {
+    pub(crate) operation: RestOperation,
+    pub(crate) needs: Needs,
+    pub(crate) reach: Reach,
+    pub(crate) body: BodyKind,
+    handler: Box<dyn Handler>,
+}
+
 /// All routes. A path such as `/meshes/{mesh}` may be added once for each method.
 #[derive(Default)]
 pub(crate) struct Routes {
-    router: Router<Arc<ApiState>>,
-    pub(crate) operations: Vec<RestOperation>,
+    pub(crate) all: Vec<Route>,
     /// The heading in the documentation for the routes that are added next.
     pub(crate) section: &'static str,
 }
 
 impl Routes {
-    pub(crate) fn on<F, Fut>(
-        &mut self,
-        method: MethodFilter,
-        path: &str,
-        takes: Takes,
-        handler: F,
-    ) -> &mut RestOperation
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Answer> + Send + 'static,
-    {
-        let handler = Arc::new(handler);
-        let answer = async move |State(api): State<Arc<ApiState>>, request: Request| {
-            answer(api, takes, request, &*handler).await
-        };
-        self.router = std::mem::take(&mut self.router).route(path, on(method, answer));
-        let mut writes = [Method::PUT, Method::POST, Method::DELETE].into_iter();
-        let method = writes.find(|write| MethodFilter::try_from(write.clone()).is_ok_and(|filter| filter == method));
-        self.operations.push_mut(RestOperation::new(method.unwrap_or_default(), path, self.section))
+    /// Adds a `GET` that this replica answers alone.
+    pub(crate) fn get(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
+        self.on(Method::GET, path, needs, BodyKind::Fields, handler)
     }
 
-    pub(crate) fn get<F, Fut>(&mut self, path: &str, handler: F) -> &mut RestOperation
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Answer> + Send + 'static,
-    {
-        self.on(MethodFilter::GET, path, Takes::Fields, handler)
+    /// Adds a `GET` that asks other replicas, zones or proxies. Only a few anonymous requests of this kind run at a time.
+    pub(crate) fn get_forwarded(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
+        self.push(Method::GET, path, needs, BodyKind::Fields, Reach::Forwarded, Box::new(handler))
+    }
+
+    /// Adds a forwarded `GET` that mostly waits for a change.
+    pub(crate) fn long_poll(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
+        self.push(Method::GET, path, needs, BodyKind::Fields, Reach::LongPoll, Box::new(handler))
     }
 
     /// Adds a `POST` with a small body.
-    pub(crate) fn post<F, Fut>(&mut self, path: &str, handler: F) -> &mut RestOperation
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Answer> + Send + 'static,
-    {
-        self.on(MethodFilter::POST, path, Takes::Fields, handler)
+    pub(crate) fn post(&mut self, path: &str, needs: Needs, handler: impl Handler) -> &mut RestOperation {
+        self.on(Method::POST, path, needs, BodyKind::Fields, handler)
+    }
+
+    /// Adds a route with any method and body.
+    pub(crate) fn on(
+        &mut self,
+        method: Method,
+        path: &str,
+        needs: Needs,
+        body: BodyKind,
+        handler: impl Handler,
+    ) -> &mut RestOperation {
+        self.push(method, path, needs, body, Reach::Local, Box::new(handler))
+    }
+
+    fn push(
+        &mut self,
+        method: Method,
+        path: &str,
+        needs: Needs,
+        body: BodyKind,
+        reach: Reach,
+        handler: Box<dyn Handler>,
+    ) -> &mut RestOperation {
+        let operation = RestOperation::new(method, path, self.section, needs.describe());
+        &mut self.all.push_mut(Route { operation, needs, reach, body, handler }).operation
     }
 
     pub(crate) fn into_router(self) -> Router<Arc<ApiState>> {
-        self.router
+        self.all.into_iter().map(Arc::new).fold(Router::new(), |router, route| {
+            let RestOperation { method, path, .. } = &route.operation;
+            let method = MethodFilter::try_from(method.clone()).expect("routes use standard methods");
+            let route = Arc::clone(&route);
+            let serve =
+                async move |State(api): State<Arc<ApiState>>, request: Request| serve(api, &route, request).await;
+            router.route(path, on(method, serve))
+        })
     }
 }
 
@@ -97,25 +135,21 @@ pub(crate) fn template(api: &ApiState, matched: &str) -> Arc<str> {
     }
 }
 
-/// Runs the handler of a route.
-async fn answer<F, Fut>(api: Arc<ApiState>, takes: Takes, request: Request, handler: &F) -> Response
-where
-    F: Fn(Call) -> Fut,
-    Fut: Future<Output = Answer> + Send + 'static,
-{
+/// Answers a request of a route.
+async fn serve(api: Arc<ApiState>, route: &Route, request: Request) -> Response {
     let (mut parts, body) = request.into_parts();
     let matched = parts.extensions.get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let template = matched.unwrap_or_default();
     let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
-    let mut response = match receive(api, takes, Arc::clone(&template), &client, &mut parts, body).await {
+    let mut response = match receive(api, route, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
                 let pool = call.api.queues.pool(&call.user, &client);
                 let forwarding =
-                    call.api.queues.forwarding(&template, call.is_consistent()).filter(|_| call.user.is_anonymous());
-                run_read(pool, forwarding, handler(call)).await.map_err(Problem::from)
+                    call.api.queues.forwarding(route.reach, call.is_consistent()).filter(|_| call.user.is_anonymous());
+                run_read(pool, forwarding, route.handler.handle(call)).await.map_err(Problem::from)
             } else {
-                let answer = AssertUnwindSafe(handler(call)).catch_unwind().await;
+                let answer = AssertUnwindSafe(route.handler.handle(call)).catch_unwind().await;
                 answer.map_err(|_| Problem::internal("Could not answer", "the handler panicked"))
             };
             answer.flatten().unwrap_or_else(Response::from)
@@ -126,31 +160,31 @@ where
     server::http::count_response(&client, response).await
 }
 
-/// Checks the request and reads its body.
+/// Checks the request and the permission of its user, and then reads the body.
 async fn receive(
     api: Arc<ApiState>,
-    takes: Takes,
+    route: &Route,
     template: Arc<str>,
     client: &Client,
     parts: &mut Parts,
     body: Body,
 ) -> Result<Call, Response> {
-    negotiate(&parts.method, &parts.headers, takes.media_type())?;
+    negotiate(&parts.method, &parts.headers, route.body.media_type())?;
     let params = RawPathParams::from_request_parts(parts, &()).await.map_err(|_| Refusal::NotFound)?;
-    let params = params.iter().map(|(name, value)| (name.into(), value.to_owned())).collect();
+    let params: PathParams = params.iter().collect();
     let user = parts.extensions.remove::<User>().unwrap_or_else(User::anonymous);
     let read_timeout = api.settings.read_timeout;
-    if let Err(denied) = takes.check(&api.settings.access, &user) {
-        body::discard(&parts.headers, body, read_timeout).await;
-        return Err(denied.into());
+    if let Err(denied) = route.needs.check(&api.settings.access, &user, &params) {
+        route.body.discard(&parts.headers, body, read_timeout).await;
+        return Err(Problem::access_denied(denied.reason).into());
     }
-    let body = takes.read(client, body, read_timeout).await?;
+    let body = route.body.read(client, body, read_timeout).await?;
     let scheme = if parts.extensions.get::<Connection>().is_some_and(|c| c.tls) { "https" } else { "http" };
     let asked = parts.extensions.get::<OriginalUri>().map_or(&parts.uri, |uri| &uri.0);
     let host = auth::host(asked, &parts.headers).unwrap_or_default();
     let call = Call {
         client: client.clone(),
-        address: crate::history::audit::client_address(&parts.extensions),
+        address: crate::request::audit::client_address(&parts.extensions),
         user,
         credential: parts.extensions.get().cloned().unwrap_or_default(),
         drain: parts.extensions.get().cloned().unwrap_or_default(),

@@ -9,10 +9,10 @@ use store::{State, Txn};
 use super::put::with_revision;
 use super::sources;
 use super::write::{self, Checked};
-use crate::meta;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
+use crate::response::write_result;
 
 const TITLE: &str = "Could not delete a resource";
 
@@ -20,7 +20,7 @@ const TITLE: &str = "Could not delete a resource";
 pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     let (_, revision) = write::commit(&call, &key, |state| std::future::ready(checked(&call, &key, &state))).await?;
-    Ok(with_revision(meta::done(&[]), revision))
+    Ok(with_revision(write_result::done(&[]), revision))
 }
 
 /// Checks a deletion against a state, and makes its transaction.

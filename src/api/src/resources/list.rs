@@ -9,9 +9,8 @@ use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
 use crate::request::filters::Filters;
+use crate::request::paging;
 use crate::request::routes::Answer;
-use crate::response::paging;
-use crate::streams::watch;
 
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;
@@ -20,9 +19,6 @@ const TITLE: &str = "Could not retrieve resources";
 
 /// `GET /meshes/{mesh}/things` and `GET /things`.
 pub(crate) async fn list(call: Call, kind: Kind) -> Answer {
-    if watch::is_requested(&call)? {
-        return watch::watch(call, kind).await;
-    }
     page(call, kind, |_, resource| document::render(resource)).await
 }
 

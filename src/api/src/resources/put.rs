@@ -13,10 +13,10 @@ use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
 
 use super::write::{self, Checked};
 use super::{admission, mesh_defaults, rules, sources};
-use crate::meta;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::errors::Problem;
+use crate::response::write_result;
 
 const CREATE: &str = "Failed to create a resource";
 const UPDATE: &str = "Failed to update a resource";
@@ -33,7 +33,7 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     // The client can make this take long, so it comes before all that is decided by the state.
     let body = admission::admit(&call, kind).await?;
     let (written, revision) = write::commit(&call, &key, |state| checked(&call, &key, &body, state)).await?;
-    let mut response = meta::done(&written.warnings);
+    let mut response = write_result::done(&written.warnings);
     *response.status_mut() = if written.existed { StatusCode::OK } else { StatusCode::CREATED };
     Ok(with_revision(response, revision))
 }

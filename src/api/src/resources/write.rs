@@ -54,7 +54,7 @@ where
             {
                 state = call.acknowledged_state().await?;
             }
-            Err(error) => return Err(Problem::from_commit(checked.title, key, &error).of_precondition(expected)),
+            Err(error) => return Err(Problem::from_commit(checked.title, key, &error).into_precondition(expected)),
         }
     }
 }

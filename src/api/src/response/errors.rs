@@ -10,6 +10,7 @@ use model::{Key, Violation, Violations, shortened};
 use schemars::JsonSchema;
 use serde::Serialize;
 use server::limits::PoolError;
+use status::StatusError;
 use store::{CommitError, GuardFailure, ReadError};
 
 use crate::response::json;
@@ -179,7 +180,7 @@ impl Problem {
 
     /// Turns a conflict into a failed precondition if the client sent an expected revision.
     #[must_use]
-    pub(crate) fn of_precondition(self, expected: Option<u64>) -> Self {
+    pub(crate) fn into_precondition(self, expected: Option<u64>) -> Self {
         if expected.is_none() || self.status != StatusCode::CONFLICT.as_u16() {
             return self;
         }
@@ -229,6 +230,17 @@ impl From<PoolError> for Problem {
         match error {
             PoolError::Full(full) => Self::too_many(full.to_string()),
             PoolError::Panicked(panic) => Self::internal("Could not answer", panic),
+        }
+    }
+}
+
+impl From<StatusError> for Problem {
+    fn from(error: StatusError) -> Self {
+        let detail = error.to_string();
+        match error {
+            StatusError::NoProxies => Self::unavailable(detail),
+            StatusError::NoZones => Self::not_found_because("Could not retrieve the state of zones", detail),
+            StatusError::UnknownRevision { .. } => Self::not_found_because("Could not retrieve propagation", detail),
         }
     }
 }

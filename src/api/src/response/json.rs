@@ -135,31 +135,12 @@ impl<T: JsonSchema> JsonSchema for Items<'_, T> {
 /// # Errors
 /// When it is too long.
 pub(crate) fn bounded_response(value: &impl Serialize) -> Result<Response, Problem> {
-    Ok(document(&bounded_text(value)?))
+    Ok(document(&model::to_bounded_json(value).map_err(too_long)?))
 }
 
-/// The compact text of such an answer.
-///
-/// # Errors
-/// When it is too long, or the value cannot be written.
-pub(crate) fn bounded_text(value: &impl Serialize) -> Result<String, Problem> {
-    const LEN_MAX: usize = 32 << 20;
-    struct Bounded(Vec<u8>);
-    impl std::io::Write for Bounded {
-        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-            if self.0.len() + bytes.len() > LEN_MAX {
-                return Err(std::io::Error::other(format!("the answer would have more than {LEN_MAX} bytes")));
-            }
-            self.0.write(bytes)
-        }
-
-        fn flush(&mut self) -> std::io::Result<()> {
-            Ok(())
-        }
-    }
-    let mut text = Bounded(Vec::new());
-    serde_json::to_writer(&mut text, value).map_err(|why| Problem::refused("Could not write the answer", why))?;
-    String::from_utf8(text.0).map_err(|error| Problem::internal("Could not write the answer", error))
+/// The response if [`model::to_bounded_json`] fails.
+pub(crate) fn too_long(error: serde_json::Error) -> Problem {
+    Problem::refused("Could not write the answer", error)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Response formats and errors.
 
 pub(crate) mod errors;
+pub(crate) mod joining;
 pub(crate) mod json;
-pub(crate) mod paging;
-pub(crate) mod silent;
 pub(crate) mod text;
+pub(crate) mod write_result;

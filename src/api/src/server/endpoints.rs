@@ -1,31 +1,35 @@
-//! All paths of the API with their handlers and descriptions.
+//! All paths of the API with their permissions, handlers and descriptions.
 
 use std::sync::LazyLock;
 
-use axum::routing::MethodFilter;
+use api_types::{
+    CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenRequest, JoinTokenResponse, PropagationTotal,
+    ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange, ZoneSummaries,
+};
+use http::Method;
 use identity::x509::CaStep;
-use join::messages::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
 use model::{Kind, Labels, Scope, registry};
 use serde_json::{Map, Value};
 
+use crate::admin::{control_plane_ca, mesh_ca, raft, server_names};
 use crate::inspect::insights;
 use crate::joining::{generate, revoke};
 use crate::openapi::document;
 use crate::openapi::operation::{Payload, RestOperation};
-use crate::replicas::propagation_total::PropagationTotal;
-use crate::replicas::{propagation, raft_routes};
-use crate::request::body::Takes;
+use crate::request::body::BodyKind;
 use crate::request::call::Call;
+use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::{by_kri, delete, list, put, read};
 use crate::response::errors::Problem;
 use crate::response::json;
+use crate::response::write_result::WriteResult;
 use crate::settings::Settings;
+use crate::status::{check, propagation};
 use crate::streams::{live, watch};
 use crate::web::access;
-use crate::zones::zone_vitals;
-use crate::{control_plane_ca, inspect, meta, tokens};
+use crate::{inspect, kinds, meta, tokens};
 
 const FORMAT: &str = "`kubernetes` returns a Kubernetes object instead of the documented response.";
 
@@ -35,12 +39,12 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     control_plane_routes(&mut routes);
     routes.section = "Resources";
     routes
-        .get("/_kri/{kri}", by_kri::by_kri)
+        .get("/_kri/{kri}", Needs::PerItem, by_kri::by_kri)
         .summary("Get a resource by its identifier (KRI)")
         .responds(Payload::AnyResource)
         .query::<String>("format", FORMAT)
         .consistent();
-    for kind in meta::served() {
+    for kind in kinds::served() {
         for path in [kind.path, kind.alt_path].into_iter().filter(|path| !path.is_empty()) {
             kind_routes(&mut routes, kind, path, settings);
         }
@@ -48,75 +52,82 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     routes.section = "Inspection";
     inspect::add(&mut routes);
     crate::inventory::routes::add(&mut routes);
-    crate::explain::routes::add(&mut routes);
-    crate::traffic::routes::add(&mut routes);
+    crate::explain::add(&mut routes);
+    crate::traffic::add(&mut routes);
     crate::preview::route::add(&mut routes);
     crate::editing::routes::add(&mut routes);
     status_routes(&mut routes);
-    crate::history::routes::add(&mut routes);
+    crate::history::add(&mut routes);
     token_routes(&mut routes);
     certificate_routes(&mut routes);
     routes.section = "Replicas";
-    raft_routes::add(&mut routes);
+    raft::add(&mut routes);
     routes
 }
 
 /// `GET /openapi.json`. It does not depend on the settings.
 async fn openapi(_: Call) -> Answer {
-    static DOCUMENT: LazyLock<String> =
-        LazyLock::new(|| document::generate(&table(&Settings::default()).operations).to_string());
+    static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
+        document::generate(table(&Settings::default()).all.iter().map(|route| &route.operation)).to_string()
+    });
     Ok(json::response_of(DOCUMENT.as_str()))
 }
 
 fn control_plane_routes(routes: &mut Routes) {
     routes.section = "Control plane";
     routes
-        .get("/", meta::index)
+        .get("/", Needs::Nothing, meta::index)
         .summary("Get the version and identity of the control plane")
-        .description("It never needs a token.")
-        .returns::<meta::Index<'_>>();
+        .description("It ignores tokens, so it also answers if a token is invalid.")
+        .returns::<ControlPlaneIndex>();
     routes
-        .get("/config", meta::config)
+        .get("/config", Needs::ViewControlPlaneMetadata, meta::config)
         .summary("Get the settings, with secrets masked")
         .returns::<Map<String, Value>>();
     routes
-        .get("/versions", meta::versions)
+        .get("/versions", Needs::Nothing, meta::versions)
         .summary("Get the compatible version of Kuma")
         .returns::<meta::Versions<'_>>()
         .deprecated(true);
     routes
-        .get("/who-am-i", meta::who_am_i)
+        .get("/who-am-i", Needs::Nothing, meta::who_am_i)
         .summary("Get the name and groups of the current user")
-        .returns::<meta::CurrentUser<'_>>();
+        .returns::<CurrentUser>();
     routes
-        .get("/_access", access::access)
+        .get("/_access", Needs::Nothing, access::access)
         .summary("Get the permissions of the current user")
         .returns::<access::UserAccess<'_>>();
     routes
-        .get("/_live", live::live)
+        .get("/_live", Needs::PerItem, live::live)
         .summary("Follow which kinds change")
         .description("It sends at most ten events a second, and at least one every two seconds.")
         .streams::<live::LiveEvent>();
-    routes.get("/policies", meta::policies).summary("List the kinds of policies").returns::<meta::PolicyTypes>();
     routes
-        .get("/_resources", meta::resources)
+        .get("/policies", Needs::Nothing, meta::policies)
+        .summary("List the kinds of policies")
+        .returns::<meta::PolicyTypes>();
+    routes
+        .get("/_resources", Needs::Nothing, meta::resources)
         .summary("List all kinds of resources and their paths")
-        .returns::<meta::ResourceTypes>();
-    routes.get("/openapi.json", openapi).summary("Get the OpenAPI document").returns::<Map<String, Value>>();
+        .returns::<ResourceTypes>();
+    routes
+        .get("/openapi.json", Needs::Nothing, openapi)
+        .summary("Get the OpenAPI document")
+        .returns::<Map<String, Value>>();
 }
 
 fn status_routes(routes: &mut Routes) {
     routes.section = "Status";
     routes
-        .get("/global-insight", insights::global_insight)
+        .get("/global-insight", Needs::ReadAll, insights::global_insight)
         .summary("Count meshes, zones, services, proxies and policies")
         .returns::<insights::GlobalInsight>();
     routes
-        .get("/global-insights", insights::global_insights)
+        .get("/global-insights", Needs::ReadAll, insights::global_insights)
         .summary("Count the resources that belong to no mesh")
         .returns::<insights::GlobalInsights>();
     routes
-        .get("/propagation", propagation::propagation)
+        .long_poll("/propagation", Needs::ReadAll, propagation::propagation)
         .summary("Find out which proxies run a change")
         .description("Without a revision or a resource, it reports on the newest configuration.")
         .query::<u64>("revision", "The `Kuma-Revision` of a write.")
@@ -128,37 +139,37 @@ fn status_routes(routes: &mut Routes) {
         .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
         .returns::<PropagationTotal>();
     routes
-        .get("/zones/_vitals", zone_vitals::zone_vitals)
+        .get_forwarded("/zones/_vitals", Needs::Read(registry::ZONE), crate::status::routes::zone_vitals)
         .summary("List the zones of a global control plane, and how current they are")
-        .returns::<zone_vitals::ZoneSummaries>();
-    crate::check::route::add(routes);
-    crate::status::routes::add(routes, meta::served());
+        .returns::<ZoneSummaries>();
+    check::add(routes);
+    crate::status::routes::add(routes, kinds::served());
 }
 
 fn token_routes(routes: &mut Routes) {
     routes.section = "Tokens";
     routes
-        .post("/tokens/dataplane", tokens::dataplane)
+        .post("/tokens/dataplane", Needs::PerItem, tokens::dataplane)
         .summary("Issue a token for a proxy")
         .body::<tokens::DataplaneRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/zone", tokens::zone)
+        .post("/tokens/zone", Needs::PerItem, tokens::zone)
         .summary("Issue a token for a zone")
         .body::<tokens::ZoneRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/user", tokens::user)
+        .post("/tokens/user", Needs::GenerateUserToken, tokens::user)
         .summary("Issue a token for a user")
         .body::<tokens::UserRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/join", generate::generate)
+        .post("/tokens/join", Needs::PerItem, generate::generate)
         .summary("Issue a join token for a machine or a zone")
         .body::<JoinTokenRequest>()
         .returns::<JoinTokenResponse>();
     routes
-        .post("/tokens/revoke", revoke::revoke)
+        .post("/tokens/revoke", Needs::Write(registry::GLOBAL_SECRET), revoke::revoke)
         .summary("Revoke a zone, a machine or a token")
         .description("The body has one of the fields `zone`, `machine`, `joinToken` and `token`.")
         .body::<RevokeRequest>()
@@ -168,24 +179,24 @@ fn token_routes(routes: &mut Routes) {
 fn certificate_routes(routes: &mut Routes) {
     routes.section = "Certificates";
     routes
-        .get("/raft/names", control_plane_ca::list_names)
+        .get("/raft/names", Needs::ManageReplicas, server_names::list_names)
         .summary("List the names in the server certificates")
-        .returns::<control_plane_ca::ServerNames>();
+        .returns::<ServerNames>();
     routes
-        .post("/raft/names", control_plane_ca::change_names)
+        .post("/raft/names", Needs::ManageReplicas, server_names::change_names)
         .summary("Change the names in the server certificates")
-        .body::<control_plane_ca::ServerNamesChange>()
-        .returns::<control_plane_ca::ServerNames>();
+        .body::<ServerNamesChange>()
+        .returns::<ServerNames>();
     routes
-        .get("/control-plane-ca", control_plane_ca::rotation::status)
+        .get_forwarded("/control-plane-ca", Needs::ManageReplicas, control_plane_ca::status)
         .summary("Get the progress of the rotation of the control plane CA")
-        .returns::<control_plane_ca::rotation::CaRotationStatus>();
+        .returns::<CaRotationStatus>();
     routes
-        .post("/control-plane-ca/advance", control_plane_ca::rotation::advance)
+        .post("/control-plane-ca/advance", Needs::ManageReplicas, control_plane_ca::advance)
         .summary("Move the rotation of the control plane CA to its next stage")
-        .body::<control_plane_ca::rotation::CaAdvance>()
+        .body::<CaAdvance>()
         .returns::<CaStep>();
-    crate::mesh_ca::routes::add(routes);
+    mesh_ca::add(routes);
 }
 
 /// The routes of a kind under one of its paths.
@@ -196,12 +207,12 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     };
     // For a mesh itself, the name is the parameter `name`. Below a mesh it is `mesh`.
     let item = format!("{collection}/{{name}}");
-    let (first, is_computed) = (routes.operations.len(), kind == registry::MESH_INSIGHT);
+    let (first, is_computed) = (routes.all.len(), kind == registry::MESH_INSIGHT);
     let list = if is_computed {
-        routes.get(&collection, insights::mesh_insights)
+        routes.get(&collection, Needs::Read(kind), insights::mesh_insights)
     } else {
         routes
-            .get(&collection, move |call| list::list(call, kind))
+            .get(&collection, Needs::Read(kind), move |call| watch::list_or_watch(call, kind))
             .query::<bool>("watch", "Streams the current resources and then their changes, as server-sent events.")
             .query::<u64>(
                 "from",
@@ -216,9 +227,9 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
     };
     filtered(list, kind).summary("List resources").responds(Payload::Page(kind));
     let read = if is_computed {
-        routes.get(&item, insights::mesh_insight)
+        routes.get(&item, Needs::Read(kind), insights::mesh_insight)
     } else {
-        routes.get(&item, move |call| read::read(call, kind)).with_revision()
+        routes.get(&item, Needs::Read(kind), move |call| read::read(call, kind)).with_revision()
     };
     read.summary("Get a resource")
         .query::<String>("format", FORMAT)
@@ -227,34 +238,40 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
         .responds(Payload::Resource(kind));
     write_routes(routes, kind, &item, settings);
     if !kind.overview.is_empty() {
-        filtered(routes.get(&format!("{collection}/_overview"), move |call| list::overviews(call, kind)), kind)
-            .summary("List resources with their insights")
-            .responds(Payload::OverviewPage(kind));
+        filtered(
+            routes.get(&format!("{collection}/_overview"), Needs::Read(kind), move |call| list::overviews(call, kind)),
+            kind,
+        )
+        .summary("List resources with their insights")
+        .responds(Payload::OverviewPage(kind));
         routes
-            .get(&format!("{item}/_overview"), move |call| read::overview(call, kind))
+            .get(&format!("{item}/_overview"), Needs::Read(kind), move |call| read::overview(call, kind))
             .summary("Get a resource with its insight")
             .consistent()
             .responds(Payload::Overview(kind));
     }
-    for operation in &mut routes.operations[first..] {
-        operation.of_kind(kind).deprecated(path != kind.path);
+    for route in &mut routes.all[first..] {
+        route.operation.for_kind(kind).deprecated(path != kind.path);
     }
 }
 
 fn write_routes(routes: &mut Routes, kind: Kind, item: &str, settings: &Settings) {
-    for method in [MethodFilter::PUT, MethodFilter::DELETE] {
+    for method in [Method::PUT, Method::DELETE] {
+        let is_put = method == Method::PUT;
         let operation = if is_read_only(kind, settings) {
             let detail = elsewhere(&settings.site);
-            routes.on(method, item, Takes::Fields, move |_| async move { Err(Problem::read_only(detail)) })
-        } else if method == MethodFilter::PUT {
-            routes.on(method, item, Takes::Resource(kind), move |call| put::put(call, kind))
+            routes.on(method, item, Needs::Nothing, BodyKind::Fields, move |_| async move {
+                Err(Problem::read_only(detail))
+            })
+        } else if is_put {
+            routes.on(method, item, Needs::Write(kind), BodyKind::Resource, move |call| put::put(call, kind))
         } else {
-            routes.on(method, item, Takes::Resource(kind), move |call| delete::delete(call, kind))
+            routes.on(method, item, Needs::Write(kind), BodyKind::Resource, move |call| delete::delete(call, kind))
         };
-        operation.with_revision().returns::<meta::WriteResult<'_>>();
+        operation.with_revision().returns::<WriteResult<'_>>();
         if kind.read_only {
             operation.always_fails();
-        } else if method == MethodFilter::PUT {
+        } else if is_put {
             operation.summary("Create or replace a resource").accepts(Payload::Input(kind));
         } else {
             operation.summary("Delete a resource and those that it owns");

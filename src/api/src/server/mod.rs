@@ -4,3 +4,5 @@ mod cors;
 mod endpoints;
 mod kuma_paths;
 pub(crate) mod router;
+#[cfg(test)]
+mod tests;

@@ -13,15 +13,17 @@ use server::limits::Client;
 use server::measure::{HttpMetrics, method_label};
 use tower_http::compression::predicate::{NotForContentType, Predicate};
 use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredicate};
-use tracing::Instrument;
+use tracing::field::Empty;
+use tracing::{Instrument, Span};
 
-use crate::history::audit::AuditLine;
+use crate::request::audit::AuditLine;
 use crate::request::auth;
+use crate::request::needs::Needs;
 use crate::request::routes::{Routes, base_path, template};
 use crate::response::errors::{Problem, Refusal};
 use crate::server::cors::Cors;
 use crate::server::kuma_paths;
-use crate::settings::ApiState;
+use crate::state::ApiState;
 use crate::tokens;
 
 /// The whole REST API. The server adds a [`crate::Connection`] to the extensions of each request; without it a request
@@ -35,7 +37,7 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         base => {
             // Kuma also serves this path at the root.
             let mut at_root = Routes::default();
-            at_root.post("/tokens/user", tokens::user);
+            at_root.post("/tokens/user", Needs::GenerateUserToken, tokens::user);
             at_root.into_router().nest(base, routes)
         }
     };
@@ -68,7 +70,7 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
         } else if let Some(page) = crate::web::files::serve(&api.settings, request.method(), request.uri()) {
             page
         } else {
-            let span = tracing::info_span!("request", method, path = request.uri().path());
+            let span = tracing::info_span!("request", method, path = request.uri().path(), route = Empty, user = Empty);
             let response =
                 cors.answer(request, |request| kuma_paths::route(request, next)).instrument(span.clone()).await;
             tracing::debug!(parent: &span, status = response.status().as_u16(), elapsed = ?started.elapsed(), "answered");
@@ -88,6 +90,8 @@ async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, ne
     let route = request.extensions().get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let is_index = route.as_deref() == Some("/");
     let found = if is_index { Ok((User::anonymous(), auth::Credential::None)) } else { auth::user(&api, &request) };
+    let name = found.as_ref().ok().map(|(user, _)| user.name.as_str());
+    Span::current().record("route", route.as_deref()).record("user", name);
     let path = template(&api, request.uri().path());
     let line = route.and_then(|_| AuditLine::begin(&request, &path, found.as_ref().ok().map(|(user, _)| user)));
     let (user, credential) = match found {

@@ -1,13 +1,5 @@
-//! What is not in effect: on this replica, on all replicas and zones, and because of one write.
+//! Whether resources are in effect, and the state of replicas, zones and credentials. The crate `status` has the answers.
 
-pub(crate) mod credentials;
-mod identity_report;
-pub(crate) mod impact;
-pub(crate) mod list;
-pub(crate) mod outages;
-pub(crate) mod readiness;
-mod redundancy;
-pub(crate) mod replicas;
+pub(crate) mod check;
+pub(crate) mod propagation;
 pub(crate) mod routes;
-pub(crate) mod written;
-mod zone_ingresses;

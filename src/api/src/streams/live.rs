@@ -65,12 +65,12 @@ impl EventSource for LiveSource {
         let (reload, mut kinds, mut activity) = (batches.is_none(), BTreeSet::new(), ProxyActivity::None);
         for change in batches.into_iter().flatten().flat_map(|batch| &batch.changes) {
             kinds.insert(change.key.kind);
-            activity = activity.max(ProxyActivity::of(change));
+            activity = activity.max(ProxyActivity::from_change(change));
         }
         // A page that opens just after a change must see its acknowledgements too.
         let has_recent_change = || state.recent_batches().next().is_some_and(|batch| is_recent(batch.at));
         self.count(if reload && has_recent_change() { ProxyActivity::Begun } else { activity });
-        kinds.retain(|kind| subscription.call.may_access(*kind).is_ok());
+        kinds.retain(|kind| subscription.call.may_read(*kind).is_ok());
         let kinds = kinds.iter().map(|kind| kind.name).collect();
         Ok(frame(&LiveEvent { kinds, reload, stale: subscription.stale(), ..self.heartbeat() }))
     }
@@ -112,7 +112,7 @@ enum ProxyActivity {
 }
 
 impl ProxyActivity {
-    fn of(change: &Change) -> Self {
+    fn from_change(change: &Change) -> Self {
         if change.key.kind != DATAPLANE_INSIGHT {
             return if [CONFIG, ZONE_INSIGHT].contains(&change.key.kind) { Self::None } else { Self::Begun };
         }

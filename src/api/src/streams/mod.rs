@@ -2,8 +2,6 @@
 //!
 //! A stream has no queue. It keeps a revision, and reads the recent changes of the store when its client can take more.
 
-pub(crate) mod limits;
 pub(crate) mod live;
-mod store_probe;
 mod subscription;
 pub(crate) mod watch;

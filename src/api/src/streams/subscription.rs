@@ -13,10 +13,10 @@ use server::limits::{AuthenticatedStream, OpenCall};
 use store::{KindFilter, Revision, Snapshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::store_probe::Reachability;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 use crate::response::text::EVENT_STREAM;
+use crate::state::store_probe::Reachability;
 
 /// A quiet stream sends an event this often, so that its client notices a dead connection.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(2);
@@ -86,7 +86,7 @@ impl Subscription {
         Ok(Self {
             _authenticated: anonymous.is_none().then(|| call.client.authenticated_stream()),
             _anonymous: anonymous.transpose()?,
-            reachability: all.probe.subscribe(&call.api.store, crate::meta::cluster_id_key()).await,
+            reachability: all.probe.subscribe(&call.api.store, crate::cluster_id::key()).await,
             call: Arc::new(call),
         })
     }

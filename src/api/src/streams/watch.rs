@@ -13,8 +13,9 @@ use tokio::time::Instant;
 use super::subscription::{EventSource, HEARTBEAT, StreamEnd, StreamEndReason, Subscription, frame};
 use crate::request::call::Call;
 use crate::request::filters::Filters;
+use crate::request::paging;
 use crate::request::routes::Answer;
-use crate::resources::sources;
+use crate::resources::{list, sources};
 use crate::response::errors::Problem;
 
 const TITLE: &str = "Could not watch resources";
@@ -51,17 +52,12 @@ pub(crate) struct ListEvent {
     end: Option<StreamEnd>,
 }
 
-/// Whether the request for a list asks for a watch.
-pub(crate) fn is_requested(call: &Call) -> Result<bool, Problem> {
-    match call.query.get("watch") {
-        None | Some("false") => Ok(false),
-        Some("true") => Ok(true),
-        Some(_) => Err(Problem::bad_request("watch: expected true or false")),
-    }
+/// `GET` of a list of stored resources, which is a watch on request.
+pub(crate) async fn list_or_watch(call: Call, kind: Kind) -> Answer {
+    if paging::is_watch(&call)? { watch(call, kind).await } else { list::list(call, kind).await }
 }
 
-pub(crate) async fn watch(call: Call, kind: Kind) -> Answer {
-    call.may_access(kind)?;
+async fn watch(call: Call, kind: Kind) -> Answer {
     if let Some(name) = ["size", "offset", "after"].into_iter().find(|name| call.query.get(name).is_some()) {
         return Err(Problem::bad_request(format!("{name}: a watch has no pages; remove this parameter")));
     }
@@ -83,7 +79,7 @@ pub(crate) async fn watch(call: Call, kind: Kind) -> Answer {
     check_start(call, &state, read)?;
     let mut source = WatchSource { kind, mesh, filters, read, unsent: VecDeque::new(), bookmark_at: Instant::now() };
     if from.is_none() {
-        let listed = state.of_kind(kind).filter(|resource| source.lists(resource));
+        let listed = state.list_kind(kind).filter(|resource| source.lists(resource));
         source.unsent = listed.map(|resource| (ListEventType::Added, Arc::clone(resource), None)).collect();
     }
     Ok(subscription.respond(source))
@@ -108,7 +104,7 @@ fn check_start(call: &Call, state: &State, from: Revision) -> Result<(), Problem
 
 /// A store that starts empty uses the same revisions again, but gets a new cluster ID.
 fn epoch(call: &Call, state: &State) -> String {
-    call.api.store.epoch().map_or_else(|| crate::meta::cluster_id(state), str::to_owned)
+    call.api.store.epoch().map_or_else(|| crate::cluster_id::read(state), str::to_owned)
 }
 
 /// The type, resource and revision of an event that is not rendered yet.
@@ -215,7 +211,7 @@ impl EventSource for WatchSource {
 }
 
 fn render(call: &Call, (event_type, resource, revision): &UnsentEvent) -> Result<String, Problem> {
-    let document = document::render(&*sources::shown(call, resource)?);
+    let document = document::render(&*sources::redact_for_client(call, resource)?);
     let resource = serde_json::from_str(&document).map_err(|error| Problem::internal(TITLE, error))?;
     Ok(frame(&ListEvent { r#type: *event_type, revision: revision.map(|it| it.0), resource, ..ListEvent::default() }))
 }

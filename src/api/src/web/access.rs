@@ -2,10 +2,11 @@
 
 use identity::Action;
 use model::Kind;
+use model::registry::DATAPLANE;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::meta::served;
+use crate::kinds::served;
 use crate::request::auth::Credential;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
@@ -56,12 +57,12 @@ pub(crate) async fn access(call: Call) -> Answer {
             Credential::Certificate { .. } => SignInMethod::Certificate,
             Credential::None => SignInMethod::Anonymous,
         },
-        read: kinds(&|kind| may(Action::Resource(kind))),
-        write: kinds(&|kind| may(Action::Write(kind)) && !is_read_only(kind, call.settings())),
-        preview: kinds(&|kind| may(Action::Write(kind)) && !kind.read_only),
-        view_config_dump: may(Action::ViewConfigDump),
-        view_stats: may(Action::ViewStats),
-        view_clusters: may(Action::ViewClusters),
+        read: kinds(&|kind| may(Action::Read(kind.into()))),
+        write: kinds(&|kind| may(Action::Write(kind.into())) && !is_read_only(kind, call.settings())),
+        preview: kinds(&|kind| may(Action::Write(kind.into())) && !kind.read_only),
+        view_config_dump: may(Action::ViewConfigDump(DATAPLANE.into())),
+        view_stats: may(Action::ViewStats(DATAPLANE.into())),
+        view_clusters: may(Action::ViewClusters(DATAPLANE.into())),
         view_settings: may(Action::ViewControlPlaneMetadata),
         manage_replicas: may(Action::ManageReplicas),
         reference_secrets: may(Action::ReferenceSecret("")),

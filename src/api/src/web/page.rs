@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use api_types::StoreType;
 use serde::Serialize;
 
 use crate::settings::Settings;
@@ -23,7 +24,7 @@ struct PageConfig<'a> {
     zone: Option<&'a str>,
     federated: bool,
     environment: &'a str,
-    store_type: &'a str,
+    store_type: StoreType,
     api_read_only: bool,
     links: &'a BTreeMap<&'static str, String>,
 }
@@ -55,7 +56,7 @@ pub(super) fn render(template: &str, settings: &Settings, route: &str) -> String
         zone: settings.zone(),
         federated: settings.is_federated_zone(),
         environment: settings.config["environment"].as_str().unwrap_or("universal"),
-        store_type: &settings.store_type,
+        store_type: settings.store_type,
         api_read_only: settings.read_only,
         links: &settings.gui.links,
     };

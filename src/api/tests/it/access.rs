@@ -87,7 +87,7 @@ async fn a_user_with_a_token_writes_and_one_setting_opens_writes_for_all() {
     let answer = server.remote("PUT /meshes/m", Some(mesh.clone()), &[("authorization", &authorization)]).await;
     assert_eq!(answer.status, 201, "{}", answer.text);
 
-    let access = AccessRules { write_resources: Allowed::everybody(), ..AccessRules::default() };
+    let access = AccessRules { write_resources: Allowed::everybody(), ..Settings::default().access };
     let open = Server::with(Settings { access, ..Settings::default() });
     assert_eq!(open.remote("PUT /meshes/m", Some(mesh), &[]).await.status, 201);
     assert_eq!(open.remote("DELETE /meshes/m", None, &[]).await.status, 200);
@@ -444,7 +444,7 @@ async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
 
 #[tokio::test]
 async fn explanations_need_the_permission_for_envoy_configuration() {
-    let access = AccessRules { view_config_dump: Allowed::admin(), ..AccessRules::default() };
+    let access = AccessRules { view_config_dump: Allowed::admin(), ..Settings::default().access };
     let server = Server::with(Settings { access, ..Settings::default() });
     server.mesh("default").await;
     server.dataplane("default", "web").await;

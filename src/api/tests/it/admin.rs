@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use api::{ApiState, Connection, DirectAdmin, Settings};
+use api::{ApiState, Connection, Settings};
 use axum::body::Body;
 use http::Request;
 use http_body_util::BodyExt;
+use inspection::DirectAdmin;
 use model::{Key, Labels, registry};
 use serde_json::{Value, json};
 use store::{MemoryStore, Store, Txn};
@@ -56,7 +57,7 @@ async fn control_plane_with_socket(name: &str, socket: &Path) -> axum::Router {
     let insight = json!({ "metadata": { "dataplane.admin.socketPath": socket } });
     put(&store, Key::new(registry::DATAPLANE_INSIGHT, "default", name), insight).await;
     let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
-    state.envoy_admin = Some(Arc::new(DirectAdmin::new(store, 9901)));
+    state.inspector.envoy_admin = Some(Arc::new(DirectAdmin::new(store, 9901)));
     api::router(state)
 }
 

@@ -19,7 +19,7 @@ const WORKLOADS: [&str; 3] = ["web", "orders", "db"];
 async fn start(settings: Settings) -> Server {
     let store = Arc::new(MemoryStore::new());
     let mut state = ApiState::new(store.clone(), settings);
-    state.preview.controllers = Some(ControllerSettings::default());
+    state.inspector.controllers = Some(ControllerSettings::default());
     let server = Server::of(store, state);
     server.mesh("default").await;
     server
@@ -116,7 +116,7 @@ struct Served {
 }
 
 fn served(server: &Server) -> Served {
-    let settings = ApiState::new(server.store.clone(), Settings::default()).view_settings;
+    let settings = ApiState::new(server.store.clone(), Settings::default()).inspector.view_settings;
     let view = MeshView::build("default", server.store.snapshot().iter(), &settings);
     let (mut configs, mut allowed) = (BTreeMap::new(), BTreeMap::new());
     for entry in view.dataplanes() {

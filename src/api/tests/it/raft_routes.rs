@@ -5,38 +5,38 @@ use std::io::{Seek, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use api::replica_admin::{
-    Group, GroupChange, GroupError, GroupStatus, ReplicaReply, ReplicaStatus, ReplicaVitals, RestoreSummary,
-    VitalsAnswer,
-};
-use api::{ApiState, Settings};
+use api::Settings;
+use api_types::{GroupStatus, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary, StoreType, VitalsAnswer};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
+use status::{Group, GroupChange, GroupError, PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
 
 use crate::server::Server;
 
 #[derive(Default)]
 pub(crate) struct Noted {
     changes: Mutex<Vec<GroupChange>>,
+    /// The roles of the members besides the leader.
+    roles: Vec<ReplicaRole>,
     /// Other replicas, which answer questions.
-    others: Vec<Arc<ApiState>>,
+    others: Vec<Arc<StatusService>>,
 }
 
 impl Noted {
     /// A group with these further replicas.
-    pub(crate) fn with(others: Vec<Arc<ApiState>>) -> Self {
+    pub(crate) fn with(others: Vec<Arc<StatusService>>) -> Self {
         Self { others, ..Self::default() }
     }
 }
 
-impl api::ReplicaPeers for Noted {
+impl ReplicaPeers for Noted {
     fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
-        let ask = |other: &Arc<ApiState>| {
+        let ask = |other: &Arc<StatusService>| {
             let (other, question) = (Arc::clone(other), question.clone());
             let reply = async move {
-                let answer = Ok(api::answer_replica(&other, &question).await);
+                let answer = Ok(other.answer_replica(&question).await);
                 ReplicaReply { id: 8, address: "b:1".to_owned(), answer }
             };
             reply.boxed()
@@ -44,15 +44,16 @@ impl api::ReplicaPeers for Noted {
         self.others.iter().map(ask).collect()
     }
 
-    fn members(&self) -> Vec<api::replica_admin::PeerReplica> {
-        vec![api::replica_admin::PeerReplica::default(); self.others.len() + 1]
+    fn members(&self) -> Vec<PeerReplica> {
+        vec![PeerReplica::default(); self.others.len() + 1]
     }
 }
 
 impl Group for Noted {
     fn status(&self) -> GroupStatus {
-        let replica = ReplicaStatus { id: 7, role: "leader", ..ReplicaStatus::default() };
-        GroupStatus { id: 7, role: "leader", leader: Some(7), replicas: vec![replica], ..GroupStatus::default() }
+        let roles = (7..).zip([ReplicaRole::Leader].iter().chain(&self.roles));
+        let replicas = roles.map(|(id, role)| ReplicaStatus { id, role: *role, ..ReplicaStatus::default() }).collect();
+        GroupStatus { id: 7, role: ReplicaRole::Leader, leader: Some(7), replicas, ..GroupStatus::default() }
     }
 
     fn join_token(&self) -> Option<String> {
@@ -71,9 +72,9 @@ impl Group for Noted {
 
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>> {
         let answer = VitalsAnswer { proxies: Some(3), ..VitalsAnswer::default() };
-        let here = ReplicaVitals { id: 7, role: "leader", answer: Some(answer), ..ReplicaVitals::default() };
+        let here = ReplicaVitals { id: 7, role: ReplicaRole::Leader, answer: Some(answer), ..ReplicaVitals::default() };
         let why = Some("no route".to_owned());
-        let away = ReplicaVitals { id: 8, role: "voter", unreachable: why, ..ReplicaVitals::default() };
+        let away = ReplicaVitals { id: 8, role: ReplicaRole::Voter, unreachable: why, ..ReplicaVitals::default() };
         Box::pin(async { vec![here, away] })
     }
 
@@ -176,10 +177,25 @@ async fn others_and_other_stores_get_a_clear_no() {
         let denied = server.remote(&format!("POST /raft/{order}"), Some(json!({"id": 1})), &[]).await;
         assert_eq!(denied.status, 403, "{order}");
     }
-    let memory = Server::with(Settings { store_type: "memory".to_owned(), ..Settings::default() });
+    let memory = Server::with(Settings { store_type: StoreType::Memory, ..Settings::default() });
     let answer = memory.local("GET /raft", None).await;
     assert_eq!(
         (answer.status, &answer.json()["detail"]),
         (501, &json!("this needs a Raft group, but store.type is memory"))
     );
+}
+
+#[tokio::test]
+async fn read_replicas_are_not_counted_as_voters() {
+    use ReplicaRole::{NonVoting, Voter};
+
+    for (roles, summary, voters) in [
+        (vec![NonVoting, NonVoting], "No. There is only one voting replica.", 1),
+        (vec![Voter, NonVoting], "No. This replica has no majority, and cannot write.", 2),
+    ] {
+        let mut status = Settings::default().new_status(Arc::new(store::MemoryStore::new()));
+        status.group = Some(Arc::new(Noted { roles, ..Noted::default() }));
+        assert_eq!(status.report_redundancy().await.summary, summary);
+        assert_eq!(status.own_faults().replicas[0].voters, voters, "what `check` counts");
+    }
 }

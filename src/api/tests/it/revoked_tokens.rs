@@ -71,8 +71,9 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
     leader.mesh("m").await;
     let behind =
         Behind { own: leader.store.snapshot(), group: Arc::clone(&leader.store), atomicity: Atomicity::Transaction };
-    let mut state = ApiState::new(Arc::new(behind), Settings::default());
-    state.group = Some(Arc::new(Noted::default()));
+    let mut status = Settings::default().new_status(Arc::new(behind));
+    status.group = Some(Arc::new(Noted::default()));
+    let state = ApiState::with_status(Arc::new(status), Settings::default());
     let replica = Server::of(Arc::clone(&leader.store), state);
     let headers = [("authorization", &*bearer)];
     assert_eq!(replica.remote("GET /global-secrets", None, &headers).await.status, 200);

@@ -53,10 +53,11 @@ impl Server {
     }
 
     /// The API of a replica of this group.
-    pub(crate) fn of_group(group: Arc<dyn api::replica_admin::Group>) -> Self {
+    pub(crate) fn of_group(group: Arc<dyn status::Group>) -> Self {
         let store = Arc::new(MemoryStore::new());
-        let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
-        state.group = Some(group);
+        let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
+        status.group = Some(group);
+        let state = ApiState::with_status(Arc::new(status), Settings::default());
         Self { store, router: api::router(state) }
     }
 

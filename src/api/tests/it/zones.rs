@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::control_plane::NamedResource;
-use api::zone_question::{ZoneConnections, ZoneQuestion, ZoneRefusal, ZoneReply, ZoneVitals};
 use api::{ApiState, Settings};
+use api_types::{NamedResource, ZoneRefusal, ZoneVitals};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use model::labels::{DISPLAY_NAME, Site, ZONE as ZONE_LABEL};
 use model::registry::{DATAPLANE, MESH, MESH_TIMEOUT, ZONE, ZONE_INSIGHT};
 use model::{Key, Labels};
 use serde_json::{Value, json};
+use status::{
+    AdminPageQuestion, ProxyConfigQuestion, ZoneConnections, ZonePropagationQuestion, ZoneReply, ZoneRequest,
+};
 use store::{MemoryStore, Store, Txn};
 
 use crate::raft_routes::Noted;
@@ -21,7 +23,7 @@ use crate::server::Server;
 struct Zones(Vec<&'static str>);
 
 impl ZoneConnections for Zones {
-    fn ask(&self, zone: &str, question: ZoneQuestion) -> BoxFuture<'static, ZoneReply> {
+    fn ask(&self, zone: &str, question: ZoneRequest) -> BoxFuture<'static, ZoneReply> {
         let reply = match zone {
             "kuma" => ZoneReply::Unsupported("it runs Kuma".to_owned()),
             _ if self.0.contains(&zone) => reply(&question),
@@ -39,25 +41,33 @@ impl ZoneConnections for Zones {
     }
 }
 
-fn reply(question: &ZoneQuestion) -> ZoneReply {
+fn reply(question: &ZoneRequest) -> ZoneReply {
     let answer = match question {
-        ZoneQuestion::Admin { dataplane, .. } if dataplane == "large" => "x".repeat(41 << 20),
-        ZoneQuestion::Admin { dataplane, .. } if dataplane == "guesses" => {
+        ZoneRequest::Admin(AdminPageQuestion { dataplane, .. }) if dataplane == "large" => "x".repeat(41 << 20),
+        ZoneRequest::Admin(AdminPageQuestion { dataplane, .. }) if dataplane == "guesses" => {
             json!({"a": {"inline_bytes": "MTIzNA=="}}).to_string()
         }
-        ZoneQuestion::Propagation { revision: 3, .. } => format!(r#"{{"x":[{}0]}}"#, "[[[[]]]],".repeat(200_000)),
-        ZoneQuestion::Admin { mesh, dataplane, request } => format!("{mesh}/{dataplane}{}", request.path()),
-        ZoneQuestion::Config { mesh, dataplane, shadow, diff } => json!([mesh, dataplane, shadow, diff]).to_string(),
-        ZoneQuestion::Query(_) => return ZoneReply::Unsupported("it runs Kuma".to_owned()),
-        ZoneQuestion::Faults => {
-            let fault = json!({"mesh": "default", "dataplane": "web-1", "origins": [], "message": "no"});
+        ZoneRequest::Propagation(ZonePropagationQuestion { revision: 3, .. }) => {
+            format!(r#"{{"x":[{}0]}}"#, "[[[[]]]],".repeat(200_000))
+        }
+        ZoneRequest::Admin(AdminPageQuestion { mesh, dataplane, request }) => {
+            format!("{mesh}/{dataplane}{}", request.path())
+        }
+        ZoneRequest::Config(ProxyConfigQuestion { mesh, dataplane, shadow, diff }) => {
+            json!([mesh, dataplane, shadow, diff]).to_string()
+        }
+        ZoneRequest::Query(_) => return ZoneReply::Unsupported("it runs Kuma".to_owned()),
+        ZoneRequest::Faults => {
+            let fault = json!({"mesh": "default", "dataplane": "web-1", "reason": "RejectedByEnvoy",
+                "origins": [], "message": "no"});
             json!({"total": 1, "items": [fault]}).to_string()
         }
-        ZoneQuestion::Propagation { revision: 1, .. } => return ZoneReply::Unconcerned,
-        ZoneQuestion::Propagation { revision, .. } => {
+        ZoneRequest::Propagation(ZonePropagationQuestion { revision: 1, .. }) => return ZoneReply::Unconcerned,
+        ZoneRequest::Propagation(ZonePropagationQuestion { revision, .. }) => {
             let pending = json!({"mesh": "default", "name": "web-1", "forMs": 3});
             let status = json!({"revision": revision, "current": 9, "complete": false, "folded": true, "concerned": 2,
-                "acknowledged": 1, "pending": [pending], "rejected": [], "replicas": 3, "unknown": []});
+                "acknowledged": 1, "pending": [pending], "rejected": [], "replicas": 3, "unknown": [],
+                "online": 2, "offline": [], "unapplied": [], "warnings": []});
             status.to_string()
         }
     };
@@ -83,14 +93,14 @@ async fn global() -> Server {
     put(&store, Key::global(ZONE_INSIGHT, "west"), &[], json!({"subscriptions": [left]})).await;
     let settings = Settings { site: Site::Global, ..Settings::default() };
     let replica = |zones: Vec<&'static str>| {
-        let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, settings.clone());
-        state.zones = Some(Arc::new(Zones(zones)));
-        state
+        let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
+        status.zones = Some(Arc::new(Zones(zones)));
+        status
     };
     let others = vec![Arc::new(replica(vec!["east"]))];
-    let mut state = replica(Vec::new());
-    state.peers = Some(Arc::new(Noted::with(others)));
-    Server::of(store, state)
+    let mut status = replica(Vec::new());
+    status.peers = Some(Arc::new(Noted::with(others)));
+    Server::of(store, ApiState::with_status(Arc::new(status), settings))
 }
 
 #[tokio::test]
@@ -176,9 +186,9 @@ async fn answers_of_a_zone_get_limited_memory() {
     let (labels, spec) = ([(ZONE_LABEL, "west")], json!({"networking": {"address": "10.0.0.1"}}));
     put(&store, Key::new(DATAPLANE, "default", "large"), &labels, spec).await;
     let settings = Settings { site: Site::Global, ..Settings::default() };
-    let mut state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, settings);
-    state.zones = Some(Arc::new(Zones(vec!["west"])));
-    let server = Server::of(store, state);
+    let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
+    status.zones = Some(Arc::new(Zones(vec!["west"])));
+    let server = Server::of(store, ApiState::with_status(Arc::new(status), settings));
     for path in ["/meshes/default/dataplanes/large/stats", "/propagation?revision=3"] {
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("too many"), "{path}");
     }

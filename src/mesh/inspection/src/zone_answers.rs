@@ -1,100 +1,126 @@
-//! Questions that a zone answers from its resources. They travel as JSON, so a new one needs no change of the protocol.
+//! The questions that a zone answers for its global control plane.
 
-use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::HistoryFilter;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use model::Key;
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
+use status::{AdminPageQuestion, Dispatcher, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion};
+use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
-use super::ask_zone::{self, NoAnswer};
-use super::zone_answers::NameAtGlobal;
-use super::zone_question::ZoneQuestion;
-use crate::explain::in_zone::{self, ExplainQuestion};
-use crate::inventory::in_zone::{NeighborQuestion, search};
-use crate::preview::effects;
-use crate::request::question_timeout::with_timeout;
-use crate::response::silent::Silent;
-use crate::settings::ApiState;
-use crate::traffic::in_zone::{self as traffic, TrafficQuestion};
+use crate::admin_pages::AdminPageError;
+use crate::config::{ConfigOptions, ProxyConfigError};
+use crate::explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, RequestTopic};
+use crate::history_questions::{ChangeQuestion, HistoryQuestion};
+use crate::inspector::Inspector;
+use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
+use crate::preview::PreviewQuestion;
+use crate::search::SearchQuestion;
+use crate::traffic::{RefusedCallsQuestion, TrafficQuestion};
 
-/// A zone may have to generate the configuration of all its proxies. After this time it counts as silent.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// A query is one message, and one that is too long would close the connection of the zone. A longer query is not sent.
-const QUERY_BYTES_MAX: usize = 8 << 20;
-
-/// A question to a zone. The global control plane has checked the permissions of the user.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum ZoneQuery {
-    /// Its part of an explanation.
-    Explain { mesh: String, question: ExplainQuestion },
-    /// Its part of the neighbors of a service.
-    Neighbors(NeighborQuestion),
-    /// What this text refers to among its resources.
-    Search(String),
-    /// The live traffic of its proxies.
-    Traffic(TrafficQuestion),
-    /// Whether its permissions allow these calls.
-    RefusedCalls { mesh: String, calls: Vec<answers::traffic::RefusedCall> },
-    /// The writes that users made there.
-    History(HistoryFilter),
-    /// One of these writes.
-    Change { revision: u64 },
-    /// What these changes would do to its proxies.
-    Preview(zones::link::ProposedCopies),
+/// Each question with its handler.
+fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatcher<'a> {
+    let (status, state) = (&*zone.status, || zone.status.store.snapshot());
+    dispatcher
+        .on(|_: ZoneFaultsQuestion| status.report_faults_to_global())
+        .try_on(|question: ZonePropagationQuestion| async move {
+            status.report_propagation_to_global(question).await.map(Some)
+        })
+        .try_on(|question: AdminPageQuestion| read_admin_page(zone, question))
+        .try_on(|question: ProxyConfigQuestion| ready(generate_config(zone, question)))
+        .on(|question: ExplainQuestion<DataplaneTopic>| zone.explain(question))
+        .on(|question: ExplainQuestion<RequestTopic>| zone.explain(question))
+        .on(|question: ExplainQuestion<ArrivalTopic>| zone.explain(question))
+        .try_on(|question: ParticipantsQuestion| ready(zone.list_participants(&question)))
+        .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
+        .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| status.name_at_global(resource))))
+        .on(|question: TrafficQuestion| async move { zone.measure_for_global(&question).await })
+        .on(|RefusedCallsQuestion { mesh, calls }| ready(zone.are_allowed(&mesh, &calls)))
+        .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
+        .on(|ChangeQuestion { revision }| ready(zone.history.change(&state(), revision)))
+        .try_on(|PreviewQuestion(copies)| ready(zone.preview_copies(copies)))
 }
 
-/// Asks a zone, through whichever replica it is connected to.
-pub(crate) async fn ask<T: DeserializeOwned>(api: &ApiState, zone: &str, query: &ZoneQuery) -> Result<T, Silent> {
-    let answer = async {
-        let json = serde_json::to_string(query).map_err(|error| NoAnswer::Refused(error.to_string()))?;
-        if json.len() > QUERY_BYTES_MAX {
-            return Err(NoAnswer::Refused(format!(
-                "the request has over {QUERY_BYTES_MAX} bytes: send fewer resources"
-            )));
-        }
-        let answer = ask_zone::ask(api, zone, ZoneQuestion::Query(json), TIMEOUT).await?;
-        answer.ok_or_else(|| NoAnswer::Refused("its answer is empty".to_owned()))
-    };
-    answer.await.map_err(|why| why.of_zone(zone))
+async fn read_admin_page(zone: &Inspector, question: AdminPageQuestion) -> Result<String, AdminPageError> {
+    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &question.mesh, &question.dataplane));
+    zone.read_admin_page(&state, &key, question.request).await.map(status::to_text)
 }
 
-/// Asks zones at the same time. Returns the answers by zone, and who gave none within `timeout`.
-pub(crate) async fn ask_each<T: DeserializeOwned>(
-    api: &ApiState,
-    zones: Vec<String>,
-    query: &ZoneQuery,
-    timeout: Duration,
-) -> (BTreeMap<String, T>, Vec<Silent>) {
-    let asked = futures::future::join_all(zones.iter().map(|zone| ask::<T>(api, zone, query)));
-    let (results, mut silent) = (with_timeout(Some(timeout), asked).await, Vec::new());
-    let answers = zones.into_iter().zip(results);
-    let answers = answers.filter_map(|(zone, it)| Some((zone, it.map_err(|why| silent.push(why)).ok()?))).collect();
-    (answers, silent)
+fn generate_config(zone: &Inspector, question: ProxyConfigQuestion) -> Result<String, ProxyConfigError> {
+    let ProxyConfigQuestion { mesh, dataplane, shadow, diff } = question;
+    let (state, key) = (zone.status.store.snapshot(), Key::new(DATAPLANE, &mesh, &dataplane));
+    let config = zone.generate_config(&state, &key, ConfigOptions { shadow, diff });
+    if let Err(error @ (ProxyConfigError::Failed(_) | ProxyConfigError::UnreadableDataplane)) = &config {
+        tracing::error!(?error, dataplane = %key, "could not generate a configuration for the global control plane");
+    }
+    config
 }
 
-/// Answers a query of the global control plane, as JSON. Poll it on a blocking thread.
-///
-/// # Errors
-/// The reason, for the user who asked.
-pub async fn answer(api: &Arc<ApiState>, query: &str, name_at_global: &NameAtGlobal) -> Result<Vec<u8>, String> {
-    let query = serde_json::from_str(query).map_err(|_| "this zone does not know the question: upgrade it")?;
-    let answer = match query {
-        ZoneQuery::Explain { mesh, question } => serde_json::to_vec(&in_zone::answer(api, &mesh, &question).await),
-        ZoneQuery::Neighbors(question) => question.answer(api),
-        ZoneQuery::Search(text) => serde_json::to_vec(&search(api, &text, name_at_global)),
-        ZoneQuery::Traffic(question) => serde_json::to_vec(&traffic::for_global(api, &question, name_at_global).await),
-        ZoneQuery::RefusedCalls { mesh, calls } => serde_json::to_vec(&traffic::are_allowed(api, &mesh, &calls)),
-        ZoneQuery::History(filter) => serde_json::to_vec(&api.history.page(&api.store.snapshot(), &filter)),
-        ZoneQuery::Change { revision } => {
-            serde_json::to_vec(&api.history.change(&api.store.snapshot(), revision))
+/// Serves the link of this zone to its global control plane.
+pub struct ZoneResponder(pub Arc<Inspector>);
+
+impl ZoneAnswers for ZoneResponder {
+    fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+        let zone = Arc::clone(&self.0);
+        async move { Ok(status::answer_global(question, |dispatcher| add_handlers(&zone, dispatcher)).await?) }.boxed()
+    }
+
+    fn settled(&self) -> BoxFuture<'static, ()> {
+        let status = Arc::clone(&self.0.status);
+        async move { while !status.settle(SETTLE_TIMEOUT).await {} }.boxed()
+    }
+
+    fn facts(&self) -> ZoneFacts {
+        let (status, count) = (&self.0.status, |count: usize| u32::try_from(count).unwrap_or(u32::MAX));
+        let replicas = status.peers.as_ref().map_or(1, |peers| peers.members().len().max(1));
+        let state = status.store.snapshot();
+        let insights = state.list_kind(DATAPLANE_INSIGHT).filter_map(|insight| insight.spec::<DataplaneInsight>());
+        ZoneFacts { replicas: count(replicas), proxies: count(insights.filter(|insight| insight.is_online()).count()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::StoreType;
+    use history::HistoryReader;
+    use model::labels::Site;
+    use status::StatusService;
+    use store::{MemoryStore, Store};
+
+    use super::*;
+
+    /// Global control planes of older releases send these texts.
+    #[tokio::test]
+    async fn queries_keep_the_form_of_the_first_release() {
+        let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
+        let status =
+            StatusService::new(Arc::clone(&store), StoreType::Memory, Site::universal_zone("east"), String::new());
+        let zone = ZoneResponder(Arc::new(Inspector::new(Arc::new(status), HistoryReader::new(store, false))));
+        let participants = serde_json::to_string(&answers::neighbors::Participants::default()).unwrap();
+        let neighbors = |participants| {
+            format!(r#"{{"neighbors":{{"service":"kri_msvc_m_east__web_","participants":{participants}}}}}"#)
+        };
+        for (query, expected) in [
+            (r#"{"explain":{"mesh":"m","question":{"dataplane":{"name":"web","to":null}}}}"#, r#"{"Err":{"NotFound":"#),
+            (&neighbors("null"), r#""workloads":"#),
+            (&neighbors(&participants), r#""callees":[]"#),
+            (r#"{"search":"web"}"#, "[]"),
+            (r#"{"refusedCalls":{"mesh":"m","calls":[]}}"#, "[]"),
+            (r#"{"history":{"count":1}}"#, r#""total":0"#),
+            (r#"{"change":{"revision":1}}"#, "null"),
+            (r#"{"preview":[]}"#, r#""notCovered":[]"#),
+            (r#"{"newer":{}}"#, "this zone does not know the question: upgrade it"),
+        ] {
+            let answer = zone.answer(LinkQuestion::Query(query.to_owned())).await;
+            let answer = answer.map_or_else(|error| error.to_string(), |json| String::from_utf8(json).unwrap());
+            assert!(answer.contains(expected), "{query}: {answer}");
         }
-        ZoneQuery::Preview(copies) => {
-            serde_json::to_vec(&effects::of_copies(api, copies, name_at_global).map_err(|error| error.to_string())?)
-        }
-    };
-    answer.map_err(|error| error.to_string())
+    }
 }

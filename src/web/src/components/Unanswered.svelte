@@ -4,8 +4,10 @@
   import { links } from "../routing/links";
   import Notice from "./Notice.svelte";
 
-  let { unknown, title = "This answer is incomplete" }: { unknown: Schema<"Silent">[] | undefined; title?: string } =
-    $props();
+  let {
+    unknown,
+    title = "This answer is incomplete",
+  }: { unknown: Schema<"UnreachablePeer">[] | undefined; title?: string } = $props();
 </script>
 
 {#if unknown?.length}

@@ -17,7 +17,8 @@ npx openapi-typescript http://localhost:5681/openapi.json --default-non-nullable
 ```
 
 Below, `{kind}` stands for the path of a [kind of resource](resources.md), such as `meshtimeouts`. For kinds that belong to no mesh,
-omit `/meshes/{mesh}`.
+omit `/meshes/{mesh}`. Secrets and GlobalSecrets need the permission `access.static.adminResources`, also for reads. Each operation
+names its permission, in the OpenAPI document as `x-kuma-permission`; see [Access control](../security/access.md).
 ";
 
 /// Method, path and description of all operations.
@@ -70,6 +71,7 @@ fn describe(operation: &Value) -> String {
         });
         section.extend(bodies.reduce(|a, b| format!("{a} or {b}")).map(|bodies| format!(" {verb} {bodies}.")));
     }
+    section += &format!(" Permission: {}.", text(&operation["x-kuma-permission"]));
     let row = |name: &str, place: &str, is_required: bool, schema: &Value, description: &Value| {
         let required = if is_required { ", required" } else { "" };
         format!(

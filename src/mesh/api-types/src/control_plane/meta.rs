@@ -11,7 +11,9 @@ pub struct ControlPlaneIndex {
     pub cluster_id: String,
     #[serde(default)]
     pub gui: String,
+    #[serde(default)]
     pub hostname: String,
+    #[serde(default)]
     pub instance_id: String,
     pub product: String,
     /// The version of this project. Kuma has no such field.

@@ -97,6 +97,13 @@ pub enum StoreType {
     Unknown,
 }
 
+impl StoreType {
+    /// The store with this value of the setting.
+    pub fn from_name(name: &str) -> Self {
+        Self::deserialize(serde_json::Value::from(name)).unwrap_or(Self::Unknown)
+    }
+}
+
 impl fmt::Display for StoreType {
     /// Writes the value of the setting.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -27,9 +27,10 @@ use reqwest::{Client, ClientBuilder};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use server::limits::{Lookups, RequestQueue};
+use status::AdminRequest;
 use store::Store;
 
-use crate::control_plane::{AdminAnswer, AdminRequest, EnvoyAdmin, EnvoyAdminError};
+use super::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 
 /// The secret with the CA of Envoy's admin listeners and their clients.
 const AUTHORITY: &str = "envoy-admin-ca";

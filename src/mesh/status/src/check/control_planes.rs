@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use api_types::{CheckItem, ReplicaHealth, UnreachablePeer};
 use checks::codes;
 use model::Timestamp;
 use model::registry::ZONE;
 use model::version::RELEASE;
 
-use super::item::{CheckItem, Report};
-use crate::response::silent::Silent;
-use crate::status::list::ReplicaHealth;
+use super::item::Report;
 
 /// A larger difference is a warning. Synchronized clocks differ far less, and joining fails at a minute.
 const CLOCK_SKEW_MAX_S: i64 = 10;
@@ -45,15 +44,15 @@ pub(super) fn check_replicas(report: &mut Report, replicas: &[ReplicaHealth], as
 }
 
 /// Reports each replica and zone that has missed a question, with its first cause.
-pub(super) fn check_answers<'a>(report: &mut Report, silent: impl Iterator<Item = &'a Silent>) {
+pub(super) fn check_answers<'a>(report: &mut Report, unreachable: impl Iterator<Item = &'a UnreachablePeer>) {
     let mut reported = BTreeSet::new();
-    for silent in silent {
-        match silent {
-            Silent::Replica { zone, id, address, why } if reported.insert((zone, Some(id))) => {
+    for peer in unreachable {
+        match peer {
+            UnreachablePeer::Replica { zone, id, address, why } if reported.insert((zone, Some(id))) => {
                 let message = format!("replica {id} at {address} did not answer: {why}");
                 report.add(codes::REPLICA_UNREACHABLE, CheckItem::new(zone, message));
             }
-            Silent::Zone { zone, why, unsupported } if reported.insert((zone, None)) => {
+            UnreachablePeer::Zone { zone, why, unsupported } if reported.insert((zone, None)) => {
                 let (code, what) = if *unsupported {
                     (codes::NOT_CHECKED, "is not checked")
                 } else {
@@ -61,7 +60,7 @@ pub(super) fn check_answers<'a>(report: &mut Report, silent: impl Iterator<Item 
                 };
                 report.add(code, CheckItem::new("", format!("it {what}: {why}")).about(ZONE, "", zone));
             }
-            Silent::Replica { .. } | Silent::Zone { .. } => {}
+            UnreachablePeer::Replica { .. } | UnreachablePeer::Zone { .. } => {}
         }
     }
     report.complete = reported.is_empty();

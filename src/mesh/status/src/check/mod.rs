@@ -1,8 +1,8 @@
-//! `GET /check`: everything that is wrong, with remedies.
+//! Everything that is wrong, by code and with remedies.
 
 mod control_planes;
 mod item;
 pub(crate) mod proxies;
-pub(crate) mod route;
+mod run;
 #[cfg(test)]
 mod tests;

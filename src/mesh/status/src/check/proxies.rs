@@ -1,5 +1,6 @@
 //! Checks of proxies and services.
 
+use api_types::{CheckItem, Impact, PendingProxyStatus};
 use checks::{CheckCode, codes};
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -8,9 +9,7 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SE
 use model::{Kind, Resource};
 use store::State;
 
-use super::item::{CheckItem, Report};
-use crate::control_plane::PendingProxyStatus;
-use crate::status::impact::Impact;
+use super::item::Report;
 
 /// A proxy that has not acknowledged its configuration for longer is an error. Warming clusters takes less.
 const STUCK_MS: u64 = 60_000;
@@ -39,7 +38,7 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
     for proxy in pending.iter().filter(|proxy| proxy.for_ms > STUCK_MS) {
         let since = model::Timestamp::now().checked_sub(std::time::Duration::from_millis(proxy.for_ms)).ok();
         let item = CheckItem::new(&proxy.zone, codes::PROXY_STUCK.meaning).about(DATAPLANE, &proxy.mesh, &proxy.name);
-        report.add(codes::PROXY_STUCK, item.since(since));
+        report.add(codes::PROXY_STUCK, CheckItem { since, ..item });
     }
 }
 

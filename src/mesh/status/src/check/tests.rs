@@ -1,5 +1,6 @@
 //! Which answers of replicas and zones give which codes.
 
+use api_types::{Impact, ReplicaHealth, UnappliedStatus};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Key, Labels, Spec, Timestamp};
@@ -9,7 +10,6 @@ use store::{State, Txn};
 use super::control_planes::{check_answers, check_replicas};
 use super::item::Report;
 use super::proxies::{check_connections, check_stored};
-use crate::status::list::ReplicaHealth;
 
 /// The code of each item.
 fn codes(check: impl FnOnce(&mut Report)) -> String {
@@ -40,24 +40,27 @@ fn replicas_are_compared_with_the_one_that_asks() {
 fn who_does_not_answer_is_reported_once() {
     let (replica, kuma) =
         (json!({"id": 2, "address": "a", "why": ""}), json!({"zone": "kuma", "why": "", "unsupported": true}));
-    let silent = json!([kuma, replica, replica, {"zone": "east", "why": ""}, {"zone": "kuma", "why": ""}]);
-    let silent: Vec<_> = from_value(silent).unwrap();
-    assert_eq!(codes(|report| check_answers(report, silent.iter())), "ReplicaUnreachable ZoneOffline NotChecked");
+    let unreachable = json!([kuma, replica, replica, {"zone": "east", "why": ""}, {"zone": "kuma", "why": ""}]);
+    let unreachable: Vec<_> = from_value(unreachable).unwrap();
+    assert_eq!(codes(|report| check_answers(report, unreachable.iter())), "ReplicaUnreachable ZoneOffline NotChecked");
 }
 
 #[test]
 fn the_code_of_an_outage_says_how_bad_it_is() {
     let web = json!([{"mesh": "default", "name": "web"}]);
+    let services = json!([{"mesh": "m", "name": "a"}, {"mesh": "m", "hasInstances": true}]);
     for (impact, for_ms, expected) in [
         (json!({"online": 1}), 60_000, ""),
         (json!({"online": 1}), 60_001, "ProxyStuck"),
         (json!({"online": 1, "offline": web}), 0, "ProxyOffline"),
         (json!({"offline": web, "offlineMeshes": web}), 0, "AllProxiesOffline MeshOffline"),
         (json!({"offline": web, "offlineMeshes": web, "disconnectedPods": web}), 0, "SidecarDisconnected"),
-        (json!({"unavailableServices": [{"name": "a"}, {"hasInstances": true}]}), 0, "ServiceUnavailable ServiceEmpty"),
+        (json!({"unavailableServices": services}), 0, "ServiceUnavailable ServiceEmpty"),
     ] {
         let pending = from_value(json!({"mesh": "default", "name": "slow", "forMs": for_ms})).unwrap();
-        assert_eq!(codes(|report| check_connections(report, &from_value(impact).unwrap(), &[pending])), expected);
+        let mut fields = json!(Impact::default());
+        fields.as_object_mut().unwrap().extend(impact.as_object().unwrap().clone());
+        assert_eq!(codes(|report| check_connections(report, &from_value(fields).unwrap(), &[pending])), expected);
     }
 }
 
@@ -79,8 +82,9 @@ fn a_connected_proxy_of_kuma_2_is_reported() {
 fn a_short_list_has_the_newest_causes_each_with_its_first_proxy() {
     let item = |(policy, proxy, second): (&str, &str, i64)| {
         let origins = json!([{"type": "MeshProxyPatch", "mesh": "m", "name": policy}]);
-        let status = json!({"dataplane": proxy, "origins": origins, "since": Timestamp::constant(second, 0)});
-        from_value::<crate::control_plane::UnappliedStatus>(status).unwrap().into()
+        let status = json!({"mesh": "m", "dataplane": proxy, "reason": "RejectedByEnvoy", "message": "",
+            "origins": origins, "since": Timestamp::constant(second, 0)});
+        from_value::<UnappliedStatus>(status).unwrap().into()
     };
     let mut items = Vec::from([("old", "a", 1), ("wide", "b", 9), ("wide", "c", 2), ("new", "d", 5)].map(item));
     super::item::shorten(&mut items, 2);

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use actors::ConnectedProxy;
-use model::UnappliedReason;
-
-use super::{
+use api_types::{
     AcknowledgedNames, NamedResource, PendingProxyStatus, PropagationStatus, RejectingProxyStatus, UnappliedStatus,
 };
+use model::UnappliedReason;
 
 /// The size of the list, shared equally by its proxies. The first item of each is always shown.
 const LIST_BYTES: usize = 4 << 20;
@@ -21,7 +20,7 @@ const DETAILED_REJECTIONS: usize = 8;
 const DETAILED_PROXIES: usize = 32;
 
 /// What is not in effect on these proxies. Each resource is listed with each of its reasons at least once.
-pub(crate) fn unapplied(proxies: &[ConnectedProxy]) -> Vec<UnappliedStatus> {
+pub(crate) fn list_unapplied(proxies: &[ConnectedProxy]) -> Vec<UnappliedStatus> {
     let has_any = |proxy: &&ConnectedProxy| !proxy.unapplied.is_empty() || !proxy.rejections.is_empty();
     let share = LIST_BYTES / proxies.iter().filter(has_any).count().max(1);
     let mut listed = BTreeSet::new();
@@ -72,45 +71,43 @@ fn and_more_causes(all: usize) -> String {
     if all > ORIGINS_MAX { format!(" (and {} more causes)", all - ORIGINS_MAX) } else { String::new() }
 }
 
-impl From<actors::Propagation> for PropagationStatus {
-    fn from(seen: actors::Propagation) -> Self {
-        let pending = seen.pending.into_iter().map(|proxy| PendingProxyStatus {
+pub(super) fn describe_propagation(seen: actors::Propagation) -> PropagationStatus {
+    let pending = seen.pending.into_iter().map(|proxy| PendingProxyStatus {
+        zone: String::new(),
+        mesh: proxy.mesh.to_string(),
+        name: proxy.name.to_string(),
+        for_ms: u64::try_from(proxy.age.as_millis()).unwrap_or(u64::MAX),
+    });
+    let rejected = seen.rejected.into_iter().enumerate().map(|(index, proxy)| {
+        let is_detailed = index < DETAILED_PROXIES;
+        let (rejections_max, origins_max) = if is_detailed { (DETAILED_REJECTIONS, ORIGINS_MAX) } else { (1, 1) };
+        let shown = || proxy.rejections.iter().take(rejections_max);
+        let said = shown().map(|refused| format!("{}: {}", refused.rejection.name, refused.rejection.message));
+        let said = said.collect::<Vec<_>>().join("; ");
+        let said = if is_detailed { said } else { server::limits::short_reason(&said) };
+        let causes: BTreeSet<_> = shown().flat_map(|refused| refused.causes.iter()).collect();
+        RejectingProxyStatus {
             zone: String::new(),
+            origins: causes.into_iter().take(origins_max).map(NamedResource::from).collect(),
             mesh: proxy.mesh.to_string(),
             name: proxy.name.to_string(),
-            for_ms: u64::try_from(proxy.age.as_millis()).unwrap_or(u64::MAX),
-        });
-        let rejected = seen.rejected.into_iter().enumerate().map(|(index, proxy)| {
-            let is_detailed = index < DETAILED_PROXIES;
-            let (rejections_max, origins_max) = if is_detailed { (DETAILED_REJECTIONS, ORIGINS_MAX) } else { (1, 1) };
-            let shown = || proxy.rejections.iter().take(rejections_max);
-            let said = shown().map(|refused| format!("{}: {}", refused.rejection.name, refused.rejection.message));
-            let said = said.collect::<Vec<_>>().join("; ");
-            let said = if is_detailed { said } else { server::limits::short_reason(&said) };
-            let causes: BTreeSet<_> = shown().flat_map(|refused| refused.causes.iter()).collect();
-            RejectingProxyStatus {
-                zone: String::new(),
-                origins: causes.into_iter().take(origins_max).map(NamedResource::from).collect(),
-                mesh: proxy.mesh.to_string(),
-                name: proxy.name.to_string(),
-                other_cause: false,
-                message: said + &and_more(proxy.rejections.len().saturating_sub(rejections_max)),
-            }
-        });
-        let acknowledged_by = seen.acked_by.iter().map(|proxies| AcknowledgedNames {
-            zone: String::new(),
-            mesh: proxies.mesh.to_string(),
-            altered: proxies.altered.iter().map(ToString::to_string).collect(),
-            undetermined: proxies.undetermined.iter().map(ToString::to_string).collect(),
-        });
-        Self {
-            acknowledged_by: acknowledged_by.collect(),
-            folded: seen.folded,
-            concerned: seen.concerned,
-            acknowledged: seen.acked,
-            pending: pending.collect(),
-            rejected: rejected.collect(),
+            other_cause: false,
+            message: said + &and_more(proxy.rejections.len().saturating_sub(rejections_max)),
         }
+    });
+    let acknowledged_by = seen.acked_by.iter().map(|proxies| AcknowledgedNames {
+        zone: String::new(),
+        mesh: proxies.mesh.to_string(),
+        altered: proxies.altered.iter().map(ToString::to_string).collect(),
+        undetermined: proxies.undetermined.iter().map(ToString::to_string).collect(),
+    });
+    PropagationStatus {
+        acknowledged_by: acknowledged_by.collect(),
+        folded: seen.folded,
+        concerned: seen.concerned,
+        acknowledged: seen.acked,
+        pending: pending.collect(),
+        rejected: rejected.collect(),
     }
 }
 
@@ -122,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_proxy_with_many_faults_gets_its_share_of_the_list() {
-        let fault = json!({"mesh": "default", "dataplane": "web", "origins": [], "message": "no"});
+        let fault = json!({"mesh": "default", "dataplane": "web", "reason": "NoMatch", "origins": [], "message": "no"});
         let fault: UnappliedStatus = serde_json::from_value(fault).unwrap();
         for (count, bytes_max, expected) in [
             (0, 0, &[][..]),

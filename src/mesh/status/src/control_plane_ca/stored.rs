@@ -1,23 +1,14 @@
 //! The resources that hold the CA, and the answers of proxies during a rotation.
 
-use identity::Action;
 use identity::x509::ServerCa;
-use model::kinds::config::{CA_UPDATE_FOR_ZONES, CA_VERSION_FOR_PROXIES, Config};
+use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, CA_UPDATE_FOR_ZONES, Config};
 use model::kinds::secret::{CONTROL_PLANE_CA, Secret};
-use model::labels::Site;
 use model::registry::{CONFIG, GLOBAL_SECRET};
 use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
-use store::{CommitError, State, Txn};
+use store::{State, Txn};
 
-use crate::request::call::Call;
-use crate::response::errors::Problem;
-use crate::settings::ApiState;
-
-pub(super) const TITLE: &str = "Could not change the certificates of the control plane";
 const ACKNOWLEDGEMENT_PREFIX: &str = "control-plane-ca-ack.";
-/// Each replica writes the CA once in a stage. After more conflicts than that, the client gets the last one.
-const ATTEMPTS_MAX: usize = 10;
 
 /// What a proxy has done with an update.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +33,8 @@ impl CaAcknowledgement {
         serde_json::from_str(&state.spec::<Config>(&Self::key(dataplane))?.config).ok()
     }
 
-    pub(super) fn is_key(key: &Key) -> bool {
+    /// Whether a resource holds an acknowledgement.
+    pub fn is_key(key: &Key) -> bool {
         key.kind == CONFIG && key.name.starts_with(ACKNOWLEDGEMENT_PREFIX)
     }
 
@@ -53,7 +45,7 @@ impl CaAcknowledgement {
 
 /// Whether a resource belongs to the CA or its rotation.
 pub fn is_key(key: &Key) -> bool {
-    let is_announcement = key.kind == CONFIG && [CA_UPDATE_FOR_ZONES, CA_VERSION_FOR_PROXIES].contains(&&*key.name);
+    let is_announcement = key.kind == CONFIG && [CA_UPDATE_FOR_ZONES, ANNOUNCEMENT_FOR_PROXIES].contains(&&*key.name);
     *key == secret_key() || is_announcement || CaAcknowledgement::is_key(key)
 }
 
@@ -77,7 +69,7 @@ pub fn write(state: &State, ca: &ServerCa, is_global: bool) -> Result<Txn, serde
         (CA_UPDATE_FOR_ZONES, serde_json::to_string(&update)?)
     } else {
         let hosts: Vec<_> = ca.replicas.values().filter_map(|replica| replica.host.as_deref()).collect();
-        (CA_VERSION_FOR_PROXIES, format!("{} {}", update.version, hosts.join(",")))
+        (ANNOUNCEMENT_FOR_PROXIES, format!("{} {}", update.version, hosts.join(",")))
     };
     let (key, config) = (Key::global(CONFIG, name), Config { config });
     let is_initial = update.version == 0 && (is_global || ca.replicas.len() < 2) && state.get(&key).is_none();
@@ -87,51 +79,7 @@ pub fn write(state: &State, ca: &ServerCa, is_global: bool) -> Result<Txn, serde
     Ok(txn.put(key, Labels::new(), Spec::from_typed(config)?))
 }
 
-/// The CA, if this replica serves its proxies or zones with it. Otherwise the error says where their certificate comes from.
-pub(super) fn in_use(api: &ApiState, state: &State) -> Result<ServerCa, Problem> {
-    let server = if api.settings.site == Site::Global { "multizone.global.kds" } else { "dpServer" };
-    let supplied = ["general", server].into_iter().find_map(|section| {
-        let file = api.settings.config.pointer(&format!("/{}/tlsCertFile", section.replace('.', "/")))?.as_str()?;
-        (!file.is_empty()).then_some((section, file))
-    });
-    let why = match (supplied, read(state).map_err(|error| Problem::internal(TITLE, error))?) {
-        (None, Some(ca)) => return Ok(ca),
-        (Some((section, file)), _) => format!(
-            "it serves your own certificate ({section}.tlsCertFile: {file}). Add the new CA to the CA files of the clients, \
-             then replace the certificate and its key; all of these files are reloaded"
-        ),
-        (None, None) => format!(
-            "only raft and postgres keep a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",
-            api.settings.store_type
-        ),
-    };
-    Err(Problem::invalid_because(TITLE, why))
-}
-
-/// Changes the CA for an administrator, and returns the result.
-pub(super) async fn change(
-    call: &Call,
-    edit: impl Fn(&mut ServerCa) -> Result<(), Problem>,
-) -> Result<ServerCa, Problem> {
-    let mut attempts = 1..ATTEMPTS_MAX;
-    loop {
-        let state = call.acknowledged_state().await?;
-        let before = in_use(&call.api, &state)?;
-        let mut ca = before.clone();
-        edit(&mut ca)?;
-        if ca == before {
-            return Ok(ca);
-        }
-        call.may(Action::ManageReplicas)?;
-        let txn = write(&state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
-        match call.commit(txn).await? {
-            Ok(_) => return Ok(ca),
-            Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
-            Err(error) => return Err(Problem::from_commit(TITLE, &secret_key(), &error)),
-        }
-    }
-}
-
-fn secret_key() -> Key {
+/// The GlobalSecret with the CA.
+pub fn secret_key() -> Key {
     Key::global(GLOBAL_SECRET, CONTROL_PLANE_CA)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_types::PropagationTotal;
 use futures::future::join_all;
 use model::kinds::mesh_trust::rollout::{
     ACKNOWLEDGED, SKIP_UNTIL, STAGE, TrustStage, is_managed_copy, is_published, time_label,
@@ -15,12 +16,10 @@ use store::{KindFilter, State, Txn};
 use tokio::time::{Instant, sleep};
 
 use super::stage_wait::StageWait;
-use crate::replicas::propagation::of_all_replicas;
-use crate::replicas::propagation_query::Awaited;
-use crate::replicas::propagation_total::PropagationTotal;
-use crate::settings::ApiState;
-use crate::zones::propagation::{of_zone, zones};
-use crate::zones::zone_vitals::vitals_of_all;
+use crate::propagation::own::Awaited;
+use crate::propagation::{replicas, zones};
+use crate::questions::question::NoAnswer;
+use crate::service::StatusService;
 
 /// How long a report waits for proxies, and the shortest pause after it. Envoy's workers apply a change a moment after its
 /// acknowledgement, and handshakes that have begun must finish.
@@ -35,32 +34,32 @@ struct PendingTrust {
 }
 
 /// Runs until the store stops. Call it only while this replica is the leader. It asks nobody while no stage is pending.
-pub async fn acknowledge_trusts(api: &ApiState) {
+pub async fn acknowledge_trusts(status: &StatusService) {
     let mut pending = Vec::new();
     loop {
-        let state = api.store.snapshot();
-        pending = pending_trusts(api, &state, pending);
+        let state = status.store.snapshot();
+        pending = pending_trusts(status, &state, pending);
         let Some(youngest) = pending.iter().map(|it| it.since.elapsed()).min() else {
-            api.trust_waits.send_replace(Vec::new());
-            let mut changes = api.store.watch(Some(state.revision()), KindFilter::Only(vec![MESH_TRUST]));
+            status.trust_waits.send_replace(Vec::new());
+            let mut changes = status.store.watch(Some(state.revision()), KindFilter::Only(vec![MESH_TRUST]));
             drop(state);
             if changes.next().await.is_none() {
                 return;
             }
             continue;
         };
-        let done = ask(api, &state, &mut pending).await;
+        let done = ask(status, &state, &mut pending).await;
         sleep(if done.is_empty() { (youngest / 10).clamp(PAUSE_MIN, PAUSE_MAX) } else { PAUSE_MIN }).await;
         for trust in done {
-            acknowledge(api, &trust).await;
+            acknowledge(status, &trust).await;
         }
     }
 }
 
 /// The MeshTrusts that wait. The wait of one that has changed starts again.
-fn pending_trusts(api: &ApiState, state: &State, before: Vec<PendingTrust>) -> Vec<PendingTrust> {
+fn pending_trusts(status: &StatusService, state: &State, before: Vec<PendingTrust>) -> Vec<PendingTrust> {
     let mut before: BTreeMap<_, _> = before.into_iter().map(|it| (it.trust.key.clone(), it)).collect();
-    let is_own = if api.running.is_some() { is_published } else { is_managed_copy };
+    let is_own = if status.running.is_some() { is_published } else { is_managed_copy };
     let pending = state.list_kind(MESH_TRUST).filter(|trust| is_own(trust)).filter_map(|trust| {
         let wait = StageWait::new(TrustStage::pending(trust)?);
         let same = before.remove(&trust.key).filter(|it| it.trust.meta.version == trust.meta.version);
@@ -70,17 +69,18 @@ fn pending_trusts(api: &ApiState, state: &State, before: Vec<PendingTrust>) -> V
 }
 
 /// Asks who is behind, and publishes that. Returns the MeshTrusts that wait for nobody.
-async fn ask(api: &ApiState, state: &State, pending: &mut [PendingTrust]) -> Vec<Arc<Resource>> {
-    let zones = if api.running.is_some() { vec![String::new()] } else { zones(state) };
+async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]) -> Vec<Arc<Resource>> {
+    let zones = if status.running.is_some() { vec![String::new()] } else { status.zone_names(state) };
     let asked: Vec<_> = zones.iter().filter(|zone| pending.iter().any(|it| it.wait.needs(zone))).collect();
-    let reports = join_all(asked.iter().map(|zone| report(api, zone))).await;
-    let vitals = if api.running.is_some() { BTreeMap::new() } else { vitals_of_all(api).await.zones };
+    let reports = join_all(asked.iter().map(|zone| report(status, zone))).await;
+    let vitals = if status.running.is_some() { BTreeMap::new() } else { status.collect_zone_vitals().await.answers };
     let (mut done, mut waits) = (Vec::new(), Vec::new());
     for PendingTrust { trust, since, wait } in pending {
         for (zone, report) in asked.iter().zip(&reports) {
             let mut refusals = vitals.get(*zone).into_iter().flat_map(|vitals| &vitals.refused_by_zone);
             let refusal = refusals.find(|refusal| refusal.resource.is(&trust.key));
-            wait.record(state, &trust.key.mesh, zone, refusal.map_or(report.as_ref(), |refusal| Err(&refusal.reason)));
+            let refusal = refusal.map(|refusal| NoAnswer::Failed(refusal.reason.clone()));
+            wait.record(state, &trust.key.mesh, zone, refusal.as_ref().map_or(report.as_ref(), Err));
         }
         let mesh = state.get(&Key::global(MESH, &trust.key.mesh));
         let skips = mesh.is_some_and(|mesh| Timestamp::now().as_second() < time_label(mesh, SKIP_UNTIL));
@@ -89,22 +89,26 @@ async fn ask(api: &ApiState, state: &State, pending: &mut [PendingTrust]) -> Vec
             None => done.push(Arc::clone(trust)),
         }
     }
-    api.trust_waits.send_replace(waits);
+    status.trust_waits.send_replace(waits);
     done
 }
 
-async fn report(api: &ApiState, zone: &str) -> Result<PropagationTotal, String> {
-    match &api.running {
-        Some(running) => Ok(of_all_replicas(api, &**running, &Awaited::Newest, PAUSE_MIN).await),
-        None => of_zone(api, zone, None, PAUSE_MIN).await,
+async fn report(status: &StatusService, zone: &str) -> Result<PropagationTotal, NoAnswer> {
+    match &status.running {
+        Some(running) => Ok(replicas::collect(status, &**running, &Awaited::Newest, PAUSE_MIN).await),
+        None => {
+            let question = zones::new_question(status, None, PAUSE_MIN);
+            let total = status.ask_zone(zone, &question).await?;
+            Ok(total.unwrap_or_else(|| PropagationTotal::empty(question.revision, question.revision)))
+        }
     }
 }
 
-async fn acknowledge(api: &ApiState, trust: &Resource) {
+async fn acknowledge(status: &StatusService, trust: &Resource) {
     let (key, mut labels) = (&trust.key, trust.meta.labels.clone());
     labels.insert(ACKNOWLEDGED.to_owned(), "true".to_owned());
     let txn = Txn::new().require_version(key.clone(), trust.meta.version).put(key.clone(), labels, trust.spec.clone());
-    match api.store.commit(txn).await {
+    match status.store.commit(txn).await {
         Ok(_) => tracing::info!(trust = %key, stage = trust.label(STAGE), "a stage of a new CA is complete"),
         Err(error) => tracing::warn!(trust = %key, %error, "could not complete a stage of a new CA, will retry"),
     }

@@ -1,5 +1,4 @@
-//! New CAs of meshes: waits until proxies have acknowledged each stage, and starts and reports rotations.
+//! New CAs of meshes: waits until proxies have acknowledged each stage.
 
 pub(crate) mod acknowledger;
-pub(crate) mod routes;
 mod stage_wait;

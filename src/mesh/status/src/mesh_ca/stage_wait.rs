@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api_types::PropagationTotal;
 use controllers::identities::rotation::published;
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{TrustStage, is_managed_copy};
@@ -10,7 +11,7 @@ use model::registry::{DATAPLANE_INSIGHT, MESH_TRUST};
 use model::{Key, Resource, UnappliedReason};
 use store::State;
 
-use crate::replicas::propagation_total::PropagationTotal;
+use crate::questions::question::NoAnswer;
 
 /// The time that a change gets to arrive where nobody can confirm it: in zones that run Kuma, whose synchronization takes a few
 /// seconds, and through MeshTrusts that were copied by hand. Calls to a zone that needs longer fail until it has the change.
@@ -61,9 +62,15 @@ impl StageWait {
     }
 
     /// Records a zone's report on its newest configuration. It must have been requested after the stage began.
-    pub(super) fn record(&mut self, state: &State, mesh: &str, zone: &str, report: Result<&PropagationTotal, &String>) {
+    pub(super) fn record(
+        &mut self,
+        state: &State,
+        mesh: &str,
+        zone: &str,
+        report: Result<&PropagationTotal, &NoAnswer>,
+    ) {
         let wait = self.zones.entry(zone.to_owned()).or_default();
-        wait.error = report.err().cloned();
+        wait.error = report.err().map(NoAnswer::to_string);
         if let Some(report) = report.ok().filter(|report| report.propagation.folded) {
             let mut behind = proxies_behind(state, mesh, self.stage, report);
             behind.retain(|name, _| wait.proxies.as_ref().is_none_or(|before| before.contains_key(name)));
@@ -103,16 +110,16 @@ impl StageWait {
     }
 
     fn obstacles_in(&self, zone: &str) -> Vec<Obstacle> {
-        let of_zone = if zone.is_empty() { String::new() } else { format!(" in zone {zone}") };
+        let in_zone = if zone.is_empty() { String::new() } else { format!(" in zone {zone}") };
         match self.zones.get(zone) {
             _ if !self.needs(zone) => Vec::new(),
             Some(ZoneWait { error: Some(why), .. }) => {
                 vec![Obstacle { text: format!("zone {zone} ({why:.150})"), can_skip: true }]
             }
             Some(ZoneWait { proxies: Some(proxies), .. }) => (proxies.iter())
-                .map(|(name, why)| Obstacle { text: format!("proxy {name}{of_zone} ({})", why.text), ..*why })
+                .map(|(name, why)| Obstacle { text: format!("proxy {name}{in_zone} ({})", why.text), ..*why })
                 .collect(),
-            _ => vec![Obstacle { text: format!("the control plane{of_zone}"), can_skip: false }],
+            _ => vec![Obstacle { text: format!("the control plane{in_zone}"), can_skip: false }],
         }
     }
 
@@ -187,18 +194,17 @@ fn proxies_behind(
 
 #[cfg(test)]
 mod tests {
+    use api_types::PendingProxyStatus;
     use model::{Meta, Spec, Timestamp};
-    use store::Revision;
 
     use super::*;
-    use crate::control_plane::PendingProxyStatus;
 
     /// The message after these reports of one zone, each with its pending proxies.
     fn message(reports: &[Result<&[&str], &str>], age: Duration, skips: bool) -> Option<String> {
         let (state, mut wait) = (State::new(), StageWait::new(TrustStage::Distributing));
         for report in reports {
-            let report = report.map_err(str::to_owned).map(|names| {
-                let mut total = PropagationTotal::empty(Revision(1), Revision(1));
+            let report = report.map_err(|why| NoAnswer::Offline(why.to_owned())).map(|names| {
+                let mut total = PropagationTotal::empty(1, 1);
                 total.propagation.pending.extend(names.iter().map(|name| PendingProxyStatus {
                     zone: String::new(),
                     mesh: "m".to_owned(),

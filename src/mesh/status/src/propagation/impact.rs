@@ -2,145 +2,92 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::{Impact, ProxyName, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, Inbound};
 use model::{Change, Key, UnappliedReason, registry};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use xds::{MeshView, Touched};
 
-use super::list::UnappliedList;
-use super::outages::Outages;
-use super::written;
-use crate::control_plane::{RunningControlPlane, UnappliedStatus};
-use crate::settings::ApiState;
-
-/// The impact of a write on one replica, or the sum of several.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct Impact {
-    /// Number of affected proxies that are connected.
-    pub(crate) online: usize,
-    /// Affected proxies that are not.
-    pub(crate) offline: BTreeSet<ProxyName>,
-    /// Those of them whose Pods are ready. They are known to run, with endpoints that are no longer updated.
-    #[serde(rename = "disconnectedPods", skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) disconnected_pods: BTreeSet<ProxyName>,
-    #[serde(flatten)]
-    pub(crate) outages: Outages,
-    /// Errors that keep the write from taking effect, or that it caused.
-    pub(crate) unapplied: BTreeSet<UnappliedStatus>,
-    /// The same for warnings.
-    pub(crate) warnings: BTreeSet<UnappliedStatus>,
-    /// Whether calls that were allowed before the write are now denied. Connections that are open keep the old permissions until
-    /// their server has drained them.
-    #[serde(rename = "deniesCalls", skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) denies_calls: bool,
-    /// Whether it covers all resources, because those of the write are unknown or too many.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) unfiltered: bool,
-}
-
-/// The name of a proxy's Dataplane.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct ProxyName {
-    /// Only set by a global control plane.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) zone: String,
-    pub(crate) mesh: String,
-    pub(crate) name: String,
-}
-
-impl ProxyName {
-    fn new(mesh: &str, name: &str) -> Self {
-        Self { zone: String::new(), mesh: mesh.to_owned(), name: name.to_owned() }
-    }
-}
+use super::{outages, written};
+use crate::components::running::RunningControlPlane;
+use crate::service::StatusService;
 
 fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
     let dataplane = state.get(&Key::new(registry::DATAPLANE, &proxy.mesh, &proxy.name));
-    let of_pod = dataplane.filter(|dataplane| dataplane.label(model::labels::SERVICE_ACCOUNT).is_some());
-    of_pod.and_then(|it| it.spec::<Dataplane>()).is_some_and(|spec| spec.inbounds().iter().any(Inbound::is_ready))
+    let in_pod = dataplane.filter(|dataplane| dataplane.label(model::labels::SERVICE_ACCOUNT).is_some());
+    in_pod.and_then(|it| it.spec::<Dataplane>()).is_some_and(|spec| spec.inbounds().iter().any(Inbound::is_ready))
 }
 
-impl Impact {
-    /// The impact on this replica of the last changes of these resources; without any, of all resources.
-    pub(crate) fn of(api: &ApiState, running: &dyn RunningControlPlane, keys: &[Key]) -> Self {
-        let (state, mut list) = (api.store.snapshot(), UnappliedList::of_this_replica(api));
-        let changes = keys.iter().filter_map(|key| written::last_change(&state, key, state.revision()));
-        let undo: Vec<_> = changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect();
-        let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
-        let mut denies_calls = false;
-        for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
-            let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
-            if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
-                let before;
-                (before, touched) = view.fold(&undo);
-                denies_calls = denies_calls || has_denied_calls(&state, &view, &undo);
-                if !list.items.is_empty() {
-                    caused.extend(new_errors(&before, &view));
-                }
+/// The impact on this replica of the last changes of these resources; without any, of all resources.
+pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane, keys: &[Key]) -> Impact {
+    let (state, mut list) = (status.store.snapshot(), status.own_faults());
+    let changes = keys.iter().filter_map(|key| written::last_change(&state, key, state.revision()));
+    let undo: Vec<_> = changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect();
+    let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
+    let mut denies_calls = false;
+    for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {
+        let mut touched = if keys.is_empty() { Touched::All } else { Touched::None };
+        if undo.iter().any(|change| MeshView::holds(view.mesh(), &change.key)) {
+            let before;
+            (before, touched) = view.fold(&undo);
+            denies_calls = denies_calls || has_denied_calls(&state, &view, &undo);
+            if !list.items.is_empty() {
+                caused.extend(new_errors(&before, &view));
             }
-            let names = view.dataplanes().map(|entry| entry.name()).filter(|name| touched.contains(name));
-            affected.extend(names.map(|name| ProxyName::new(view.mesh(), name)));
         }
-        list.retain(|item| {
-            let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
-            keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
-        });
-        let connected = running.proxies();
-        let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
-        let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
-        let outages = Outages::of(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
-        let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
-        Self {
-            online,
-            offline: affected,
-            disconnected_pods,
-            outages,
-            unapplied,
-            warnings,
-            denies_calls,
-            unfiltered: keys.is_empty(),
-        }
+        let names = view.dataplanes().map(|entry| entry.name()).filter(|name| touched.contains(name));
+        affected.extend(names.map(|name| ProxyName::new(view.mesh(), name)));
     }
-
-    /// Whether the write is in effect, apart from proxies that have not acknowledged it.
-    pub(crate) fn is_applied(&self) -> bool {
-        self.unapplied.is_empty()
-            && (self.online > 0 || self.offline.is_empty() && self.outages.offline_meshes.is_empty())
+    list.retain(|item| {
+        let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
+        keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
+    });
+    let connected = running.proxies();
+    let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
+    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    let outages = outages::find(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
+    let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
+    Impact {
+        online,
+        offline: affected,
+        disconnected_pods,
+        outages,
+        unapplied,
+        warnings,
+        denies_calls,
+        unfiltered: keys.is_empty(),
     }
+}
 
-    /// Adds the report of another replica. A proxy is offline if it is connected to none.
-    pub(crate) fn add_replica(&mut self, other: Self) {
-        self.online = self.online.saturating_add(other.online);
-        self.denies_calls |= other.denies_calls;
-        self.offline.retain(|proxy| other.offline.contains(proxy));
-        self.disconnected_pods.retain(|proxy| other.offline.contains(proxy));
-        self.outages.add_replica(&other.outages);
-        self.unapplied.extend(other.unapplied);
-        self.warnings.extend(other.warnings);
-    }
+/// Adds the report of another replica. A proxy is offline if it is connected to none.
+pub(super) fn add_replica(sum: &mut Impact, other: Impact) {
+    sum.online = sum.online.saturating_add(other.online);
+    sum.denies_calls |= other.denies_calls;
+    sum.offline.retain(|proxy| other.offline.contains(proxy));
+    sum.disconnected_pods.retain(|proxy| other.offline.contains(proxy));
+    outages::add_replica(&mut sum.outages, &other.outages);
+    sum.unapplied.extend(other.unapplied);
+    sum.warnings.extend(other.warnings);
+}
 
-    /// Adds the report of a zone.
-    pub(crate) fn add_zone(&mut self, zone: &str, other: Self) {
-        let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
-        self.online = self.online.saturating_add(other.online);
-        self.denies_calls |= other.denies_calls;
-        let of_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
-        self.offline.extend(other.offline.into_iter().map(of_zone));
-        self.disconnected_pods.extend(other.disconnected_pods.into_iter().map(of_zone));
-        self.outages.add_zone(zone, other.outages);
-        self.unapplied.extend(other.unapplied.into_iter().map(in_zone));
-        self.warnings.extend(other.warnings.into_iter().map(in_zone));
-    }
+/// Adds the report of a zone.
+pub(super) fn add_zone(sum: &mut Impact, zone: &str, other: Impact) {
+    let in_zone = |item| UnappliedStatus { zone: zone.to_owned(), ..item };
+    sum.online = sum.online.saturating_add(other.online);
+    sum.denies_calls |= other.denies_calls;
+    let proxy_in_zone = |proxy| ProxyName { zone: zone.to_owned(), ..proxy };
+    sum.offline.extend(other.offline.into_iter().map(proxy_in_zone));
+    sum.disconnected_pods.extend(other.disconnected_pods.into_iter().map(proxy_in_zone));
+    outages::add_zone(&mut sum.outages, zone, other.outages);
+    sum.unapplied.extend(other.unapplied.into_iter().map(in_zone));
+    sum.warnings.extend(other.warnings.into_iter().map(in_zone));
+}
 
-    /// Keeps what concerns these resources, if a zone has reported on all of its own.
-    pub(crate) fn narrow_to(&mut self, keys: &[Key]) {
-        if self.unfiltered && !keys.is_empty() {
-            self.outages.narrow_to(keys);
-            self.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
-            self.warnings.retain(|item| names_any(item, keys));
-        }
+/// Keeps what concerns these resources, if a zone has reported on all of its own.
+pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
+    if sum.unfiltered && !keys.is_empty() {
+        outages::narrow_to(&mut sum.outages, keys);
+        sum.unapplied.retain(|item| names_any(item, keys) || obstructs(item, keys));
+        sum.warnings.retain(|item| names_any(item, keys));
     }
 }
 
@@ -178,7 +125,7 @@ fn names_any(item: &UnappliedStatus, keys: &[Key]) -> bool {
 
 /// Whether an error of a proxy may keep these resources from it. Policies of a kind are merged, and only one of them is named
 /// if the result is invalid. If the Dataplane is named, a listener or cluster is missing for an unknown policy.
-pub(super) fn obstructs(item: &UnappliedStatus, keys: &[Key]) -> bool {
+pub(crate) fn obstructs(item: &UnappliedStatus, keys: &[Key]) -> bool {
     let is_related = |kind: &str| kind == registry::DATAPLANE.name || keys.iter().any(|key| key.kind.name == kind);
     item.reason.blocks_proxy()
         || item.reason == UnappliedReason::InvalidConfiguration && item.origins.iter().any(|it| is_related(&it.kind))

@@ -13,10 +13,8 @@ use model::{Key, Spec};
 use store::{Event, KindFilter, State, Txn};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::propagation::is_settled;
-use super::propagation_query::Awaited;
-use crate::settings::ApiState;
-use crate::status::written;
+use super::own::Awaited;
+use crate::service::StatusService;
 
 /// After this time endpoints get calls anyway, so that one slow proxy blocks no rollout. Argo Rollouts keeps the old Pods for 30 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,8 +22,8 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const JOIN_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs until the store stops. Call it only while this replica is the leader.
-pub async fn admit_joining_endpoints(api: &ApiState) {
-    let mut changes = api.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
+pub async fn admit_joining_endpoints(status: &StatusService) {
+    let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
     let (mut waiting, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
     loop {
         let keys: Vec<Key> = tokio::select! {
@@ -36,12 +34,12 @@ pub async fn admit_joining_endpoints(api: &ApiState) {
             },
             Some(key) = tasks.next() => waiting.take::<Key>(&key).into_iter().collect(),
         };
-        let state = api.store.snapshot();
+        let state = status.store.snapshot();
         for key in keys {
             let pods: BTreeSet<_> = joining(&state, &key).cloned().collect();
             if !pods.is_empty() && waiting.insert(key.clone()) {
                 tasks.push(async move {
-                    admit(api, &key, &pods).await;
+                    admit(status, &key, &pods).await;
                     key
                 });
             }
@@ -51,22 +49,22 @@ pub async fn admit_joining_endpoints(api: &ApiState) {
 
 /// Waits until the awaited services have no `Joining` endpoints. Handovers of other services that begin later do not count.
 /// The end of a handover is a change of its service, so it becomes the awaited revision.
-pub(super) async fn until_joined(api: &ApiState, awaited: &mut Awaited) {
+pub(super) async fn until_joined(status: &StatusService, awaited: &mut Awaited) {
     let mut services = match awaited {
-        Awaited::Newest => api.store.snapshot().list_kind(MESH_SERVICE).map(|service| service.key.clone()).collect(),
+        Awaited::Newest => status.store.snapshot().list_kind(MESH_SERVICE).map(|service| service.key.clone()).collect(),
         Awaited::Resource(key, _) => vec![key.clone()],
         Awaited::Revision(_) => return,
     };
-    let mut changes = api.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
-    let mut state = api.store.snapshot();
+    let mut changes = status.store.watch(None, KindFilter::Only(vec![MESH_SERVICE]));
+    let mut state = status.store.snapshot();
     loop {
         services.retain(|key| joining(&state, key).next().is_some());
         if services.is_empty() || changes.next().await.is_none() {
             return;
         }
-        state = api.store.snapshot();
-        if let Awaited::Resource(key, revision) = awaited {
-            *revision = written::last_change(&state, key, state.revision()).map_or(state.revision(), |(at, _)| at);
+        state = status.store.snapshot();
+        if let Awaited::Resource(key, _) = awaited {
+            *awaited = Awaited::last_change(&state, key.clone());
         }
     }
 }
@@ -77,22 +75,19 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
     listed.into_iter().flat_map(|listed| &listed.pods).filter(|pod| pod.state == EndpointState::Joining)
 }
 
-async fn admit(api: &ApiState, key: &Key, pods: &BTreeSet<PodEndpoint>) {
-    let deadline = Instant::now() + JOIN_TIMEOUT;
+async fn admit(status: &StatusService, key: &Key, pods: &BTreeSet<PodEndpoint>) {
+    let (deadline, zone) = (Instant::now() + JOIN_TIMEOUT, status.zone().unwrap_or_default());
     let acknowledged = async {
-        let mut changes = api.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
-        while changes.next().await.is_some() && !are_prepared(&api.store.snapshot(), key, pods, &api.view_settings.zone)
-        {
-        }
-        let Some(running) = &api.running else { return true };
-        is_settled(api, &**running, &Awaited::Newest, JOIN_TIMEOUT).await
+        let mut changes = status.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
+        while changes.next().await.is_some() && !are_prepared(&status.store.snapshot(), key, pods, zone) {}
+        status.settle(JOIN_TIMEOUT).await
     };
     if timeout_at(deadline, acknowledged).await != Ok(true) {
         tracing::warn!(service = %key, "new endpoints get calls before all proxies are configured for them; see kumactl check");
     }
     sleep(JOIN_PAUSE).await;
-    while let Some(txn) = mark_ready(&api.store.snapshot(), key, pods) {
-        let Err(error) = api.store.commit(txn).await else { return };
+    while let Some(txn) = mark_ready(&status.store.snapshot(), key, pods) {
+        let Err(error) = status.store.commit(txn).await else { return };
         tracing::warn!(service = %key, %error, "could not mark new endpoints as ready, will retry");
         sleep(JOIN_PAUSE).await;
     }

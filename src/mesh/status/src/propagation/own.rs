@@ -1,19 +1,23 @@
-//! What replicas ask each other about their connected proxies.
+//! Which proxies of this replica run a revision.
 
 use std::time::Duration;
 
+use api_types::{Impact, NamedResource, PropagationStatus};
 use model::Key;
 use serde::{Deserialize, Serialize};
-use store::{KindFilter, ReadPosition, Revision, Store};
+use store::{KindFilter, ReadPosition, Revision, State, Store};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::control_plane::{NamedResource, PropagationStatus, RunningControlPlane};
-use crate::settings::ApiState;
-use crate::status::impact::Impact;
-use crate::status::written;
+use super::{impact, written};
+use crate::components::running::RunningControlPlane;
+use crate::questions::question::Question;
+use crate::service::StatusService;
 
-/// Longest wait for an answer.
-pub(crate) const WAIT_MAX: Duration = Duration::from_secs(25);
+/// The longest wait for proxies that a client can ask for.
+pub const WAIT_MAX: Duration = Duration::from_secs(25);
+
+/// The pause before a replica or zone that did not answer is asked again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// How long a replica waits at least for changes that the asking one already has.
 const CATCH_UP_MIN: Duration = Duration::from_millis(500);
@@ -23,7 +27,7 @@ const RESOURCES_MAX: usize = 256;
 
 /// What a client waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Awaited {
+pub enum Awaited {
     /// The newest configuration.
     Newest,
     /// The write with this revision.
@@ -33,6 +37,12 @@ pub(crate) enum Awaited {
 }
 
 impl Awaited {
+    /// The last change of a resource that can affect proxies.
+    pub fn last_change(state: &State, key: Key) -> Self {
+        let revision = written::last_change(state, &key, state.revision()).map_or(state.revision(), |(at, _)| at);
+        Self::Resource(key, revision)
+    }
+
     pub(crate) fn revision(&self) -> Option<Revision> {
         match self {
             Self::Newest => None,
@@ -60,10 +70,10 @@ impl Awaited {
     }
 }
 
-/// A question to a replica.
+/// Asks a replica which of its proxies run a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct PropagationQuery {
+pub(crate) struct ReplicaPropagationQuestion {
     /// The revision; `None` means the newest configuration.
     pub(crate) revision: Option<u64>,
     /// The resources that it wrote.
@@ -78,6 +88,16 @@ pub(crate) struct PropagationQuery {
     pub(crate) with_impact: bool,
 }
 
+impl Question for ReplicaPropagationQuestion {
+    type Answer = PropagationReport;
+    const NAME: &'static str = "propagation";
+    const TIMEOUT: Duration = Duration::from_secs(2);
+
+    fn wait(&self) -> Duration {
+        Duration::from_millis(self.wait_ms)
+    }
+}
+
 /// The answer of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PropagationReport {
@@ -85,7 +105,7 @@ pub(crate) struct PropagationReport {
     pub(crate) impact: Impact,
 }
 
-impl PropagationQuery {
+impl ReplicaPropagationQuestion {
     pub(super) fn new(store: &dyn Store, awaited: &Awaited) -> Self {
         let (keys, revision) = awaited.resolve(store);
         Self {
@@ -97,22 +117,22 @@ impl PropagationQuery {
     }
 
     /// Answers when the proxies of this replica have answered, one has rejected something, or the wait is over.
-    pub(crate) async fn answer(self, api: &ApiState, running: &dyn RunningControlPlane) -> PropagationReport {
+    pub(crate) async fn answer(self, status: &StatusService, running: &dyn RunningControlPlane) -> PropagationReport {
         let wait = Duration::from_millis(self.wait_ms).min(2 * WAIT_MAX);
         let deadline = Instant::now() + wait;
         let keys: Vec<_> = self.resources.iter().filter_map(NamedResource::key).collect();
-        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*api.store, &keys)).await;
+        let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*status.store, &keys)).await;
         let revision = caught_up.as_ref().map_or(self.revision.map(Revision), |revision| *revision);
         if !wait.is_zero() {
             drop(timeout_at(deadline, running.settled(revision)).await);
         }
         let mut propagation = running.propagation(revision);
         propagation.folded &=
-            caught_up.is_ok() && !keys.iter().any(|key| written::awaits_status(&api.store.snapshot(), key));
+            caught_up.is_ok() && !keys.iter().any(|key| written::awaits_status(&status.store.snapshot(), key));
         if !self.with_impact {
             propagation.acknowledged_by.clear();
         }
-        let impact = if self.with_impact { Impact::of(api, running, &keys) } else { Impact::default() };
+        let impact = if self.with_impact { impact::measure(status, running, &keys) } else { Impact::default() };
         PropagationReport { propagation, impact }
     }
 

@@ -7,11 +7,11 @@ tokio::task_local! {
 }
 
 /// Runs `work`, in which no question waits longer than `timeout`.
-pub(crate) async fn with_timeout<T>(timeout: Option<Duration>, work: impl Future<Output = T>) -> T {
+pub async fn with_timeout<T>(timeout: Option<Duration>, work: impl Future<Output = T>) -> T {
     TIMEOUT.scope(timeout, work).await
 }
 
 /// The timeout of a question in the current request.
-pub(crate) fn shortened(usual: Duration) -> Duration {
+pub(crate) fn shorten(usual: Duration) -> Duration {
     TIMEOUT.try_with(|timeout| *timeout).ok().flatten().map_or(usual, |timeout| timeout.min(usual))
 }

@@ -1,29 +1,180 @@
-//! Size limits for the responses of zones.
+//! The forms in which questions and answers travel. Older releases read them, so they must not change.
+//!
+//! A question is the message `{"NAME": fields}`, or `"NAME"` if it has no fields. Replicas exchange such messages. For a zone
+//! the message becomes a [`ZoneRequest`].
 
-use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 
-use crate::response::silent::not_understood;
-use crate::zones::zone_question::{ZoneConnections, ZoneQuestion, ZoneReply};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-/// Maximum size of a list of faults or proxies, in bytes.
+use super::peers::ZoneConnections;
+use super::question::{NoAnswer, Question};
+use super::zone_questions::{AdminPageQuestion, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion};
+
+/// A query is one message, and one that is too long would close the connection of the zone. A longer query is not sent.
+const QUERY_BYTES_MAX: usize = 8 << 20;
+/// The maximum size of a zone's answer in JSON.
 const LIST_BYTES_MAX: usize = 16 << 20;
-/// The same for a parsed list, an admin page or a configuration.
+/// The same for a parsed answer, an admin page or a configuration.
 const RESPONSE_BYTES_MAX: usize = 40 << 20;
 
-/// Asks a zone that may be connected to this replica.
-pub(crate) async fn ask_here(zones: &dyn ZoneConnections, zone: &str, question: ZoneQuestion) -> ZoneReply {
-    let len_max = if question.is_page() { RESPONSE_BYTES_MAX } else { LIST_BYTES_MAX };
-    match zones.ask(zone, question).await {
-        ZoneReply::Answer(text) if text.len() > len_max => {
-            ZoneReply::Refused(format!("its response has too many bytes: the limit is {len_max}"))
-        }
-        reply => reply,
+/// The questions that have variants of their own in [`ZoneRequest`].
+const OWN_VARIANTS: [&str; 4] =
+    [AdminPageQuestion::NAME, ProxyConfigQuestion::NAME, ZoneFaultsQuestion::NAME, ZonePropagationQuestion::NAME];
+
+/// A question on its way to a zone. The variants are those of `Request` in `zone_link.proto`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ZoneRequest {
+    Admin(AdminPageQuestion),
+    Config(ProxyConfigQuestion),
+    Faults,
+    Propagation(ZonePropagationQuestion),
+    /// The message of any other question.
+    Query(String),
+}
+
+/// The reply to a [`ZoneRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ZoneReply {
+    /// JSON, or the text of a page.
+    Answer(String),
+    /// The revision has nothing for the zone.
+    Unconcerned,
+    /// The zone is not connected to the replica that was asked.
+    NotConnected,
+    /// Why the zone does not answer.
+    Refused(String),
+    /// The zone is connected, but runs Kuma, whose protocol does not have the question.
+    Unsupported(String),
+}
+
+pub(crate) fn encode<Q: Question>(question: &Q) -> Result<String, serde_json::Error> {
+    let (name, fields) = (Q::NAME, serde_json::to_string(question)?);
+    Ok(if fields == "null" { format!(r#""{name}""#) } else { format!(r#"{{"{name}":{fields}}}"#) })
+}
+
+/// The name of the question in a message; `None` if it is malformed.
+pub(super) fn read_name(message: &str) -> Option<String> {
+    match serde_json::from_str::<BTreeMap<String, IgnoredAny>>(message) {
+        Ok(object) => object.into_keys().next(),
+        Err(_) => serde_json::from_str(message).ok(),
     }
 }
 
-pub(super) fn parse<T: DeserializeOwned>(list: &str) -> Result<T, String> {
-    if model::parsed_json_len(list.as_bytes()) > RESPONSE_BYTES_MAX {
-        return Err("its response has too many fields and items".to_owned());
+/// The question in a message that has its name; `None` if it has other fields.
+pub(super) fn decode<Q: Question>(message: &str) -> Option<Q> {
+    if message.starts_with('"') {
+        return Q::deserialize(Value::Null).ok();
     }
-    serde_json::from_str(list).map_err(not_understood)
+    serde_json::from_str::<BTreeMap<String, Q>>(message).ok()?.remove(Q::NAME)
+}
+
+pub(crate) fn read_answer<A: DeserializeOwned>(answer: Value) -> Result<A, NoAnswer> {
+    serde_json::from_value(answer).map_err(not_understood)
+}
+
+fn not_understood(error: serde_json::Error) -> NoAnswer {
+    NoAnswer::Failed(format!("its answer is not understood ({})", server::limits::short_reason(&error)))
+}
+
+impl ZoneRequest {
+    pub(crate) fn encode<Q: Question>(question: &Q) -> Result<Self, NoAnswer> {
+        let failed = |error: serde_json::Error| NoAnswer::Failed(error.to_string());
+        let message = encode(question).map_err(failed)?;
+        if OWN_VARIANTS.contains(&Q::NAME) {
+            serde_json::from_str(&message).map_err(failed)
+        } else if message.len() > QUERY_BYTES_MAX {
+            Err(NoAnswer::Failed(format!("the request has over {QUERY_BYTES_MAX} bytes: send fewer resources")))
+        } else {
+            Ok(Self::Query(message))
+        }
+    }
+
+    /// The message of its question. A query cannot contain one of the other variants, which have stricter limits.
+    pub(super) fn into_message(self) -> Option<String> {
+        match self {
+            Self::Query(message) => {
+                read_name(&message).filter(|name| !OWN_VARIANTS.contains(&&**name)).map(|_| message)
+            }
+            request => serde_json::to_string(&request).ok(),
+        }
+    }
+
+    /// Whether the answer is text, which is passed on without being parsed.
+    pub(crate) fn is_for_page(&self) -> bool {
+        matches!(self, Self::Admin(_) | Self::Config(_))
+    }
+
+    /// Sends it to a zone that may be connected to this replica, and limits the size of the answer.
+    pub(crate) async fn send(self, zones: &dyn ZoneConnections, zone: &str) -> ZoneReply {
+        let len_max = if self.is_for_page() { RESPONSE_BYTES_MAX } else { LIST_BYTES_MAX };
+        match zones.ask(zone, self).await {
+            ZoneReply::Answer(text) if text.len() > len_max => {
+                ZoneReply::Refused(format!("its response has too many bytes: the limit is {len_max}"))
+            }
+            reply => reply,
+        }
+    }
+}
+
+impl ZoneReply {
+    /// The answer, or why the zone gave none; `None` if the zone is not connected there.
+    pub(crate) fn read<A: DeserializeOwned>(self, is_page: bool) -> Option<Result<A, NoAnswer>> {
+        Some(match self {
+            Self::NotConnected => return None,
+            Self::Answer(page) if is_page => read_answer(Value::String(page)),
+            Self::Answer(json) if model::parsed_json_len(json.as_bytes()) > RESPONSE_BYTES_MAX => {
+                Err(NoAnswer::Failed("its response has too many fields and items".to_owned()))
+            }
+            Self::Answer(json) => serde_json::from_str(&json).map_err(not_understood),
+            Self::Unconcerned => read_answer(Value::Null),
+            Self::Refused(why) => Err(NoAnswer::Failed(why)),
+            Self::Unsupported(why) => Err(NoAnswer::Unsupported(why)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::AdminRequest;
+
+    /// Checks the message, and that it is also the JSON of the request, which replicas forward.
+    fn check<Q: Question>(question: &Q, expected: &str) {
+        let request = ZoneRequest::encode(question).unwrap();
+        assert_eq!(serde_json::to_string(&request).unwrap(), expected);
+        assert_eq!(request.into_message().unwrap(), expected);
+        assert_eq!(encode(&decode::<Q>(expected).unwrap()).unwrap(), expected);
+        assert_eq!(ZoneRequest::Query(expected.to_owned()).into_message(), None);
+    }
+
+    #[test]
+    fn requests_keep_the_form_of_the_first_release() {
+        let (mesh, dataplane) = (|| "m".to_owned(), || "d".to_owned());
+        let request = AdminRequest::Stats { json: true, used_only: false };
+        check(&ZoneFaultsQuestion, r#""faults""#);
+        check(
+            &AdminPageQuestion { mesh: mesh(), dataplane: dataplane(), request },
+            r#"{"admin":{"mesh":"m","dataplane":"d","request":{"stats":{"json":true,"used_only":false}}}}"#,
+        );
+        check(
+            &ProxyConfigQuestion { mesh: mesh(), dataplane: dataplane(), shadow: true, diff: false },
+            r#"{"config":{"mesh":"m","dataplane":"d","shadow":true,"diff":false}}"#,
+        );
+        check(
+            &ZonePropagationQuestion { revision: 7, newest: false, wait_ms: 5 },
+            r#"{"propagation":{"revision":7,"newest":false,"wait_ms":5}}"#,
+        );
+    }
+
+    #[test]
+    fn an_answer_that_lacks_a_field_is_no_answer() {
+        let read = |json: &str| ZoneReply::Answer(json.to_owned()).read::<api_types::UnappliedList>(false).unwrap();
+        assert!(read(r#"{"total":0,"items":[]}"#).is_ok());
+        assert!(matches!(read(r#"{"total":0,"faults":[]}"#), Err(NoAnswer::Failed(_))));
+    }
 }

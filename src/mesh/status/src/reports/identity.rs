@@ -1,26 +1,20 @@
-//! `GET /meshes/{mesh}/_identity`: what expires when, and who trusts whom.
+//! What expires when in a mesh, and who trusts whom.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
 use identity::x509::{CaStage, validity_period};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::labels::ZONE;
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_TRUST};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_TRUST};
 use model::{Expiry, Key, Resource, Timestamp, UnappliedReason};
-use schemars::JsonSchema;
-use serde::Serialize;
 use store::State;
 
-use super::credentials::CredentialGroup;
-use super::routes::collect;
 use crate::check::proxies::has_identity;
-use crate::control_plane::UnappliedStatus;
-use crate::request::call::Call;
-use crate::request::routes::Answer;
-use crate::response::json;
-use crate::response::silent::Silent;
+use crate::faults::credentials;
+use crate::service::StatusService;
 
 const REASONS: [UnappliedReason; 7] = [
     UnappliedReason::NoIdentity,
@@ -32,88 +26,52 @@ const REASONS: [UnappliedReason; 7] = [
     UnappliedReason::WaitingForTrust,
 ];
 
-/// The credentials and trust domains of a mesh.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct IdentityReport<'a> {
-    /// The number of Dataplanes.
-    proxies: usize,
-    /// The number of those that no MeshIdentity selects.
-    without_identity: usize,
-    /// Those of the mesh, its connected proxies and the control planes, most urgent first.
-    credentials: Vec<CredentialGroup>,
-    trust_domains: Vec<TrustDomainSummary<'a>>,
-    /// Whether the CA of this control plane is being replaced.
-    rotating_control_plane_ca: bool,
-    /// One for each reason.
-    faults: Vec<IdentityFault>,
-    /// Replicas and zones that did not report their credentials.
-    unknown: Vec<Silent>,
-}
-
-#[derive(Default, Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct TrustDomainSummary<'a> {
-    name: &'a str,
-    /// The names of its MeshTrusts.
-    trusts: Vec<&'a str>,
-    /// Whether all proxies of the mesh that this control plane manages trust it.
-    everywhere: bool,
-    /// The zones that have a MeshTrust of their own for it; only set by a global control plane.
-    zones: BTreeSet<&'a str>,
-    /// The earliest stage of a new CA that is in progress.
-    stage: Option<TrustStage>,
-}
-
-#[derive(Serialize, JsonSchema)]
-struct IdentityFault {
-    total: usize,
-    warning: bool,
-    first: UnappliedStatus,
-}
-
-pub(super) async fn answer(call: Call) -> Answer {
-    [DATAPLANE, DATAPLANE_INSIGHT, MESH_IDENTITY, MESH_TRUST].into_iter().try_for_each(|kind| call.may_access(kind))?;
-    let (state, mesh, now) = (call.api.store.snapshot(), call.param("mesh"), Timestamp::now());
-    call.mesh(&state)?;
-    let mut list = collect(&call, None).await?;
-    let is_global = call.api.zones.is_some();
-
-    let dataplanes = || state.in_mesh(DATAPLANE, mesh);
-    // A zone that is cut off renews certificates without reporting it.
-    let is_cut_off = |zone: &str| list.unknown.iter().any(|silent| silent.is_cut_off(zone));
-    let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
-    let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
-    let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
-    let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
-        zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
-        ..CredentialGroup::of(&expiry, now)
-    });
-    let mut credentials: Vec<_> = stored.collect();
-    for replica in list.replicas {
-        let zone = replica.zone;
-        if let Some(groups) = replica.credentials {
-            let relevant = groups.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
-            credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
-        } else {
-            let (id, address) = replica.peer.unwrap_or((0, replica.instance));
-            list.unknown.push(Silent::Replica { zone, id, address, why: "its release is too old".to_owned() });
+impl StatusService {
+    /// The credentials and trust domains of a mesh. `list` is from [`Self::collect_faults`].
+    pub fn report_identity(&self, mesh: &str, mut list: UnappliedList) -> IdentityReport {
+        let (state, now, is_global) = (self.store.snapshot(), Timestamp::now(), self.zones.is_some());
+        let dataplanes = || state.in_mesh(DATAPLANE, mesh);
+        // A zone that is cut off renews certificates without reporting it.
+        let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));
+        let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
+        let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
+        let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
+        let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
+            zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
+            ..credentials::describe(&expiry, now)
+        });
+        let mut credentials: Vec<_> = stored.collect();
+        for replica in list.replicas {
+            let zone = replica.zone;
+            if let Some(groups) = replica.credentials {
+                let relevant = groups.into_iter().filter(|group| ["", mesh].contains(&group.resource.mesh.as_str()));
+                credentials.extend(relevant.map(|group| CredentialGroup { zone: zone.clone(), ..group }));
+            } else {
+                let (id, address) = replica.peer.unwrap_or((0, replica.instance));
+                list.unknown.push(UnreachablePeer::Replica {
+                    zone,
+                    id,
+                    address,
+                    why: "its release is too old".to_owned(),
+                });
+            }
+        }
+        let faults = REASONS.into_iter().filter_map(|reason| {
+            let mut all =
+                list.items.iter().chain(&list.warnings).filter(|item| item.reason == reason && item.mesh == mesh);
+            Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
+        });
+        let server_ca = crate::control_plane_ca::read(&state).ok().flatten();
+        IdentityReport {
+            proxies: dataplanes().count(),
+            without_identity: dataplanes().filter(|dataplane| !has_identity(&state, dataplane)).count(),
+            credentials: credentials::merge(credentials.into_iter()),
+            trust_domains: summarize_trust_domains(&state, mesh, is_global),
+            rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
+            faults: faults.collect(),
+            unknown: list.unknown,
         }
     }
-    let faults = REASONS.into_iter().filter_map(|reason| {
-        let mut all = list.items.iter().chain(&list.warnings).filter(|item| item.reason == reason && item.mesh == mesh);
-        Some(IdentityFault { first: all.next()?.clone(), total: all.count() + 1, warning: reason.is_warning() })
-    });
-    let server_ca = crate::control_plane_ca::read(&state).ok().flatten();
-    Ok(json::response(&IdentityReport {
-        proxies: dataplanes().count(),
-        without_identity: dataplanes().filter(|dataplane| !has_identity(&state, dataplane)).count(),
-        credentials: CredentialGroup::merge(credentials.into_iter()),
-        trust_domains: trust_domains(&state, mesh, is_global),
-        rotating_control_plane_ca: server_ca.is_some_and(|ca| ca.step.stage != CaStage::Done),
-        faults: faults.collect(),
-        unknown: list.unknown,
-    }))
 }
 
 /// The certificate of a connected proxy. It gets no warning before it expires, because a late renewal is a fault.
@@ -133,15 +91,16 @@ fn trusted_ca(trust: &Resource) -> Option<Expiry> {
     Some(Expiry { key: trust.key.clone(), credential: "trusted CA", issued, expires, remedy })
 }
 
-fn trust_domains<'a>(state: &'a State, mesh: &'a str, is_global: bool) -> Vec<TrustDomainSummary<'a>> {
+fn summarize_trust_domains(state: &State, mesh: &str, is_global: bool) -> Vec<TrustDomainSummary> {
     let mut domains = BTreeMap::new();
     for trust in state.in_mesh(MESH_TRUST, mesh) {
         let Some(name) = trust.spec::<MeshTrust>().map(|spec| spec.trust_domain.as_str()) else { continue };
-        let domain = domains.entry(name).or_insert_with(|| TrustDomainSummary { name, ..Default::default() });
+        let domain =
+            domains.entry(name).or_insert_with(|| TrustDomainSummary { name: name.to_owned(), ..Default::default() });
         let zone = trust.label(ZONE).filter(|_| is_global && trust.is_local());
-        domain.trusts.push(&trust.key.name);
+        domain.trusts.push(trust.key.name.to_string());
         domain.everywhere |= zone.is_none();
-        domain.zones.extend(zone);
+        domain.zones.extend(zone.map(str::to_owned));
         domain.stage = domain.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
     }
     domains.into_values().collect()

@@ -5,8 +5,8 @@
 //! zone keeps its resources in Kubernetes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
+use api_types::{PropagationTotal, UnappliedList, UnappliedStatus, UnreachablePeer};
 use model::kinds::conditions::{Condition, ConditionStatus, READY};
 use model::labels::EFFECT;
 use model::registry::DATAPLANE;
@@ -15,15 +15,9 @@ use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
 use store::State;
 
-use super::impact::obstructs;
-use super::list::UnappliedList;
-use super::written;
-use crate::control_plane::UnappliedStatus;
-use crate::replicas::propagation::of_everybody;
-use crate::replicas::propagation_query::Awaited;
-use crate::replicas::propagation_total::PropagationTotal;
-use crate::response::silent::Silent;
-use crate::settings::ApiState;
+use crate::propagation::impact::obstructs;
+use crate::propagation::written;
+use crate::service::StatusService;
 
 const PENDING: &str = "Pending";
 const SHADOW: &str = "Shadow";
@@ -72,16 +66,16 @@ struct Faults {
 
 impl ReadinessTracker {
     /// The condition that each policy should have, in the same order. Each comes with the condition that it has for this
-    /// generation, and must be in the store before the call. `list` is [`UnappliedList::of_all_replicas`].
+    /// generation, and must be in the store before the call. `list` is [`StatusService::collect_replica_faults`].
     pub async fn evaluate(
         &mut self,
-        api: &ApiState,
+        status: &StatusService,
         list: UnappliedList,
         policies: &[(PolicyGeneration, Option<Condition>)],
     ) -> Vec<Condition> {
-        let state = api.store.snapshot();
+        let state = status.store.snapshot();
         let mut faults = Faults::default();
-        faults.add_silent(&list.unknown);
+        faults.add_unreachable(&list.unknown);
         faults.add(&state, list.items.into_iter().chain(list.warnings));
         let awaited = policies.iter().filter(|(policy, stored)| {
             !is_confirmed(&state, &policy.key, stored.as_ref()) && faults.error(&policy.key).is_none()
@@ -90,9 +84,9 @@ impl ReadinessTracker {
         if awaited.is_empty() {
             *self = Self::default();
         } else {
-            match of_everybody(api, &Awaited::Newest, Duration::ZERO).await {
+            match status.collect_propagation().await {
                 Ok(total) => self.observe(&state, &awaited, total, &mut faults),
-                Err(problem) => faults.incomplete = Some(problem.detail.to_string()),
+                Err(error) => faults.incomplete = Some(error.to_string()),
             }
         }
         let mut conditions = Vec::new();
@@ -107,7 +101,7 @@ impl ReadinessTracker {
     /// Takes the state of the proxies. The faults in `total` were read after it, so they cover what the proxies have answered.
     fn observe(&mut self, state: &State, awaited: &[&PolicyGeneration], total: PropagationTotal, faults: &mut Faults) {
         let PropagationTotal { propagation, impact, unknown, .. } = total;
-        faults.add_silent(&unknown);
+        faults.add_unreachable(&unknown);
         faults.add(state, impact.unapplied.into_iter().chain(impact.warnings));
         if !propagation.folded {
             faults.incomplete.get_or_insert_with(|| "a replica has not processed all changes yet".to_owned());
@@ -210,10 +204,10 @@ impl Faults {
         }
     }
 
-    fn add_silent(&mut self, unknown: &[Silent]) {
-        let describe = |silent: &Silent| match silent {
-            Silent::Replica { address, .. } => format!("the replica at {address} does not answer"),
-            Silent::Zone { zone, .. } => format!("zone {zone} does not answer"),
+    fn add_unreachable(&mut self, unknown: &[UnreachablePeer]) {
+        let describe = |peer: &UnreachablePeer| match peer {
+            UnreachablePeer::Replica { address, .. } => format!("the replica at {address} does not answer"),
+            UnreachablePeer::Zone { zone, .. } => format!("zone {zone} does not answer"),
         };
         self.incomplete = self.incomplete.take().or_else(|| unknown.first().map(describe));
     }
@@ -230,14 +224,13 @@ fn is_confirmed(state: &State, key: &Key, stored: Option<&Condition>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use api_types::{PendingProxyStatus, ProxyName};
     use model::registry::MESH_TIMEOUT;
     use model::{Labels, Timestamp, Unapplied};
     use serde_json::json;
-    use store::{Revision, Txn};
+    use store::Txn;
 
     use super::*;
-    use crate::control_plane::PendingProxyStatus;
-    use crate::status::impact::ProxyName;
 
     /// A policy that selects the proxies `a` and `b`, but not `other`.
     fn mesh() -> (State, PolicyGeneration) {
@@ -255,16 +248,17 @@ mod tests {
 
     /// A report from words: a proxy that is pending, or one of the cases below.
     fn report(words: &str, policy: &Key) -> PropagationTotal {
-        let mut total = PropagationTotal::empty(Revision(1), Revision(1));
+        let mut total = PropagationTotal::empty(1, 1);
         let (zone, mesh) = (String::new, || "m".to_owned());
         let fault = |reason| UnappliedStatus { dataplane: "a".into(), ..(&Unapplied::new(policy, reason, "")).into() };
         let rejected = || fault(UnappliedReason::RejectedByEnvoy);
-        let silent = || Silent::Replica { zone: zone(), id: 2, address: String::new(), why: String::new() };
+        let unreachable =
+            || UnreachablePeer::Replica { zone: zone(), id: 2, address: String::new(), why: String::new() };
         for word in words.split_whitespace() {
             let impact = &mut total.impact;
             match word {
                 "unfolded" => total.propagation.folded = false,
-                "silent" => total.unknown.push(silent()),
+                "unreachable" => total.unknown.push(unreachable()),
                 "offline" => {
                     _ = impact.disconnected_pods.insert(ProxyName { zone: zone(), mesh: mesh(), name: "a".into() })
                 }
@@ -292,10 +286,10 @@ mod tests {
             ("other", "True Applied"),
             ("unmatched", "True NoMatch"),
             ("a; a b; b", "Unknown Pending; Unknown Pending; True Applied"),
-            ("unfolded; silent; b;", "Unknown Pending; Unknown Pending; Unknown Pending; True Applied"),
+            ("unfolded; unreachable; b;", "Unknown Pending; Unknown Pending; Unknown Pending; True Applied"),
             ("a; offline; unexplained", "Unknown Pending; Unknown Pending; Unknown Pending"),
-            ("rejected; silent; offline", "False RejectedByEnvoy; False RejectedByEnvoy; Unknown Pending"),
-            ("; a silent; offline; rejected", "True Applied; True Applied; True Applied; False RejectedByEnvoy"),
+            ("rejected; unreachable; offline", "False RejectedByEnvoy; False RejectedByEnvoy; Unknown Pending"),
+            ("; a unreachable; offline; rejected", "True Applied; True Applied; True Applied; False RejectedByEnvoy"),
         ] {
             let (mut tracker, mut stored, mut seen) = (ReadinessTracker::default(), None, Vec::new());
             for words in rounds.split(';') {

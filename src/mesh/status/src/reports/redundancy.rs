@@ -1,70 +1,33 @@
-//! `GET /replicas`: whether the control plane can lose a machine. It works with every store, and without a leader.
+//! Whether the control plane can lose a machine. It works with every store, and without a leader.
 
 use std::collections::BTreeMap;
 
-use identity::Action;
+use api_types::{
+    GroupStatus, RedundancyReport, ReplicaRole, ReplicaSummary, StoreType, UnappliedList, UnreachablePeer,
+};
 use model::UnappliedReason::{DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected};
-use schemars::JsonSchema;
-use serde::Serialize;
+use model::labels::Site;
 
-use super::list::UnappliedList;
-use crate::control_plane::UnappliedStatus;
-use crate::replicas::replica_admin::GroupStatus;
-use crate::request::call::Call;
-use crate::request::routes::Answer;
-use crate::response::json;
-use crate::response::silent::Silent;
+use crate::service::StatusService;
 
-/// The replicas of this control plane.
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct RedundancyReport {
-    /// How many more machines may fail; absent if the control plane is already impaired.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    spare_machines: Option<usize>,
-    /// Whether it can lose a machine, in one sentence.
-    summary: String,
-    /// What follows from that, and what to do.
-    advice: &'static str,
-    items: Vec<ReplicaSummary>,
-    /// Lost connections to the store or to the global control plane.
-    faults: Vec<UnappliedStatus>,
+impl StatusService {
+    /// Asks all replicas, and decides how many machines may fail.
+    pub async fn report_redundancy(&self) -> RedundancyReport {
+        let mut list = self.collect_replica_faults().await;
+        list.retain(|item| [DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected].contains(&item.reason));
+        let group = self.group.as_ref().map(|group| group.status());
+        let items = summarize(&list, group.as_ref());
+        let (spare_machines, summary, advice) = if group.is_some() {
+            judge_raft(&items, &self.site)
+        } else {
+            let store_works = list.items.iter().all(|item| item.reason == ZoneDisconnected);
+            judge_other_store(&items, &self.site, self.store_type, store_works)
+        };
+        RedundancyReport { spare_machines, summary, advice, items, faults: list.items }
+    }
 }
 
-#[derive(Clone, Default, Serialize, JsonSchema)]
-struct ReplicaSummary {
-    /// Its ID in the Raft group; null with other stores.
-    id: Option<u64>,
-    /// Empty if it did not answer.
-    instance: String,
-    /// Where other replicas reach it; empty if unknown.
-    address: String,
-    /// `leader`, `voter` or `learner` with Raft, otherwise `leader` or `follower`.
-    role: &'static str,
-    /// Empty if it did not answer.
-    release: String,
-    /// Whether it has answered this request.
-    current: bool,
-    /// Why it does not count; null if it works.
-    problem: Option<String>,
-}
-
-pub(super) async fn answer(call: Call) -> Answer {
-    call.may(Action::ViewControlPlaneMetadata)?;
-    let mut list = UnappliedList::of_all_replicas(&call.api).await;
-    list.retain(|item| [DatabaseUnavailable, KubernetesUnavailable, ZoneDisconnected].contains(&item.reason));
-    let group = call.api.group.as_ref().map(|group| group.status());
-    let items = summaries(&list, group.as_ref());
-    let (spare_machines, summary, advice) = if group.is_some() {
-        with_raft(&items)
-    } else {
-        let store_works = list.items.iter().all(|item| item.reason == ZoneDisconnected);
-        without_raft(&items, &call.settings().store_type, store_works)
-    };
-    Ok(json::response(&RedundancyReport { spare_machines, summary, advice, items, faults: list.items }))
-}
-
-fn summaries(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSummary> {
+fn summarize(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSummary> {
     let mut by_id = BTreeMap::new();
     for health in &list.replicas {
         let (id, address) = health.peer.clone().unwrap_or((group.map_or(0, |group| group.id), String::new()));
@@ -72,16 +35,17 @@ fn summaries(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSu
             id: None,
             instance: health.instance.clone(),
             address,
-            role: if health.knows_leader { "leader" } else { "follower" },
+            role: if health.knows_leader { ReplicaRole::Leader } else { ReplicaRole::Follower },
             release: health.release.clone(),
             current: health.peer.is_none(),
             problem: (group.is_some() && !health.knows_leader).then(|| "it knows no leader".to_owned()),
         };
         by_id.insert(id, summary);
     }
-    let failed = |why: &str| ReplicaSummary { role: "follower", problem: Some(why.to_owned()), ..Default::default() };
-    for silent in &list.unknown {
-        if let Silent::Replica { id, address, why, .. } = silent {
+    let failed =
+        |why: &str| ReplicaSummary { role: ReplicaRole::Follower, problem: Some(why.to_owned()), ..Default::default() };
+    for peer in &list.unknown {
+        if let UnreachablePeer::Replica { id, address, why, .. } = peer {
             by_id.insert(*id, ReplicaSummary { address: address.clone(), ..failed(why) });
         }
     }
@@ -94,11 +58,25 @@ fn summaries(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSu
 }
 
 /// The spare machines, the summary and the advice.
-type Verdict = (Option<usize>, String, &'static str);
+type Verdict = (Option<usize>, String, String);
+
+/// What stops together with the last replica.
+fn describe_outage(site: &Site) -> &'static str {
+    match site {
+        Site::Global => {
+            "Without it, zones keep serving their proxies, and new proxies can start. But zones get no changes from it or \
+             from other zones, and new zones cannot join."
+        }
+        Site::Zone { .. } => {
+            "Without it, running proxies keep their configuration, but get no changes or certificates, and new ones \
+             cannot start."
+        }
+    }
+}
 
 /// Voters with the same host in their addresses fail together.
-fn with_raft(replicas: &[ReplicaSummary]) -> Verdict {
-    let voters = || replicas.iter().filter(|replica| replica.role != "learner");
+fn judge_raft(replicas: &[ReplicaSummary], site: &Site) -> Verdict {
+    let voters = || replicas.iter().filter(|replica| replica.role.is_voter());
     let mut by_host = BTreeMap::<_, usize>::new();
     for voter in voters().filter(|voter| voter.problem.is_none()) {
         *by_host.entry(voter.address.rsplit_once(':').map(|(host, _)| host)).or_default() += 1;
@@ -116,11 +94,15 @@ fn with_raft(replicas: &[ReplicaSummary]) -> Verdict {
             "Proxies keep their configuration. Start the missing replicas, or repair the network between them. If they \
              are lost for good, see `kuma-cp recover --help`.",
         ),
-        Some(0) if total == 1 => (
-            "No. There is only one voting replica.".to_owned(),
-            "Without it, running proxies keep their configuration, but get no changes or certificates, and new ones \
-             cannot start. Add two replicas with `kumactl raft add`, and keep a backup.",
-        ),
+        Some(0) if total == 1 => {
+            let remedy = if replicas.iter().any(|replica| replica.role == ReplicaRole::NonVoting) {
+                "Read replicas do not vote. Make three replicas voters with `kumactl raft promote` or `kumactl raft add`"
+            } else {
+                "Add two replicas with `kumactl raft add`"
+            };
+            let advice = format!("{} {remedy}, and keep a backup.", describe_outage(site));
+            return (spare, "No. There is only one voting replica.".to_owned(), advice);
+        }
         Some(0) if working < total => (
             format!("No: {count}."),
             "Start the missing replica before you stop another. If it is lost for good, run `kumactl raft remove`, and \
@@ -133,30 +115,33 @@ fn with_raft(replicas: &[ReplicaSummary]) -> Verdict {
             "If the leader fails, the others elect a new one. Proxies move to another replica.",
         ),
     };
-    (spare, summary, advice)
+    (spare, summary, advice.to_owned())
 }
 
-fn without_raft(replicas: &[ReplicaSummary], store: &str, store_works: bool) -> Verdict {
+fn judge_other_store(replicas: &[ReplicaSummary], site: &Site, store: StoreType, store_works: bool) -> Verdict {
     let working = replicas.iter().filter(|replica| replica.problem.is_none()).count();
-    let no = |spare, why: &str, advice| (spare, format!("No. {why}."), advice);
-    if store == "memory" {
+    let no = |spare, why: &str, advice: &str| (spare, format!("No. {why}."), advice.to_owned());
+    if store == StoreType::Memory {
         let advice = "They are lost when it ends. Save them with `kumactl export`, and set `store.type` to `raft`.";
         no(Some(0), "All resources are in the memory of one process", advice)
     } else if !store_works {
         no(None, "A replica cannot reach the store", "Proxies keep their configuration. Repair the store first.")
-    } else if !replicas.iter().any(|replica| replica.role == "leader") {
+    } else if !replicas.iter().any(|replica| replica.role == ReplicaRole::Leader) {
         no(None, "No replica is the leader", "Another replica takes over when the lease of the last leader expires.")
     } else if working < 2 {
-        let advice = "Without it, running proxies keep their configuration, but get no changes or certificates, and \
-                      new ones cannot start. Run a second replica on another machine (with Helm: `controlPlane.replicas`).";
-        no(Some(0), "Only one replica works", advice)
+        let remedy = "Run a second replica on another machine (with Helm: `controlPlane.replicas`).";
+        no(Some(0), "Only one replica works", &format!("{} {remedy}", describe_outage(site)))
     } else {
-        let advice = if store == "kubernetes" {
+        let advice = if store == StoreType::Kubernetes {
             "Not checked: that the Pods run on different nodes, and that the Kubernetes API server survives the loss."
         } else {
             "Not checked: that the replicas run on different machines, and that the database survives the loss."
         };
-        (Some(working - 1), format!("Yes, if they run on different machines. {working} replicas work."), advice)
+        (
+            Some(working - 1),
+            format!("Yes, if they run on different machines. {working} replicas work."),
+            advice.to_owned(),
+        )
     }
 }
 
@@ -164,14 +149,15 @@ fn without_raft(replicas: &[ReplicaSummary], store: &str, store_works: bool) -> 
 mod tests {
     use super::*;
 
-    /// One host for each replica, of which the first leads. `!` marks one that is down, and `?` a learner.
+    /// One host for each replica, of which the first leads. `!` marks one that is down, `?` a learner, and `*` a read replica.
     fn replicas(hosts: &str) -> Vec<ReplicaSummary> {
         let replica = |(index, host): (usize, &str)| ReplicaSummary {
             address: format!("{host}:{index}"),
             role: match index {
-                0 if !host.ends_with('!') => "leader",
-                _ if host.ends_with('?') => "learner",
-                _ => "voter",
+                0 if !host.ends_with('!') => ReplicaRole::Leader,
+                _ if host.ends_with('?') => ReplicaRole::Learner,
+                _ if host.ends_with('*') => ReplicaRole::NonVoting,
+                _ => ReplicaRole::Voter,
             },
             problem: host.ends_with('!').then(String::new),
             ..Default::default()
@@ -188,24 +174,44 @@ mod tests {
             ("a b c!", Some(0)),
             ("a b! c!", None),
             ("a b? c?", Some(0)),
+            ("a b* c*", Some(0)),
+            ("a b c*", Some(0)),
+            ("a b c d* e*", Some(1)),
+            ("a b! c! d* e*", None),
             ("a a b", Some(0)),
             ("a b c d e", Some(2)),
             ("a a b c d", Some(1)),
         ] {
-            assert_eq!(with_raft(&replicas(hosts)).0, spare, "{hosts}");
+            assert_eq!(judge_raft(&replicas(hosts), &Site::Global).0, spare, "{hosts}");
+        }
+    }
+
+    #[test]
+    fn only_a_zone_says_that_new_proxies_cannot_start_without_it() {
+        for (site, stops_proxies) in [(Site::Global, false), (Site::universal_zone("east"), true)] {
+            let alone = replicas("a");
+            for (_, _, advice) in
+                [judge_raft(&alone, &site), judge_other_store(&alone, &site, StoreType::Postgres, true)]
+            {
+                assert_eq!(advice.contains("cannot start"), stops_proxies, "{advice}");
+            }
         }
     }
 
     #[test]
     fn other_stores_need_a_leader_and_a_second_replica() {
         for (hosts, store, store_works, spare) in [
-            ("a", "memory", true, Some(0)),
-            ("a b!", "kubernetes", true, Some(0)),
-            ("a b", "kubernetes", true, Some(1)),
-            ("a b", "postgres", false, None),
-            ("a! b c", "postgres", true, None),
+            ("a", StoreType::Memory, true, Some(0)),
+            ("a b!", StoreType::Kubernetes, true, Some(0)),
+            ("a b", StoreType::Kubernetes, true, Some(1)),
+            ("a b", StoreType::Postgres, false, None),
+            ("a! b c", StoreType::Postgres, true, None),
         ] {
-            assert_eq!(without_raft(&replicas(hosts), store, store_works).0, spare, "{store}: {hosts}");
+            assert_eq!(
+                judge_other_store(&replicas(hosts), &Site::Global, store, store_works).0,
+                spare,
+                "{store}: {hosts}"
+            );
         }
     }
 }

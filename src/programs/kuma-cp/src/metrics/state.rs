@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::{ApiState, UnappliedList};
+use api_types::UnappliedList;
 use metric_catalog::MetricScrape;
 use model::kinds::config::Config;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -10,24 +10,26 @@ use model::kinds::zone::Zone;
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, KINDS, MESH, ZONE};
 use model::version::VERSION;
 use model::{Key, UnappliedReason};
+use status::StatusService;
 use store::State;
 
 use crate::defaults::CLUSTER_ID;
 
 /// Adds the state of this replica. It reads only memory, so it also works while the store is unavailable.
-pub(crate) fn add(scrape: &mut MetricScrape, api: &ApiState) {
-    let (state, instance_id) = (api.store.snapshot(), api.settings.instance_id.as_str());
+pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
+    let (state, instance_id) = (status.store.snapshot(), status.instance_id.as_str());
     let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
     scrape.sample("cp_info", &["Kuma", VERSION, instance_id, cluster_id], 1.0);
-    scrape.sample("leader", &[], api.store.leadership().borrow().leads.into());
+    scrape.sample("leader", &[], status.store.leadership().borrow().leads.into());
     for kind in KINDS {
         scrape.sample("resources_count", &[kind.name], state.count(*kind) as f64);
     }
     add_proxies(scrape, &state, instance_id);
-    add_zones(scrape, &state, api);
-    add_group(scrape, api);
-    add_unapplied(scrape, api);
-    add_expiries(scrape, api);
+    add_zones(scrape, &state, status);
+    add_group(scrape, status);
+    let faults = status.own_faults();
+    add_unapplied(scrape, &faults);
+    add_expiries(scrape, &faults);
 }
 
 fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
@@ -55,8 +57,8 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
     }
 }
 
-fn add_zones(scrape: &mut MetricScrape, state: &State, api: &ApiState) {
-    let Some(zones) = &api.zones else { return };
+fn add_zones(scrape: &mut MetricScrape, state: &State, status: &StatusService) {
+    let Some(zones) = &status.zones else { return };
     for zone in state.list_kind(ZONE).filter(|zone| zone.spec::<Zone>().is_none_or(Zone::is_enabled)) {
         scrape.sample("kds_zone_active_connections", &[&zone.key.name], 0.0);
     }
@@ -66,9 +68,9 @@ fn add_zones(scrape: &mut MetricScrape, state: &State, api: &ApiState) {
     }
 }
 
-fn add_group(scrape: &mut MetricScrape, api: &ApiState) {
-    let Some(group) = api.group.as_ref().map(|group| group.status()) else { return };
-    let role = if group.role == "learner" { "learner" } else { "voter" };
+fn add_group(scrape: &mut MetricScrape, status: &StatusService) {
+    let Some(group) = status.group.as_ref().map(|group| group.status()) else { return };
+    let role = if group.role.is_voter() { "voter" } else { "learner" };
     scrape.sample("raft_has_leader", &[role], group.leader.is_some().into());
     scrape.sample("raft_term", &[], group.term as f64);
     scrape.sample("raft_voters", &[], group.voters() as f64);
@@ -79,8 +81,7 @@ fn add_group(scrape: &mut MetricScrape, api: &ApiState) {
 }
 
 /// A resource counts once for each reason, however many proxies lack it.
-fn add_unapplied(scrape: &mut MetricScrape, api: &ApiState) {
-    let list = UnappliedList::of_this_replica(api);
+fn add_unapplied(scrape: &mut MetricScrape, list: &UnappliedList) {
     for reason in UnappliedReason::ALL {
         let items = list.items.iter().chain(&list.warnings).filter(|item| item.reason == *reason);
         let resources: BTreeSet<_> = items.map(|item| &item.origins).collect();
@@ -89,11 +90,11 @@ fn add_unapplied(scrape: &mut MetricScrape, api: &ApiState) {
     }
 }
 
-fn add_expiries(scrape: &mut MetricScrape, api: &ApiState) {
+fn add_expiries(scrape: &mut MetricScrape, list: &UnappliedList) {
     let mut earliest = BTreeMap::new();
-    for expiry in api.expiry_sources.iter().flat_map(|source| source()) {
-        let first = earliest.entry(expiry.credential).or_insert(expiry.expires);
-        *first = expiry.expires.min(*first);
+    for group in list.replicas.iter().flat_map(|replica| replica.credentials.iter().flatten()) {
+        let first = earliest.entry(group.credential.as_str()).or_insert(group.expires);
+        *first = group.expires.min(*first);
     }
     for (credential, time) in earliest {
         scrape.sample("credential_expiry_timestamp_seconds", &[credential], time.as_second() as f64);

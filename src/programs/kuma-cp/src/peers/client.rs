@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::ReplicaPeers;
-use api::replica_admin::{PeerReplica, ReplicaReply};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde_json::Value;
+use status::{NoAnswer, PeerReplica, ReplicaPeers, ReplicaReply};
 use store::Store;
 use tokio::sync::watch;
 use zones::global::{GlobalInstances, LiveInstances};
@@ -45,14 +44,16 @@ impl ReplicaPeers for CatalogPeers {
         let Some(client) = client else {
             // Its resources and its catalog may be out of date.
             let why = "it cannot register in the store; its log says why".to_owned();
-            return vec![std::future::ready(reply(own, Err(why))).boxed()];
+            return vec![std::future::ready(reply(own, Err(NoAnswer::Offline(why)))).boxed()];
         };
         let state = self.store.snapshot();
         let others = catalog::entries(&state).map(|(entry, _)| entry.address).filter(|address| *address != own);
         let ask = |address: String| {
             let request = client.post(format!("https://{address}{PATH}")).timeout(timeout).json(question);
             send(request)
-                .map(move |answer| reply(address, answer.map_err(|error| error.root_cause().to_string())))
+                .map(move |answer| {
+                    reply(address, answer.map_err(|error| NoAnswer::Offline(error.root_cause().to_string())))
+                })
                 .boxed()
         };
         others.map(ask).collect()

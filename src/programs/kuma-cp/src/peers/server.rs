@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use api::ApiState;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::routing::post;
 use server::http::{HttpServer, HttpServerSettings, read_body};
+use settings::keys;
+use status::StatusService;
 use store::Txn;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -34,28 +35,32 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How long a replica that stops tries to leave the catalog.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connects the API with the other replicas. The control plane is not ready, and so gets no proxies, until they can find it.
-pub(crate) fn start(settings: &Arc<Settings>, mut api: ApiState, context: &mut ServerContext) -> Arc<ApiState> {
+/// Connects the status service with the other replicas. The control plane is not ready, and so gets no proxies, until they can find it.
+pub(crate) fn start(
+    settings: &Arc<Settings>,
+    mut status: StatusService,
+    context: &mut ServerContext,
+) -> Arc<StatusService> {
     let membership = watch::Sender::new(Membership::default());
-    let (instance_id, store) = (context.instance_id.clone(), Arc::clone(&api.store));
+    let (instance_id, store) = (context.instance_id.clone(), Arc::clone(&status.store));
     let peers = Arc::new(CatalogPeers { instance_id, store, membership: membership.subscribe() });
     context.instances = peers.clone();
-    api.peers = Some(peers);
-    let api = Arc::new(api);
+    status.peers = Some(peers);
+    let status = Arc::new(status);
     let server = PeerServer {
         settings: Arc::clone(settings),
-        api: Arc::clone(&api),
+        status: Arc::clone(&status),
         http: context.http_settings("replica server", Server::Replicas, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT),
         ready: context.readiness.register("replica catalog"),
         membership,
     };
-    context.tasks.spawn(server.run(context.drain.clone()));
-    api
+    context.servers.push(("replica server", Box::pin(server.run(context.drain.clone()))));
+    status
 }
 
 struct PeerServer {
     settings: Arc<Settings>,
-    api: Arc<ApiState>,
+    status: Arc<StatusService>,
     http: HttpServerSettings,
     ready: Part,
     membership: watch::Sender<Membership>,
@@ -103,7 +108,7 @@ impl PeerServer {
 
     /// Replicas on one host cannot share a port. Any other one will do, because the catalog has it.
     async fn bind(&self, http: HttpServerSettings) -> Result<HttpServer> {
-        let port = u16::try_from(self.settings.tree.number("interCp.server.port"))?;
+        let port = self.settings.tree.get(keys::INTER_CP_SERVER_PORT);
         match HttpServer::bind((Ipv4Addr::UNSPECIFIED, port).into(), http.clone()).await {
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
                 tracing::warn!(port, "interCp.server.port is in use, listening on a free port instead");
@@ -115,7 +120,7 @@ impl PeerServer {
 
     /// Sends heartbeats, and removes replicas that have crashed. Never returns.
     async fn stay_registered(&self, address: &str, client: &reqwest::Client) {
-        let interval = self.settings.tree.time("interCp.catalog.heartbeatInterval").to_std();
+        let interval = self.settings.tree.get(keys::INTER_CP_CATALOG_HEARTBEAT_INTERVAL);
         let (store, mut missed) = (&*self.api.store, MissedHeartbeats::default());
         loop {
             let stored = catalog::heartbeat(store, address).await;
@@ -141,13 +146,13 @@ impl PeerServer {
 /// The configured address of this replica, or else one of this machine.
 fn own_host(settings: &Settings) -> String {
     let is_reachable = |host: &String| host.parse::<IpAddr>().is_ok_and(model::address::is_remote);
-    match settings.tree.text("interCp.catalog.instanceAddress") {
+    match settings.tree.get(keys::INTER_CP_CATALOG_INSTANCE_ADDRESS) {
         "" => own_hosts().into_iter().find(is_reachable).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string()),
         configured => configured.to_owned(),
     }
 }
 
-async fn answer(State(api): State<Arc<ApiState>>, request: Request) -> Result<String, StatusCode> {
+async fn answer(State(status): State<Arc<StatusService>>, request: Request) -> Result<String, StatusCode> {
     // The TLS handshake has verified its certificate.
     if let Some(client) = request.extensions().get::<server::limits::Client>() {
         client.authenticated();
@@ -155,7 +160,7 @@ async fn answer(State(api): State<Arc<ApiState>>, request: Request) -> Result<St
     let body = read_body(request.into_body(), QUESTION_LEN_MAX).await.map_err(|_| StatusCode::BAD_REQUEST)?;
     let question: serde_json::Value = serde_json::from_slice(&body).map_err(|_| StatusCode::BAD_REQUEST)?;
     if question == client::INSTANCE {
-        return Ok(serde_json::json!(api.settings.instance_id).to_string());
+        return Ok(serde_json::json!(status.instance_id).to_string());
     }
-    Ok(api::answer_replica(&api, &question).await.to_string())
+    Ok(status.answer_replica(&question).await.to_string())
 }

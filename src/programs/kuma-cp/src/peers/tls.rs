@@ -16,7 +16,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use store::{KindFilter, Store};
 
 use crate::server::certificates::server_builder;
-use crate::settings::Settings;
+use crate::settings::{Settings, TlsSection};
 
 /// Waits until the store has another CA than `known`, and returns its certificate and key.
 pub(super) async fn next_ca(store: &dyn Store, known: &[u8]) -> Vec<u8> {
@@ -36,7 +36,7 @@ pub(super) fn endpoints(ca: &[u8], host: &str, settings: &Settings) -> Result<(A
     let ca = CertificatePair::from_bundle(std::str::from_utf8(ca)?).context("inter-cp-ca contains no certificate")?;
     let own = issue_for_hosts(&Authority::load(&ca)?, &[host.to_owned()], Purpose::Both, Timestamp::now())?;
     let chain = vec![CertificateDer::from_pem_slice(own.certificate_pem.as_bytes())?];
-    let mut server = server_builder(settings, "interCp.server")?
+    let mut server = server_builder(settings, TlsSection::REPLICAS)?
         .with_client_cert_verifier(client_verifier(&ca.certificate_pem)?)
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(own.key_pem.as_bytes())?)?;
     forbid_resumption(&mut server);

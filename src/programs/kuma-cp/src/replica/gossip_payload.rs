@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use actors::ControlPlane;
-use api::replica_admin::Latency;
+use api_types::Latency;
 use model::version::VERSION;
 use raft::RaftStore;
 use serde::{Deserialize, Serialize};
 use server::http::OpenConnections;
-use tokio_util::sync::CancellationToken;
 
 use crate::server::connection_balancer::{self, Balancer};
 
@@ -30,7 +29,7 @@ pub(crate) struct GossipPayload {
 }
 
 impl GossipPayload {
-    fn of(instance: &str, proxies: Option<&ControlPlane>) -> Self {
+    fn new(instance: &str, proxies: Option<&ControlPlane>) -> Self {
         let recent = proxies.map(ControlPlane::propagation_latency).unwrap_or_default();
         Self {
             instance: instance.to_owned(),
@@ -46,20 +45,20 @@ impl GossipPayload {
     }
 }
 
-/// Updates the payload, and with `spreads` moves proxies to replicas that have fewer; until `stop`.
+/// Updates the payload, and with `spreads` moves proxies to replicas that have fewer. Never returns.
 pub(crate) async fn run(
     replica: RaftStore,
     instance: String,
     proxies: Option<ControlPlane>,
     connections: OpenConnections,
     spreads: bool,
-    stop: CancellationToken,
 ) {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut balancer = Balancer::default();
-    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let payload = GossipPayload::of(&instance, proxies.as_ref());
+    loop {
+        ticks.tick().await;
+        let payload = GossipPayload::new(&instance, proxies.as_ref());
         let own = payload.proxies;
         match serde_json::to_value(&payload) {
             Ok(payload) => replica.set_note(payload),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use api::replica_admin::GroupError;
 use model::registry::CONFIG;
 use raft::{RaftStore, StartCheck};
 use settings::SettingsTree;
+use status::GroupError;
 use store::{CommitError, KindFilter, Store};
 
 use crate::settings::{GroupSettings, Settings};
@@ -22,8 +22,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Keeps a replica that contradicts its group from joining and voting.
 pub(super) fn start_check(tree: &SettingsTree) -> Option<StartCheck> {
     let own = tree.clone();
-    let check =
-        move |json: &str| GroupSettings::parse(json).and_then(|group| group.check(&own)).map_err(|e| format!("{e:#}"));
+    let check = move |json: &str| {
+        GroupSettings::parse(json).and_then(|group| group.check(&own)).map_err(|e| format!("{e:#}").into())
+    };
     GroupSettings::are_configured(tree).then(|| StartCheck { config: GroupSettings::NAME, check: Arc::new(check) })
 }
 

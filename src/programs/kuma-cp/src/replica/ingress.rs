@@ -45,7 +45,10 @@ pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
     let replica = IngressReplica::open(directory.join("log"))?;
     let connections =
         futures::stream::poll_fn(move |cx| listener.poll_accept(cx).map_ok(|(stream, _)| stream).map(Some));
-    tokio::spawn(Server::builder().add_service(replica.ads()).serve_with_incoming(connections));
+    tokio::spawn(background::named(
+        "discovery service",
+        Server::builder().add_service(replica.ads()).serve_with_incoming(connections),
+    ));
     let dialer = Dialer {
         addresses,
         ca: flags.ca_cert_file.map(CredentialFile::authorities),
@@ -82,8 +85,8 @@ impl Dialer {
 
 #[async_trait::async_trait]
 impl GroupDialer for Dialer {
-    async fn dial(&self) -> Result<(Channel, Option<String>), String> {
-        self.connect().await.map_err(|error| format!("{error:#}"))
+    async fn dial(&self) -> Result<(Channel, Option<String>), Box<dyn std::error::Error + Send + Sync>> {
+        self.connect().await.map_err(|error| format!("{error:#}").into())
     }
 
     fn observe(&self, status: &tonic::Status) {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use api::ApiState;
 use model::labels::Site;
 use model::registry::ZONE;
 use model::{Key, Timestamp, Unapplied, UnappliedReason};
 use postgres_store::{PostgresSettings, PostgresStore};
+use status::StatusService;
 use store::{Observation, State};
 use zones::link::Position;
 
@@ -21,7 +21,7 @@ const LOSS_REPORTED_S: i64 = 24 * 3600;
 /// # Errors
 /// If the settings or the schema are wrong.
 pub(super) async fn open(database: &PostgresSettings, site: Site) -> Result<Arc<PostgresStore>> {
-    let adopt = Arc::new(move |state: &State| adoption(state, &site).map_err(|error| format!("{error:#}")));
+    let adopt = Arc::new(move |state: &State| adoption(state, &site).map_err(|error| format!("{error:#}").into()));
     let store = PostgresStore::open(database.clone(), &hostname(), adopt).await;
     store.map(Arc::new).with_context(|| format!("could not open the database {database}"))
 }
@@ -37,9 +37,9 @@ fn adoption(state: &State, site: &Site) -> Result<Vec<Observation>> {
 }
 
 /// Makes the API report that this replica gets no changes, or that the database has lost writes.
-pub(crate) fn report_to(store: Arc<PostgresStore>, api: &mut ApiState) {
-    let (zone, replica) = (Key::global(ZONE, api.settings.zone().unwrap_or("global")), hostname());
-    api.unapplied_sources.push(Arc::new(move || {
+pub(crate) fn report_to(store: Arc<PostgresStore>, status: &mut StatusService) {
+    let (zone, replica) = (Key::global(ZONE, status.zone().unwrap_or("global")), hostname());
+    status.unapplied_sources.push(Arc::new(move || {
         let outage = store.outage().map(|why| {
             let message = format!("replica {replica} {why}; writes fail, and its proxies keep their configuration");
             Unapplied::new(&zone, UnappliedReason::DatabaseUnavailable, message)

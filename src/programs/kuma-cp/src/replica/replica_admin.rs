@@ -1,15 +1,11 @@
-//! Connects the API for the group of replicas with the store.
+//! The Raft group as the status service and the API use it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::ApiState;
-use api::replica_admin::{
-    Group, GroupChange, GroupError, GroupStatus, Latency, PeerReplica, ReplicaReply, ReplicaStatus, ReplicaVitals,
-    RestoreSummary, VitalsAnswer,
-};
+use api_types::{GroupStatus, Latency, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary, VitalsAnswer};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -19,6 +15,7 @@ use raft::{
     AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
 };
 use serde_json::Value;
+use status::{Group, GroupChange, GroupError, NoAnswer, PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
 use store::{CommitError, State, Store};
 use zones::link::Position;
 
@@ -43,14 +40,18 @@ impl RaftGroup {
     }
 }
 
-impl api::ReplicaPeers for RaftGroup {
+impl ReplicaPeers for RaftGroup {
     fn ask(&self, question: &Value, timeout: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
-        let reply = |AppReply { id, address, answer }| ReplicaReply { id, address, answer };
-        self.replica.ask_others(question, timeout).into_iter().map(|said| said.map(reply).boxed()).collect()
+        let reply = |AppReply { id, address, answer }| ReplicaReply {
+            id,
+            address,
+            answer: answer.map_err(|error| NoAnswer::Offline(error.to_string())),
+        };
+        self.replica.ask_others(question, timeout).into_iter().map(|sent| sent.map(reply).boxed()).collect()
     }
 
     fn members(&self) -> Vec<PeerReplica> {
-        let GroupStatus { id: own, replicas, .. } = shown(&self.replica.status());
+        let GroupStatus { id: own, replicas, .. } = to_group_status(&self.replica.status());
         replicas.into_iter().map(|it| PeerReplica { id: it.id, address: it.address, is_own: it.id == own }).collect()
     }
 }
@@ -58,7 +59,7 @@ impl api::ReplicaPeers for RaftGroup {
 impl Group for RaftGroup {
     fn status(&self) -> GroupStatus {
         let settings = GroupSettings::read(&self.replica.snapshot()).unwrap_or_default().0;
-        GroupStatus { settings, ..shown(&self.replica.status()) }
+        GroupStatus { settings, ..to_group_status(&self.replica.status()) }
     }
 
     fn join_token(&self) -> Option<String> {
@@ -91,8 +92,8 @@ impl Group for RaftGroup {
     fn vitals(&self) -> BoxFuture<'static, Vec<ReplicaVitals>> {
         let replica = self.replica.clone();
         Box::pin(async move {
-            let status = shown(&replica.status());
-            replica.member_reports().await.into_iter().map(|member| vitals(member, &status)).collect()
+            let status = to_group_status(&replica.status());
+            replica.member_reports().await.into_iter().map(|member| to_vitals(member, &status)).collect()
         })
     }
 
@@ -107,11 +108,17 @@ impl Group for RaftGroup {
             let failed = |error: std::io::Error| GroupError::Failed(error.to_string());
             tokio::fs::write(&path, &backup).await.map_err(failed)?;
             let restored = replica
-                .restore_online(&path, stays, |it, backup| is_of_others(it, backup, &site), with_secrets, &author)
+                .restore_online(
+                    &path,
+                    is_kept_on_restore,
+                    |it, backup| belongs_to_others(it, backup, &site),
+                    with_secrets,
+                    &author,
+                )
                 .await;
             tokio::fs::remove_file(&path).await.map_err(failed)?;
             let raft::Restored { revision, created, updated, deleted, kept_secrets, changed_authorities } =
-                restored.map_err(|error| not_restored(error, &path))?;
+                restored.map_err(|error| to_group_error(error, &path))?;
             let kept_secrets = kept_secrets.iter().map(Key::to_string).collect();
             Ok(RestoreSummary { revision: revision.0, created, updated, deleted, kept_secrets, changed_authorities })
         })
@@ -120,7 +127,7 @@ impl Group for RaftGroup {
     fn backup(&self) -> BoxFuture<'static, Result<tokio::fs::File, GroupError>> {
         let (replica, path) = (self.replica.clone(), self.file("backup"));
         Box::pin(async move {
-            taken(&replica, path).await.map_err(|error| match error {
+            write_backup(&replica, path).await.map_err(|error| match error {
                 BackupError::Unconfirmed(why) => GroupError::Unavailable(why.to_string()),
                 BackupError::Unwritten(why) => GroupError::Failed(why.to_string()),
             })
@@ -129,10 +136,10 @@ impl Group for RaftGroup {
 }
 
 /// Answers messages of other control planes.
-pub(crate) fn respond(replica: &RaftStore, api: Arc<ApiState>) {
+pub(crate) fn respond(replica: &RaftStore, status: Arc<StatusService>) {
     replica.respond(Arc::new(move |question| {
-        let api = Arc::clone(&api);
-        Box::pin(async move { api::answer_replica(&api, &question).await })
+        let status = Arc::clone(&status);
+        Box::pin(async move { status.answer_replica(&question).await })
     }));
 }
 
@@ -158,7 +165,7 @@ pub(crate) async fn transfer_leadership(replica: &RaftStore) {
 }
 
 /// Writes a backup and returns it as an open file that is already deleted.
-async fn taken(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::File, BackupError> {
+async fn write_backup(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::File, BackupError> {
     replica.backup(&path).await?;
     let file = tokio::fs::File::open(&path).await?;
     tokio::fs::remove_file(&path).await?;
@@ -167,7 +174,7 @@ async fn taken(replica: &RaftStore, path: PathBuf) -> Result<tokio::fs::File, Ba
 
 /// Dataplanes and insights describe running proxies, so a restore does not change them, unless their mesh
 /// is deleted. Nor does it change the settings of the group.
-fn stays(key: &Key, backup: &State) -> bool {
+fn is_kept_on_restore(key: &Key, backup: &State) -> bool {
     if *key == GroupSettings::key() {
         return true;
     }
@@ -177,9 +184,9 @@ fn stays(key: &Key, backup: &State) -> bool {
 
 /// Whether another control plane has sent a resource, it describes the link to that one, or it is a zone that has joined since
 /// the backup.
-fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
+fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     // Clients trust the current CA, so a restore treats it as theirs.
-    if api::control_plane_ca::is_key(&resource.key) {
+    if status::control_plane_ca::is_key(&resource.key) {
         return true;
     }
     // A restore must not hide what was done since the backup.
@@ -187,7 +194,7 @@ fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
         return true;
     }
     // Old records would make used join tokens and revoked members valid again.
-    if api::joining::is_of_joining(resource) || model::kinds::secret::is_internal(&resource.key) {
+    if joining::belongs_to_joining(resource) || model::kinds::secret::is_internal(&resource.key) {
         return true;
     }
     let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();
@@ -196,7 +203,7 @@ fn is_of_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     has_others && (!site.is_origin_of(&resource.meta.labels) || is_of_link || is_new_zone)
 }
 
-fn not_restored(error: RestoreError, file: &Path) -> GroupError {
+fn to_group_error(error: RestoreError, file: &Path) -> GroupError {
     match error {
         RestoreError::Unreadable(why) => {
             let why = match why {
@@ -218,11 +225,15 @@ fn not_restored(error: RestoreError, file: &Path) -> GroupError {
     }
 }
 
-fn vitals(member: MemberReport, status: &GroupStatus) -> ReplicaVitals {
-    let role = status.replicas.iter().find(|replica| replica.id == member.id).map_or("", |replica| replica.role);
-    let of = ReplicaVitals { id: member.id, address: member.address, role, ..ReplicaVitals::default() };
+fn to_vitals(member: MemberReport, status: &GroupStatus) -> ReplicaVitals {
+    let role = status
+        .replicas
+        .iter()
+        .find(|replica| replica.id == member.id)
+        .map_or(ReplicaRole::Unknown, |replica| replica.role);
+    let identity = ReplicaVitals { id: member.id, address: member.address, role, ..ReplicaVitals::default() };
     match member.report {
-        Err(why) => ReplicaVitals { unreachable: Some(why), ..of },
+        Err(error) => ReplicaVitals { unreachable: Some(error.to_string()), ..identity },
         Ok(report) => {
             let payload = GossipPayload::read(&report.note);
             let answer = VitalsAnswer {
@@ -230,37 +241,37 @@ fn vitals(member: MemberReport, status: &GroupStatus) -> ReplicaVitals {
                 term: report.term,
                 revision: report.revision,
                 applied_index: report.applied_index,
-                commit: latency(report.commit),
-                fsync: latency(report.fsync),
+                commit: to_latency(report.commit),
+                fsync: to_latency(report.fsync),
                 proxies: payload.proxies.map(|proxies| proxies as u64),
                 propagation: payload.propagation,
                 is_between_authorities: report.trust.is_rotating(),
             };
-            ReplicaVitals { answer: Some(answer), ..of }
+            ReplicaVitals { answer: Some(answer), ..identity }
         }
     }
 }
 
-fn shown(status: &Status) -> GroupStatus {
+fn to_group_status(status: &Status) -> GroupStatus {
     let replicas = status.members.iter().map(|member| ReplicaStatus {
         id: member.id,
         address: member.address.clone(),
         role: match (status.leader == Some(member.id), member.voter) {
-            (true, _) => "leader",
-            (false, true) => "voter",
-            (false, false) if member.is_non_voting() => "non-voting",
-            (false, false) => "learner",
+            (true, _) => ReplicaRole::Leader,
+            (false, true) => ReplicaRole::Voter,
+            (false, false) if member.is_non_voting() => ReplicaRole::NonVoting,
+            (false, false) => ReplicaRole::Learner,
         },
         replicated_index: member.replicated.or((member.id == status.id).then_some(status.last_log_index)),
     });
     GroupStatus {
         id: status.id,
         role: match status.role {
-            Role::Leader => "leader",
-            Role::Voter => "voter",
-            Role::Candidate => "candidate",
-            Role::Learner => "learner",
-            Role::Stopped => "stopped",
+            Role::Leader => ReplicaRole::Leader,
+            Role::Voter => ReplicaRole::Voter,
+            Role::Candidate => ReplicaRole::Candidate,
+            Role::Learner => ReplicaRole::Learner,
+            Role::Stopped => ReplicaRole::Stopped,
         },
         term: status.term,
         leader: status.leader,
@@ -268,13 +279,13 @@ fn shown(status: &Status) -> GroupStatus {
         applied_index: status.applied_index,
         last_log_index: status.last_log_index,
         snapshot_index: status.snapshot_index,
-        commit: latency(status.commit),
-        fsync: latency(status.fsync),
+        commit: to_latency(status.commit),
+        fsync: to_latency(status.fsync),
         replicas: replicas.collect(),
         settings: BTreeMap::new(),
     }
 }
 
-fn latency(percentiles: Percentiles) -> Latency {
+fn to_latency(percentiles: Percentiles) -> Latency {
     Latency::new(percentiles.p50, percentiles.p99)
 }

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
 use postgres_store::PostgresStore;
 use raft::{Join, Peers, RaftStore};
+use settings::keys;
 use store::{MemoryStore, Store};
 
 use crate::kubernetes::{Cluster, with_ipv6_ranges};
@@ -96,7 +97,7 @@ pub(crate) async fn open(
                 advertise: peers.as_ref().map(|peers| peers.own.clone()).or_else(|| advertise.clone()),
                 join,
                 peers,
-                non_voting: settings.tree.flag("store.raft.nonVoting"),
+                non_voting: settings.tree.get(keys::RAFT_NON_VOTING),
                 start_check: group_settings::start_check(&settings.tree),
                 heartbeat: *heartbeat,
                 election_timeout_min: *election_timeout,

@@ -1,17 +1,18 @@
 //! `kuma-cp join`: makes this control plane a zone of a global one, after the store is open and before anything else runs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use background::Backoff;
 use join::{JoinError, JoinToken};
 use model::registry::{MESH, ZONE};
+use settings::keys::{self, ZONE_GLOBAL_ADDRESS, ZONE_NAME};
 use store::{CommitError, State, Store, Txn};
 use zones::zone::ZoneMembership;
 
 use crate::settings::{GroupSettings, Mode, Settings, StoreSettings};
 
-const NAME: &str = "multizone.zone.name";
-const GLOBAL_ADDRESS: &str = "multizone.zone.globalAddress";
 const IS_GLOBAL: &str =
     "this is a global control plane: run `kuma-cp join` on the machine of the zone, without mode: global";
 
@@ -20,7 +21,7 @@ const IS_GLOBAL: &str =
 /// # Errors
 /// If it is damaged or not for a zone, or the store could not keep its result.
 pub(super) fn token(settings: &Settings) -> Result<Option<JoinToken>> {
-    let text = settings.tree.text("multizone.zone.joinToken");
+    let text = settings.tree.get(keys::ZONE_JOIN_TOKEN);
     if text.is_empty() {
         return Ok(None);
     }
@@ -46,7 +47,7 @@ pub(super) async fn apply(
     token: Option<&JoinToken>,
 ) -> Result<Arc<Settings>> {
     if let Some(token) = token {
-        let mut backoff = kubernetes_client::Backoff::default();
+        let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(15)).with_jitter(0.5, 1.0);
         while let Err(error) = Box::pin(join(store, &settings, token)).await {
             let is_transient = error.is::<store::ReadError>()
                 || matches!(error.downcast_ref(), Some(CommitError::Unavailable(_) | CommitError::Unknown));
@@ -54,7 +55,7 @@ pub(super) async fn apply(
                 return Err(error);
             }
             tracing::warn!(error = %error.root_cause(), "could not store the credentials of the zone, will retry");
-            tokio::time::sleep(backoff.failed(None)).await;
+            tokio::time::sleep(backoff.next_pause()).await;
         }
     }
     let state = store.snapshot();
@@ -87,7 +88,7 @@ async fn join(store: &dyn Store, settings: &Settings, token: &JoinToken) -> Resu
 }
 
 async fn redeem(settings: &Settings, state: &State, token: &JoinToken, mut stored: ZoneMembership) -> Result<Txn> {
-    let meshes = state.of_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect();
+    let meshes = state.list_kind(MESH).map(|mesh| mesh.key.name.to_string()).collect();
     let membership = join::join_zone(token, meshes, &stored.secret).await?;
     stored.used_join_tokens.insert(token.id());
     stored.global_address = membership.urls("grpcs");
@@ -109,7 +110,7 @@ fn has_group(settings: &Settings) -> bool {
 /// Adds the name and the address that the zone has joined with, unless they are configured.
 fn with_membership(mut values: GroupSettings, stored: &ZoneMembership, settings: &Settings) -> GroupSettings {
     let Some(membership) = &stored.membership else { return values };
-    for (path, value) in [(NAME, &membership.name), (GLOBAL_ADDRESS, &stored.global_address)] {
+    for (path, value) in [(ZONE_NAME.path(), &membership.name), (ZONE_GLOBAL_ADDRESS.path(), &stored.global_address)] {
         if !settings.tree.is_configured(path) {
             values.0.insert(path.to_owned(), value.as_str().into());
         }
@@ -122,18 +123,15 @@ fn check_configuration(settings: &Settings, zone: &str) -> Result<()> {
     let tree = &settings.tree;
     let Mode::Zone { name, .. } = &settings.mode else { bail!(IS_GLOBAL) };
     ensure!(
-        name == zone || !tree.is_configured(NAME),
-        "{NAME} is {name:?}, but the join token is for zone {zone:?}: remove the setting, or use another token"
+        name == zone || !tree.is_configured(ZONE_NAME.path()),
+        "{ZONE_NAME} is {name:?}, but the join token is for zone {zone:?}: remove the setting, or use another token"
     );
-    for path in ["multizone.zone.kds.auth.tokenPath", "multizone.zone.kds.auth.tokenInline"] {
-        ensure!(
-            tree.text(path).is_empty(),
-            "{path}: remove this setting, because a zone that joins gets its own token"
-        );
+    for path in [keys::ZONE_KDS_AUTH_TOKEN_PATH, keys::ZONE_KDS_AUTH_TOKEN_INLINE] {
+        ensure!(tree.get(path).is_empty(), "{path}: remove this setting, because a zone that joins gets its own token");
     }
     ensure!(
-        !tree.is_configured(GLOBAL_ADDRESS) || tree.text(GLOBAL_ADDRESS).starts_with("grpcs://"),
-        "{GLOBAL_ADDRESS}: remove this setting, because the join token has the address"
+        !tree.is_configured(ZONE_GLOBAL_ADDRESS.path()) || tree.get(ZONE_GLOBAL_ADDRESS).starts_with("grpcs://"),
+        "{ZONE_GLOBAL_ADDRESS}: remove this setting, because the join token has the address"
     );
     Ok(())
 }
@@ -141,12 +139,12 @@ fn check_configuration(settings: &Settings, zone: &str) -> Result<()> {
 /// Refuses a join that would rename the zone.
 fn check_store(settings: &Settings, state: &State, zone: &str) -> Result<()> {
     let Mode::Zone { name, .. } = &settings.mode else { bail!(IS_GLOBAL) };
-    let mut names = state.of_kind(ZONE).map(|own| &*own.key.name);
+    let mut names = state.list_kind(ZONE).map(|own| &*own.key.name);
     let Some(former) = names.find(|own| name != zone && *own != zone) else { return Ok(()) };
     let rename = if has_group(settings) {
-        format!("start with an empty store.raft.dataDir, or first run `kumactl raft set --restart {NAME}={zone}`")
+        format!("start with an empty store.raft.dataDir, or first run `kumactl raft set --restart {ZONE_NAME}={zone}`")
     } else {
-        format!("or set {NAME} to rename the zone")
+        format!("or set {ZONE_NAME} to rename the zone")
     };
     bail!(
         "this control plane has run as zone {former:?}, but the join token is for zone {zone:?}, and another name changes \

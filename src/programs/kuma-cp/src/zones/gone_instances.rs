@@ -7,7 +7,6 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use raft::RaftStore;
 use store::Store;
-use tokio_util::sync::CancellationToken;
 use zones::global::{GlobalInstances, GoneInstances, LiveInstances};
 
 use crate::replica::gossip_payload::GossipPayload;
@@ -47,23 +46,15 @@ impl GlobalInstances for Instances {
 
 /// Looks at the start, because this process may replace one that crashed, and then after each idle timeout
 /// (`metrics.zone.idleTimeout`). Each replica does that: an instance that is gone may have been the leader.
-pub(crate) async fn close_gone(
-    store: Arc<dyn Store>,
-    instances: Arc<dyn GlobalInstances>,
-    idle_timeout: Duration,
-    stop: CancellationToken,
-) {
-    let look = async {
-        let mut gone = GoneInstances::default();
-        let mut ticks = tokio::time::interval(idle_timeout.max(RETRY_PAUSE));
-        loop {
-            ticks.tick().await;
-            while let Err(error) = store.consistent().await {
-                tracing::debug!(%error, "cannot look for instances that are gone yet");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            gone.close(&*store, &instances.live().await).await;
+pub(crate) async fn close_gone(store: Arc<dyn Store>, instances: Arc<dyn GlobalInstances>, idle_timeout: Duration) {
+    let mut gone = GoneInstances::default();
+    let mut ticks = tokio::time::interval(idle_timeout.max(RETRY_PAUSE));
+    loop {
+        ticks.tick().await;
+        while let Err(error) = store.consistent().await {
+            tracing::debug!(%error, "cannot look for instances that are gone yet");
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-    };
-    stop.run_until_cancelled(look).await;
+        gone.close(&*store, &instances.live().await).await;
+    }
 }

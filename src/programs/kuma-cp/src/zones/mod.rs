@@ -1,7 +1,5 @@
 //! Connects a global control plane and its zones.
 
-pub(crate) mod answers;
-pub(crate) mod connections;
 pub(crate) mod global_server;
 pub(crate) mod gone_instances;
 pub(crate) mod zone_connection;

@@ -2,34 +2,19 @@
 
 use std::sync::Arc;
 
-use api::{ApiState, UnappliedSource};
+use inspection::{Inspector, ZoneResponder};
 use model::{Key, Unapplied, UnappliedReason, registry};
+use status::UnappliedSource;
 use store::Store;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zones::link::refused_by_zone;
-use zones::zone::GlobalStatus;
+use zones::zone::{GlobalStatus, ZoneSettings};
 
-use super::answers::ApiAnswers;
-use crate::settings::Settings;
-
-/// Keeps the connection open until `stop`. Without a global control plane, a former one is forgotten.
-pub(crate) fn start(
-    settings: &Settings,
-    instance_id: &str,
-    api: &Arc<ApiState>,
-    status: watch::Sender<GlobalStatus>,
-    tasks: &TaskTracker,
-    stop: CancellationToken,
-) {
-    let Some(zone) = settings.of_zone(instance_id) else {
-        tasks.spawn(zones::zone::forget_global(Arc::clone(&api.store), stop));
-        return;
-    };
-    let zone = zone.with_membership(&api.store);
-    let answers = Arc::new(ApiAnswers { api: Arc::clone(api), zone: Arc::clone(&zone.name) });
-    tasks.spawn(zones::zone::run(Arc::clone(&api.store), Arc::new(zone), answers, status, stop));
+/// Keeps the connection open while this replica leads.
+pub(crate) async fn run(zone: ZoneSettings, inspector: Arc<Inspector>, status: watch::Sender<GlobalStatus>) {
+    let store = Arc::clone(&inspector.status.store);
+    let zone = Arc::new(zone.with_membership(&store));
+    Box::pin(zones::zone::run(store, zone, Arc::new(ZoneResponder(inspector)), status)).await;
 }
 
 /// Reports a lost connection, and the resources that either side refused.

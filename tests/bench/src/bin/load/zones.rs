@@ -13,12 +13,11 @@ use model::registry::{DATAPLANE, MESH_SERVICE, MESH_TIMEOUT};
 use model::{Key, Kind, Labels, Spec};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::{Value, json};
-use store::{KindFilter, MemoryStore, Revision, Store, Txn};
+use store::{KindFilter, MemoryStore, Store, Txn};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zones::zone::{
-    AdminPage, ConfigQuestion, CredentialFile, GlobalStatus, GlobalTrust, ZoneAnswerError, ZoneAnswers, ZoneFacts,
-    ZoneSettings,
+    CredentialFile, GlobalStatus, GlobalTrust, LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts, ZoneSettings,
 };
 
 use crate::figures::percentiles;
@@ -57,23 +56,7 @@ struct SimulatedZone {
 struct NoProxies;
 
 impl ZoneAnswers for NoProxies {
-    fn admin(&self, _: &str, _: &str, _: AdminPage) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("this zone is simulated".into()) }.boxed()
-    }
-
-    fn config(&self, _: ConfigQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("this zone is simulated".into()) }.boxed()
-    }
-
-    fn query(&self, _: String) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        self.faults()
-    }
-
-    fn faults(&self) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
-        async { Err("this zone is simulated".into()) }.boxed()
-    }
-
-    fn propagation(&self, _: Option<Revision>, _: u64) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
+    fn answer(&self, _: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>> {
         async { Err("this zone is simulated".into()) }.boxed()
     }
 

@@ -12,9 +12,9 @@ const ANONYMOUS_BY_ADDRESS_MAX: usize = 64;
 /// The open streams of one API server. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Subscriptions {
-    pub(super) probe: StoreProbe,
-    pub(super) anonymous: OpenCalls,
-    pub(super) anonymous_by_address: OpenCalls,
+    pub(crate) probe: StoreProbe,
+    pub(crate) anonymous: OpenCalls,
+    pub(crate) anonymous_by_address: OpenCalls,
 }
 
 impl Default for Subscriptions {

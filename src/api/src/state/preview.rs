@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use controllers::ControllerSettings;
 use model::{Key, Resource};
 use serde_json::Value;
 use store::State;
@@ -11,8 +10,6 @@ use zones::global::GlobalSettings;
 /// The settings of those parts. Each is `None` if this control plane does not have the part.
 #[derive(Clone, Default)]
 pub struct PreviewSettings {
-    /// Those of the controllers of the leader.
-    pub controllers: Option<ControllerSettings>,
     /// What zones are sent.
     pub global: Option<Arc<GlobalSettings>>,
     /// The admission webhooks of Kubernetes.

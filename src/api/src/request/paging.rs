@@ -10,9 +10,18 @@ use crate::response::json;
 const SIZE_DEFAULT: usize = 100;
 const SIZE_MAX: usize = 1000;
 
+/// Whether the request for a list asks for a watch.
+pub(crate) fn is_watch(call: &Call) -> Result<bool, Problem> {
+    match call.query.get("watch") {
+        None | Some("false") => Ok(false),
+        Some("true") => Ok(true),
+        Some(_) => Err(Problem::bad_request("watch: expected true or false")),
+    }
+}
+
 /// The requested size of a page.
 pub(crate) fn size(call: &Call, title: &str) -> Result<usize, Problem> {
-    if crate::streams::watch::is_requested(call)? {
+    if is_watch(call)? {
         return Err(Problem::bad_request("watch: this list is computed; watch a list of stored resources instead"));
     }
     let Some(text) = call.query.non_empty("size") else { return Ok(SIZE_DEFAULT) };

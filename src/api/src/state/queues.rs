@@ -2,6 +2,18 @@
 
 use identity::User;
 use server::limits::{BlockingPool, Client, PoolError, RequestQueue};
+use tracing::Instrument;
+
+/// Where a route gets its answer. It decides in which queue anonymous reads wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// From this replica alone.
+    Local,
+    /// From other replicas, zones or proxies too.
+    Forwarded,
+    /// The same, but it mostly waits for a change.
+    LongPoll,
+}
 
 /// The queues of one API server. Clones share them.
 #[derive(Clone)]
@@ -10,7 +22,7 @@ pub(crate) struct Queues {
     anonymous: BlockingPool,
     /// Anonymous reads that are forwarded to replicas, zones or proxies. Their responses can be large.
     forwarded: RequestQueue,
-    /// Anonymous reads of `/propagation`. They are forwarded too, but mostly idle.
+    /// Anonymous long polls. They are mostly idle, so more of them may run at a time.
     long_polls: RequestQueue,
 }
 
@@ -35,34 +47,13 @@ impl Queues {
         }
     }
 
-    /// The queue for an anonymous read of this route, if it is forwarded.
-    pub(crate) fn forwarding(&self, template: &str, is_consistent: bool) -> Option<RequestQueue> {
-        const FORWARDED: &[&str] = &[
-            "/replicas",
-            "/_identity",
-            "/_search",
-            "/_services",
-            "/_services/{name}",
-            "/_neighbors",
-            "/_proxies",
-            "/_proxies/{name}",
-            "/_traffic",
-            "/_traffic/{service}",
-            "/history",
-            "/history/{revision}",
-            "/_vitals",
-            "/_states",
-            "faults",
-            "/check",
-            "/_config",
-            "/_explain",
-            "/_explain/request",
-            "/dataplanes/{name}/{type}",
-        ];
-        if template.ends_with("/propagation") {
-            return Some(self.long_polls.clone());
+    /// The queue for an anonymous read, if it is forwarded. A consistent read asks the leader.
+    pub(crate) fn forwarding(&self, reach: Reach, is_consistent: bool) -> Option<RequestQueue> {
+        match reach {
+            Reach::Local if !is_consistent => None,
+            Reach::Local | Reach::Forwarded => Some(self.forwarded.clone()),
+            Reach::LongPoll => Some(self.long_polls.clone()),
         }
-        (is_consistent || FORWARDED.iter().any(|end| template.ends_with(end))).then(|| self.forwarded.clone())
     }
 }
 
@@ -72,6 +63,8 @@ pub(crate) async fn run_read<T: Send + 'static>(
     forwarding: Option<RequestQueue>,
     read: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, PoolError> {
+    // The pool and the task below poll the read outside the task of the request.
+    let read = read.in_current_span();
     let Some(queue) = forwarding else { return pool.run_future(&key, read).await };
     let permit = queue.acquire(&key).await?;
     let with_permit = async move {
@@ -94,8 +87,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_anonymous_flood_gets_429_even_if_it_disconnects_and_users_are_served() {
         let (queues, client) = (Queues::default(), Client::default());
-        let read =
-            || run_read(queues.pool(&User::anonymous(), &client), queues.forwarding("/faults", false), pending::<()>());
+        let read = || {
+            run_read(
+                queues.pool(&User::anonymous(), &client),
+                queues.forwarding(Reach::Forwarded, false),
+                pending::<()>(),
+            )
+        };
         assert!((0..10).all(|_| read().now_or_never().is_none()));
         let response = Response::from(Problem::from(read().await.unwrap_err()));
         assert!(response.status() == 429 && response.headers().contains_key("retry-after"));

@@ -1,0 +1,58 @@
+//! What all requests share: the settings, the services that compute the answers, and the limits.
+
+pub(crate) mod preview;
+pub(crate) mod queues;
+pub(crate) mod store_probe;
+mod subscriptions;
+
+use std::sync::Arc;
+
+use history::HistoryReader;
+use inspection::Inspector;
+use joining::JoinService;
+use status::StatusService;
+use store::Store;
+
+use self::preview::PreviewSettings;
+use self::queues::Queues;
+use self::subscriptions::Subscriptions;
+use crate::settings::Settings;
+
+/// The settings of the API, and the services behind it.
+#[derive(Clone)]
+pub struct ApiState {
+    pub store: Arc<dyn Store>,
+    pub settings: Settings,
+    /// What is in effect, and the connections to replicas and zones.
+    pub status: Arc<StatusService>,
+    /// Explanations, configurations, traffic, previews and the history.
+    pub inspector: Inspector,
+    /// What previews need to repeat the work of other components.
+    pub preview: PreviewSettings,
+    /// Join tokens, and the machines and zones that have joined.
+    pub joining: Arc<JoinService>,
+    pub(crate) queues: Queues,
+    pub(crate) subscriptions: Subscriptions,
+}
+
+impl ApiState {
+    /// The API with nothing but a store.
+    pub fn new(store: Arc<dyn Store>, settings: Settings) -> Self {
+        Self::with_status(Arc::new(settings.new_status(store)), settings)
+    }
+
+    /// The API for the store and the components of `status`, which is from [`Settings::new_status`].
+    pub fn with_status(status: Arc<StatusService>, settings: Settings) -> Self {
+        let store = Arc::clone(&status.store);
+        Self {
+            inspector: Inspector::new(Arc::clone(&status), HistoryReader::new(Arc::clone(&store), settings.read_only)),
+            joining: Arc::new(JoinService::new(Arc::clone(&store), settings.zone())),
+            store,
+            settings,
+            status,
+            preview: PreviewSettings::default(),
+            queues: Queues::default(),
+            subscriptions: Subscriptions::default(),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The pages of a proxy's admin API, read from its Envoy or through its zone.
+
+use model::{Key, Resource, registry};
+use status::{AdminPageQuestion, AdminRequest, NoAnswer};
+use store::State;
+use xds::Redactor;
+
+use crate::envoy_admin::client::EnvoyAdminError;
+use crate::envoy_admin::redaction::redacted;
+use crate::inspector::Inspector;
+use crate::proxy_in_zone::ProxyInZone;
+
+/// Why there is no page.
+#[derive(Debug, thiserror::Error)]
+pub enum AdminPageError {
+    /// This control plane serves no proxies.
+    #[error("this control plane serves no proxies")]
+    NotServed,
+    /// There is no such Dataplane.
+    #[error("there is no {0}")]
+    Unknown(Key),
+    /// Envoy did not answer.
+    #[error(transparent)]
+    Admin(#[from] EnvoyAdminError),
+    /// The response is not JSON, so secrets in it cannot be masked.
+    #[error("could not read the configuration dump: {0}")]
+    Unreadable(#[from] serde_json::Error),
+    /// The thread that masks secrets panicked.
+    #[error(transparent)]
+    Ended(#[from] tokio::task::JoinError),
+}
+
+impl Inspector {
+    /// A page of a proxy's admin API, with secrets masked.
+    ///
+    /// # Errors
+    /// If the proxy is unknown, or it or its zone does not answer.
+    pub async fn read_admin_page(
+        &self,
+        state: &State,
+        key: &Key,
+        request: AdminRequest,
+    ) -> Result<Vec<u8>, AdminPageError> {
+        let dataplane = state.get(key).ok_or_else(|| AdminPageError::Unknown(key.clone()))?;
+        let answer = match (&self.envoy_admin, &self.status.zones) {
+            (Some(admin), _) => admin.ask(dataplane, request).await?,
+            (None, Some(_)) => self.ask_for_admin_page(state, dataplane, request).await?,
+            (None, None) => return Err(AdminPageError::NotServed),
+        };
+        if !matches!(request, AdminRequest::ConfigDump { .. }) {
+            return Ok(answer);
+        }
+        // What is hidden confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
+        let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh).filter(|_| self.envoy_admin.is_some());
+        let secrets = Redactor::for_resources(services, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
+        let masked = tokio::task::spawn_blocking(move || redacted(&answer, &secrets));
+        Ok(masked.await??)
+    }
+
+    /// Asks the zone of a proxy. Errors begin with Kuma's words.
+    async fn ask_for_admin_page(
+        &self,
+        state: &State,
+        dataplane: &Resource,
+        request: AdminRequest,
+    ) -> Result<Vec<u8>, EnvoyAdminError> {
+        let ProxyInZone { zone, mesh, dataplane } = ProxyInZone::find(state, dataplane);
+        let (operation, message) = match request {
+            AdminRequest::ConfigDump { .. } => ("XDS Config Dump", "XDSConfigRequest"),
+            AdminRequest::Stats { .. } => ("Stats", "StatsRequest"),
+            AdminRequest::Clusters { .. } => ("Clusters", "ClustersRequest"),
+        };
+        match self.status.ask_zone(zone, &AdminPageQuestion { mesh, dataplane, request }).await {
+            Ok(page) => Ok(page.into_bytes()),
+            Err(NoAnswer::Offline(why)) => Err(EnvoyAdminError::Zone(format!(
+                "couldn't execute {operation} operation, zone is offline (zone {zone}: {why})"
+            ))),
+            Err(NoAnswer::Failed(why) | NoAnswer::Unsupported(why)) => {
+                Err(EnvoyAdminError::Zone(format!("could not send {message}: {why}")))
+            }
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Access to the admin API of the proxies in this zone.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use status::AdminRequest;
+
+/// Why Envoy's admin API did not answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EnvoyAdminError {
+    #[error("could not reach the admin API of the proxy: {0}")]
+    Unreachable(String),
+    /// The zone of the proxy cannot be asked, or refuses. The text is shown to the client.
+    #[error("{0}")]
+    Zone(String),
+}
+
+/// The pending response to an [`AdminRequest`].
+pub type AdminAnswer = Pin<Box<dyn Future<Output = Result<Vec<u8>, EnvoyAdminError>> + Send>>;
+
+/// Access to Envoy's admin API in a zone.
+pub trait EnvoyAdmin: Send + Sync + 'static {
+    /// Sends a request to the proxy of a dataplane.
+    fn ask(&self, dataplane: &Arc<model::Resource>, request: AdminRequest) -> AdminAnswer;
+
+    /// The same for a path with a small response, for which many proxies are asked at once.
+    fn sample(&self, dataplane: &Arc<model::Resource>, path: String) -> AdminAnswer;
+}

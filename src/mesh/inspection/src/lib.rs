@@ -1,0 +1,47 @@
+//! What a zone computes from its resources and reads from its proxies: for its own users, and for the global control plane,
+//! which asks its zones with the questions of this crate.
+//!
+//! The computations are the pure functions of `answers`. This crate gives them their input, and knows neither HTTP nor
+//! permissions.
+//!
+//! | module | what it contains |
+//! |---|---|
+//! | `inspector` | [`Inspector`], and the views of meshes that the other modules use |
+//! | `zone_answers` | the list of questions that a zone answers, each with its handler |
+//! | `envoy_admin` | the client for Envoy's own admin API, and the masking of secrets in its dumps |
+//! | `admin_pages` | the pages of that API, from a proxy of this zone or through its zone |
+//! | `config` | the configuration that a proxy should run |
+//! | `explain` | which policy set a value, and what happens to a request |
+//! | `neighbors` | who may call a service, and which services it may call |
+//! | `search` | what a text refers to |
+//! | `traffic` | live traffic, from the statistics of a sample of proxies |
+//! | `preview` | the effects of writes before they are made |
+//! | `history_questions` | the questions about the writes that users made in a zone |
+//! | `proxy_in_zone` | the zone of a proxy, and its name there |
+
+mod admin_pages;
+mod config;
+mod envoy_admin;
+mod explain;
+mod history_questions;
+mod inspector;
+mod neighbors;
+mod preview;
+mod proxy_in_zone;
+mod search;
+mod traffic;
+mod zone_answers;
+
+pub use admin_pages::AdminPageError;
+pub use config::{ConfigOptions, ProxyConfigError};
+pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
+pub use envoy_admin::direct_admin::DirectAdmin;
+pub use explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, RequestTopic};
+pub use history_questions::{ChangeQuestion, HistoryQuestion};
+pub use inspector::{Inspector, ONLY_GLOBAL, is_online};
+pub use neighbors::CollectedNeighbors;
+pub use preview::{EffectsError, PreviewQuestion};
+pub use proxy_in_zone::ProxyInZone;
+pub use search::{HITS_MAX, SearchQuestion, keep_best};
+pub use traffic::{TrafficQuestion, WINDOW_SECONDS_MAX};
+pub use zone_answers::ZoneResponder;

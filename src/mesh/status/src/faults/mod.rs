@@ -1,0 +1,6 @@
+//! The first collector: what is not in effect, as an [`api_types::UnappliedList`].
+
+pub(crate) mod collect;
+pub(crate) mod credentials;
+mod own;
+mod zone_ingresses;

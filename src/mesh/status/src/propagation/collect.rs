@@ -1,0 +1,62 @@
+//! Whether a write is in effect, on all replicas, or in all zones of a global control plane. Who does not answer is listed, and
+//! the result is then never complete.
+
+use std::time::Duration;
+
+use api_types::PropagationTotal;
+use tokio::time::{Instant, timeout_at};
+
+use super::joining_endpoints::until_joined;
+use super::own::{Awaited, until_revision};
+use super::{replicas, zones};
+use crate::questions::timeout::with_timeout;
+use crate::service::{StatusError, StatusService};
+
+impl StatusService {
+    /// Which proxies run the newest configuration now.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones.
+    pub async fn collect_propagation(&self) -> Result<PropagationTotal, StatusError> {
+        collect(self, &Awaited::Newest, Duration::ZERO).await
+    }
+
+    /// Which proxies run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
+    /// deadline. After that, replicas and zones have `timeout` to answer.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones, or does not get the revision in time.
+    pub async fn await_propagation(
+        &self,
+        mut awaited: Awaited,
+        deadline: Instant,
+        timeout: Option<Duration>,
+    ) -> Result<PropagationTotal, StatusError> {
+        let has_joined = timeout_at(deadline, until_joined(self, &mut awaited)).await.is_ok();
+        if let Some(revision) = awaited.revision()
+            && timeout_at(deadline, until_revision(&*self.store, revision)).await.is_err()
+        {
+            return Err(StatusError::UnknownRevision { revision, newest: self.store.snapshot().revision() });
+        }
+        let wait = deadline.saturating_duration_since(Instant::now());
+        let timeout = timeout.map(|timeout| timeout.saturating_add(wait));
+        let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
+        total.propagation.folded &= has_joined;
+        total.complete &= has_joined && (awaited == Awaited::Newest || total.impact.is_applied());
+        if !total.propagation.rejected.is_empty() {
+            let (keys, _) = awaited.resolve(&*self.store);
+            for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
+                proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
+            }
+        }
+        Ok(total)
+    }
+}
+
+async fn collect(status: &StatusService, awaited: &Awaited, wait: Duration) -> Result<PropagationTotal, StatusError> {
+    match (&status.running, &status.zones) {
+        (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait).await),
+        (None, Some(_)) => Ok(zones::collect(status, awaited, wait).await),
+        (None, None) => Err(StatusError::NoProxies),
+    }
+}

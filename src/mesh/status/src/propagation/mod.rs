@@ -1,0 +1,11 @@
+//! The second collector: which proxies run a revision, as an [`api_types::PropagationTotal`].
+
+pub(crate) mod collect;
+pub(crate) mod impact;
+pub(crate) mod joining_endpoints;
+pub(crate) mod outages;
+pub(crate) mod own;
+pub(crate) mod replicas;
+mod total;
+pub(crate) mod written;
+pub(crate) mod zones;

@@ -1,0 +1,35 @@
+//! The questions that a replica answers for the others.
+
+use std::future::ready;
+
+use serde_json::Value;
+
+use crate::ask::ForwardToZone;
+use crate::faults::collect::ReplicaFaultsQuestion;
+use crate::propagation::own::ReplicaPropagationQuestion;
+use crate::questions::dispatch::Dispatcher;
+use crate::questions::wire::ZoneReply;
+use crate::service::{StatusError, StatusService};
+use crate::zone_vitals::ConnectedZonesQuestion;
+
+impl StatusService {
+    /// Answers a message of another replica. The answer is `null` if there is none, and that replica then lists this one as
+    /// unreachable.
+    pub async fn answer_replica(&self, message: &Value) -> Value {
+        let (running, zones) = (self.running.as_deref(), self.zones.as_deref());
+        let dispatcher = Dispatcher::new(message.to_string())
+            .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
+            .try_on(|question: ReplicaPropagationQuestion| async move {
+                Ok::<_, StatusError>(question.answer(self, running.ok_or(StatusError::NoProxies)?).await)
+            })
+            .try_on(|_: ConnectedZonesQuestion| ready(zones.map(|zones| zones.vitals()).ok_or(StatusError::NoZones)))
+            .on(|forwarded: ForwardToZone| async move {
+                let Some(zones) = zones else { return ZoneReply::NotConnected };
+                forwarded.question.send(zones, &forwarded.zone).await
+            });
+        dispatcher.finish().await.unwrap_or_else(|error| {
+            tracing::warn!(?error, "could not answer a message of another replica");
+            Value::Null
+        })
+    }
+}

@@ -1,0 +1,7 @@
+//! Reports that are derived from the two collectors, or from the store.
+
+mod identity;
+pub(crate) mod ingress_replicas;
+pub(crate) mod proxy_health;
+pub(crate) mod readiness;
+mod redundancy;
