@@ -33,7 +33,7 @@ pub(crate) struct ReplicaFeed {
     /// Revisions of the last entries, newest first.
     revisions: VecDeque<u64>,
     report: ProgressReport,
-    /// Those of the last report, until they are taken.
+    /// The rejections in the last report, until they are taken.
     pub(crate) rejections: Option<Arc<[RejectedResource]>>,
 }
 
@@ -147,8 +147,11 @@ fn encode(mut entry: LogEntry, ingress: &str, former: Option<&MeshView>, view: &
              no inbound, no outbound and no transparentProxying",
         ));
     }
-    let mut sent = former.map_or_else(BTreeMap::new, |former| former.replicated_to(ingress));
-    for (key, resource) in view.replicated_to(ingress) {
+    let [mut sent, current] = match former {
+        Some(previous) => view.replicated_since(previous, ingress),
+        None => [BTreeMap::new(), view.replicated_to(ingress)],
+    };
+    for (key, resource) in current {
         if !sent.remove(key).is_some_and(|sent| Arc::ptr_eq(sent, resource)) {
             match as_replicated(resource) {
                 Some(resource) => entry.put.push(ReplicatedResource::from_resource(&resource)),

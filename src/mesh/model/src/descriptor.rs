@@ -19,9 +19,9 @@ pub enum Scope {
 /// How a kind looks in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// Protobuf-born: spec fields stand beside `type`, `mesh` and `name`.
+    /// Defined in protobuf: the fields of the spec are next to `type`, `mesh` and `name`.
     Proto,
-    /// Plugin-born: fields stand under `spec`, and `status` where there is one.
+    /// Defined by a plugin of Kuma: the fields are under `spec`, and `status` where there is one.
     Spec,
 }
 
@@ -41,9 +41,9 @@ impl KdsFlags {
     /// The global control plane passes it from one zone to the others.
     pub const SYNCED_ACROSS_ZONES: Self = Self(32);
     /// Zone to global.
-    pub const ZONE_TO_GLOBAL: Self = Self(12);
+    pub const ZONE_TO_GLOBAL: Self = Self::PROVIDED_BY_ZONE.and(Self::CONSUMED_BY_GLOBAL);
     /// Global to zone.
-    pub const GLOBAL_TO_ZONE: Self = Self(17);
+    pub const GLOBAL_TO_ZONE: Self = Self::PROVIDED_BY_GLOBAL.and(Self::CONSUMED_BY_ZONE);
 
     /// Whether all bits of `other` are set.
     pub const fn has(self, other: Self) -> bool {
@@ -56,7 +56,7 @@ impl KdsFlags {
     }
 }
 
-/// The registry's entry of one kind. All of them stand in [`crate::registry::KINDS`].
+/// The registry's entry of one kind. All of them are in [`crate::registry::KINDS`].
 #[derive(Debug)]
 pub struct Descriptor {
     /// Type name, as in `type:` of a document.
@@ -93,6 +93,10 @@ pub struct Descriptor {
     pub has_to: bool,
     /// A policy with `rules`.
     pub has_rules: bool,
+    /// A policy that can deny a call. A proxy never runs without one that it has rejected, and `answers` must evaluate it.
+    pub may_deny: bool,
+    /// A policy that can affect a zone ingress. Ingress replicas, which run on exposed machines, get only such policies.
+    pub reaches_ingress: bool,
     /// A destination of traffic (MeshService and its kin).
     pub is_destination: bool,
     /// Has a `status`.
@@ -109,13 +113,6 @@ pub struct Descriptor {
     pub overview: &'static str,
     /// How its specs are decoded, defaulted and validated.
     pub codec: Codec,
-}
-
-impl Descriptor {
-    /// Whether the kind is born of a plugin, that is, has the `spec` form.
-    pub fn is_plugin_originated(&self) -> bool {
-        self.form == Form::Spec
-    }
 }
 
 /// A registered kind: a reference to its [`Descriptor`], equal and ordered by type name.

@@ -30,6 +30,8 @@ const BASE: Descriptor = Descriptor {
     is_policy: false,
     has_to: false,
     has_rules: false,
+    may_deny: false,
+    reaches_ingress: false,
     is_destination: false,
     has_status: false,
     system_namespace_only: false,
@@ -49,15 +51,25 @@ enum Parts {
     Default,
 }
 
+/// What every policy must declare. See the fields of [`Descriptor`]; there are no defaults on purpose.
+#[derive(Clone, Copy)]
+struct Traits {
+    parts: Parts,
+    may_deny: bool,
+    /// Routes and health checks do not affect an ingress, and can have credentials in their headers.
+    reaches_ingress: bool,
+}
+
 const fn policy(
     order: u16,
     name: &'static str,
     short: &'static str,
     names: [&'static str; 4],
-    parts: Parts,
+    traits: Traits,
     codec: Codec,
 ) -> Descriptor {
     let [arg, path, singular, plural] = names;
+    let Traits { parts, may_deny, reaches_ingress } = traits;
     Descriptor {
         name,
         kds: BOTH.and(ACROSS),
@@ -70,6 +82,8 @@ const fn policy(
         is_policy: true,
         has_to: matches!(parts, Parts::To | Parts::ToAndRules),
         has_rules: matches!(parts, Parts::Rules | Parts::ToAndRules),
+        may_deny,
+        reaches_ingress,
         order,
         codec,
         ..BASE
@@ -105,51 +119,51 @@ kinds! {
     /// `Mesh`.
     MESH = Descriptor { name: "Mesh", scope: Scope::Global, form: Form::Proto, kds: G2Z, skip_kds_hash: true, path: "meshes", short: "m", kumactl_arg: "mesh", kumactl_list_arg: "meshes", singular: "Mesh", plural: "Meshes", codec: kinds::mesh::CODEC, ..BASE };
     /// `MeshAccessLog`.
-    MESH_ACCESS_LOG = with_status(policy(600, "MeshAccessLog", "mal", ["meshaccesslog", "meshaccesslogs", "Mesh Access Log", "Mesh Access Logs"], Parts::ToAndRules, kinds::mesh_access_log::CODEC));
+    MESH_ACCESS_LOG = with_status(policy(600, "MeshAccessLog", "mal", ["meshaccesslog", "meshaccesslogs", "Mesh Access Log", "Mesh Access Logs"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_access_log::CODEC));
     /// `MeshCircuitBreaker`.
-    MESH_CIRCUIT_BREAKER = policy(1300, "MeshCircuitBreaker", "mcb", ["meshcircuitbreaker", "meshcircuitbreakers", "Mesh Circuit Breaker", "Mesh Circuit Breakers"], Parts::ToAndRules, kinds::mesh_circuit_breaker::CODEC);
+    MESH_CIRCUIT_BREAKER = policy(1300, "MeshCircuitBreaker", "mcb", ["meshcircuitbreaker", "meshcircuitbreakers", "Mesh Circuit Breaker", "Mesh Circuit Breakers"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_circuit_breaker::CODEC);
     /// `MeshExternalService`: a destination outside the mesh.
     MESH_EXTERNAL_SERVICE = Descriptor { name: "MeshExternalService", path: "meshexternalservices", short: "extsvc", kumactl_arg: "meshexternalservice", kumactl_list_arg: "meshexternalservices", singular: "Mesh External Service", plural: "Mesh External Services", is_destination: true, has_status: true, system_namespace_only: true, codec: kinds::mesh_external_service::CODEC, ..BASE };
     /// `MeshFaultInjection`.
-    MESH_FAULT_INJECTION = policy(800, "MeshFaultInjection", "mfi", ["meshfaultinjection", "meshfaultinjections", "Mesh Fault Injection", "Mesh Fault Injections"], Parts::ToAndRules, kinds::mesh_fault_injection::CODEC);
+    MESH_FAULT_INJECTION = policy(800, "MeshFaultInjection", "mfi", ["meshfaultinjection", "meshfaultinjections", "Mesh Fault Injection", "Mesh Fault Injections"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_fault_injection::CODEC);
     /// `MeshHealthCheck`.
-    MESH_HEALTH_CHECK = policy(1200, "MeshHealthCheck", "mhc", ["meshhealthcheck", "meshhealthchecks", "Mesh Health Check", "Mesh Health Checks"], Parts::To, kinds::mesh_health_check::CODEC);
+    MESH_HEALTH_CHECK = policy(1200, "MeshHealthCheck", "mhc", ["meshhealthcheck", "meshhealthchecks", "Mesh Health Check", "Mesh Health Checks"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_health_check::CODEC);
     /// `MeshHTTPRoute`.
-    MESH_HTTP_ROUTE = policy(100, "MeshHTTPRoute", "mhttpr", ["meshhttproute", "meshhttproutes", "Mesh HTTP Route", "Mesh HTTP Routes"], Parts::To, kinds::mesh_http_route::CODEC);
+    MESH_HTTP_ROUTE = policy(100, "MeshHTTPRoute", "mhttpr", ["meshhttproute", "meshhttproutes", "Mesh HTTP Route", "Mesh HTTP Routes"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_http_route::CODEC);
     /// `MeshIdentity`: who workloads are and who vouches for them.
     MESH_IDENTITY = Descriptor { name: "MeshIdentity", path: "meshidentities", short: "mid", kumactl_arg: "meshidentity", kumactl_list_arg: "meshidentities", singular: "Mesh Identity", plural: "Mesh Identities", has_status: true, system_namespace_only: true, codec: kinds::mesh_identity::CODEC, ..BASE };
     /// `MeshInsight`: counters of a mesh.
     MESH_INSIGHT = Descriptor { name: "MeshInsight", scope: Scope::Global, form: Form::Proto, kds: KdsFlags::PROVIDED_BY_GLOBAL, path: "mesh-insights", singular: "Mesh Insight", plural: "Mesh Insights", read_only: true, affects_policy_matching: false, codec: kinds::mesh_insight::CODEC, ..BASE };
     /// `MeshLoadBalancingStrategy`.
-    MESH_LOAD_BALANCING_STRATEGY = policy(400, "MeshLoadBalancingStrategy", "mlbs", ["meshloadbalancingstrategy", "meshloadbalancingstrategies", "Mesh Load Balancing Strategy", "Mesh Load Balancing Strategies"], Parts::To, kinds::mesh_load_balancing_strategy::CODEC);
+    MESH_LOAD_BALANCING_STRATEGY = policy(400, "MeshLoadBalancingStrategy", "mlbs", ["meshloadbalancingstrategy", "meshloadbalancingstrategies", "Mesh Load Balancing Strategy", "Mesh Load Balancing Strategies"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_load_balancing_strategy::CODEC);
     /// `MeshMetric`.
-    MESH_METRIC = with_status(policy(1500, "MeshMetric", "mm", ["meshmetric", "meshmetrics", "Mesh Metric", "Mesh Metrics"], Parts::Default, kinds::mesh_metric::CODEC));
+    MESH_METRIC = with_status(policy(1500, "MeshMetric", "mm", ["meshmetric", "meshmetrics", "Mesh Metric", "Mesh Metrics"], Traits { parts: Parts::Default, may_deny: false, reaches_ingress: true }, kinds::mesh_metric::CODEC));
     /// `MeshMultiZoneService`: services of several zones under one name.
     MESH_MULTI_ZONE_SERVICE = Descriptor { name: "MeshMultiZoneService", kds: G2Z, path: "meshmultizoneservices", short: "mzsvc", kumactl_arg: "meshmultizoneservice", kumactl_list_arg: "meshmultizoneservices", singular: "Mesh Multi Zone Service", plural: "Mesh Multi Zone Services", is_destination: true, has_status: true, codec: kinds::mesh_multi_zone_service::CODEC, ..BASE };
     /// `MeshOpenTelemetryBackend`.
     MESH_OPEN_TELEMETRY_BACKEND = Descriptor { name: "MeshOpenTelemetryBackend", path: "meshopentelemetrybackends", short: "motb", kumactl_arg: "meshopentelemetrybackend", kumactl_list_arg: "meshopentelemetrybackends", singular: "Mesh OpenTelemetry Backend", plural: "Mesh OpenTelemetry Backends", has_status: true, system_namespace_only: true, codec: kinds::mesh_open_telemetry_backend::CODEC, ..BASE };
     /// `MeshPassthrough`.
-    MESH_PASSTHROUGH = policy(500, "MeshPassthrough", "mp", ["meshpassthrough", "meshpassthroughs", "Mesh Passthrough", "Mesh Passthroughs"], Parts::Default, kinds::mesh_passthrough::CODEC);
+    MESH_PASSTHROUGH = policy(500, "MeshPassthrough", "mp", ["meshpassthrough", "meshpassthroughs", "Mesh Passthrough", "Mesh Passthroughs"], Traits { parts: Parts::Default, may_deny: true, reaches_ingress: false }, kinds::mesh_passthrough::CODEC);
     /// `MeshProxyPatch`.
-    MESH_PROXY_PATCH = policy(9999, "MeshProxyPatch", "mpp", ["meshproxypatch", "meshproxypatches", "Mesh Proxy Patch", "Mesh Proxy Patches"], Parts::Default, kinds::mesh_proxy_patch::CODEC);
+    MESH_PROXY_PATCH = policy(9999, "MeshProxyPatch", "mpp", ["meshproxypatch", "meshproxypatches", "Mesh Proxy Patch", "Mesh Proxy Patches"], Traits { parts: Parts::Default, may_deny: true, reaches_ingress: true }, kinds::mesh_proxy_patch::CODEC);
     /// `MeshRateLimit`.
-    MESH_RATE_LIMIT = policy(900, "MeshRateLimit", "mrl", ["meshratelimit", "meshratelimits", "Mesh Rate Limit", "Mesh Rate Limits"], Parts::ToAndRules, kinds::mesh_rate_limit::CODEC);
+    MESH_RATE_LIMIT = policy(900, "MeshRateLimit", "mrl", ["meshratelimit", "meshratelimits", "Mesh Rate Limit", "Mesh Rate Limits"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_rate_limit::CODEC);
     /// `MeshRetry`.
-    MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"], Parts::To, kinds::mesh_retry::CODEC);
+    MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_retry::CODEC);
     /// `MeshScope`: the services that proxies can call. Kuma does not have this kind.
-    MESH_SCOPE = policy(50, "MeshScope", "mscope", ["meshscope", "meshscopes", "Mesh Scope", "Mesh Scopes"], Parts::Default, kinds::mesh_scope::CODEC);
+    MESH_SCOPE = policy(50, "MeshScope", "mscope", ["meshscope", "meshscopes", "Mesh Scope", "Mesh Scopes"], Traits { parts: Parts::Default, may_deny: true, reaches_ingress: false }, kinds::mesh_scope::CODEC);
     /// `MeshService`: a destination inside the mesh.
     MESH_SERVICE = Descriptor { name: "MeshService", kds: Z2G.and(ACROSS), path: "meshservices", short: "msvc", kumactl_arg: "meshservice", kumactl_list_arg: "meshservices", singular: "Mesh Service", plural: "Mesh Services", is_destination: true, has_status: true, codec: kinds::mesh_service::CODEC, ..BASE };
     /// `MeshTCPRoute`.
-    MESH_TCP_ROUTE = policy(200, "MeshTCPRoute", "mtcpr", ["meshtcproute", "meshtcproutes", "Mesh TCP Route", "Mesh TCP Routes"], Parts::To, kinds::mesh_tcp_route::CODEC);
+    MESH_TCP_ROUTE = policy(200, "MeshTCPRoute", "mtcpr", ["meshtcproute", "meshtcproutes", "Mesh TCP Route", "Mesh TCP Routes"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_tcp_route::CODEC);
     /// `MeshTimeout`.
-    MESH_TIMEOUT = policy(1000, "MeshTimeout", "mt", ["meshtimeout", "meshtimeouts", "Mesh Timeout", "Mesh Timeouts"], Parts::ToAndRules, kinds::mesh_timeout::CODEC);
+    MESH_TIMEOUT = policy(1000, "MeshTimeout", "mt", ["meshtimeout", "meshtimeouts", "Mesh Timeout", "Mesh Timeouts"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_timeout::CODEC);
     /// `MeshTLS`.
-    MESH_TLS = policy(300, "MeshTLS", "mtls", ["meshtls", "meshtlses", "Mesh TLS", "Mesh TLSes"], Parts::Rules, kinds::mesh_tls::CODEC);
+    MESH_TLS = policy(300, "MeshTLS", "mtls", ["meshtls", "meshtlses", "Mesh TLS", "Mesh TLSes"], Traits { parts: Parts::Rules, may_deny: true, reaches_ingress: true }, kinds::mesh_tls::CODEC);
     /// `MeshTrace`.
-    MESH_TRACE = with_status(policy(700, "MeshTrace", "mtr", ["meshtrace", "meshtraces", "Mesh Trace", "Mesh Traces"], Parts::Default, kinds::mesh_trace::CODEC));
+    MESH_TRACE = with_status(policy(700, "MeshTrace", "mtr", ["meshtrace", "meshtraces", "Mesh Trace", "Mesh Traces"], Traits { parts: Parts::Default, may_deny: false, reaches_ingress: true }, kinds::mesh_trace::CODEC));
     /// `MeshTrafficPermission`.
-    MESH_TRAFFIC_PERMISSION = policy(1100, "MeshTrafficPermission", "mtp", ["meshtrafficpermission", "meshtrafficpermissions", "Mesh Traffic Permission", "Mesh Traffic Permissions"], Parts::Rules, kinds::mesh_traffic_permission::CODEC);
+    MESH_TRAFFIC_PERMISSION = policy(1100, "MeshTrafficPermission", "mtp", ["meshtrafficpermission", "meshtrafficpermissions", "Mesh Traffic Permission", "Mesh Traffic Permissions"], Traits { parts: Parts::Rules, may_deny: true, reaches_ingress: true }, kinds::mesh_traffic_permission::CODEC);
     /// `MeshTrust`: the certificate authorities of a trust domain.
     MESH_TRUST = Descriptor { name: "MeshTrust", path: "meshtrusts", short: "mtrust", kumactl_arg: "meshtrust", kumactl_list_arg: "meshtrusts", singular: "Mesh Trust", plural: "Mesh Trusts", has_status: true, system_namespace_only: true, codec: kinds::mesh_trust::CODEC, ..BASE };
     /// `MeshZoneAddress`: the public address of a zone ingress.
@@ -167,11 +181,6 @@ kinds! {
 /// The kind of a type name, as in `type:`.
 pub fn by_name(name: &str) -> Option<Kind> {
     KINDS.iter().copied().find(|kind| kind.name == name)
-}
-
-/// The kind that a REST path segment names, its alternative path included.
-pub fn by_path(path: &str) -> Option<Kind> {
-    KINDS.iter().copied().find(|kind| !path.is_empty() && (kind.path == path || kind.alt_path == path))
 }
 
 /// The kind of a short name, as in identifiers.
@@ -198,10 +207,8 @@ mod tests {
 
     #[test]
     fn the_table_is_sorted_by_constant_and_covers_lookups() {
-        assert_eq!(by_path("global-secrets"), Some(GLOBAL_SECRET));
         assert_eq!(by_short("mtp"), Some(MESH_TRAFFIC_PERMISSION));
         assert_eq!(by_name("MeshTLS"), Some(MESH_TLS));
-        assert_eq!(by_path(""), None);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::mesh_trust::MeshTrustStatus;
-use model::{Key, Kind, Resource, registry};
+use model::{Key, Resource, registry};
 
 use crate::names::controls_access;
 use crate::proxy_config::digest::{InputsHash, digest};
@@ -268,27 +268,6 @@ impl ExcludedPolicies {
     }
 }
 
-/// Policies of these kinds shape traffic and do not control access.
-const HARMLESS: [Kind; 12] = [
-    registry::MESH_HTTP_ROUTE,
-    registry::MESH_TCP_ROUTE,
-    registry::MESH_LOAD_BALANCING_STRATEGY,
-    registry::MESH_ACCESS_LOG,
-    registry::MESH_TRACE,
-    registry::MESH_FAULT_INJECTION,
-    registry::MESH_RATE_LIMIT,
-    registry::MESH_TIMEOUT,
-    registry::MESH_HEALTH_CHECK,
-    registry::MESH_CIRCUIT_BREAKER,
-    registry::MESH_RETRY,
-    registry::MESH_METRIC,
-];
-
-/// Whether policies of this kind may deny access.
-pub(crate) fn may_control_access(kind: Kind) -> bool {
-    kind.is_policy && !HARMLESS.contains(&kind)
-}
-
 /// Whether a proxy may run without a policy that it rejects. Policies that may deny access are never left out:
 /// permissions, TLS, passthrough, and patches with filters or sockets that authenticate, authorise or run code. The
 /// proxy then keeps its last good version, or runs without the resource.
@@ -316,7 +295,7 @@ pub fn may_be_left_out(resource: &Resource) -> bool {
     if resource.key.kind == registry::MESH_TRUST {
         return resource.status::<MeshTrustStatus>().is_none_or(|status| status.origin.is_none());
     }
-    HARMLESS.contains(&resource.key.kind)
+    resource.key.kind.is_policy && !resource.key.kind.may_deny
 }
 
 #[cfg(test)]

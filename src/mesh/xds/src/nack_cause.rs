@@ -11,7 +11,7 @@ use policy::Policy;
 use prost::Message;
 
 use crate::envoy::listener::Listener;
-use crate::excluded_policies::{may_be_left_out, may_control_access};
+use crate::excluded_policies::may_be_left_out;
 use crate::names::{TRUST_BUNDLE, controls_access};
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
@@ -103,7 +103,7 @@ pub fn older_cause(
     former: &BTreeSet<Key>,
 ) -> Option<Key> {
     let is_way_out = |key: &Key| view.resource(key).is_some_and(|policy| may_be_left_out(policy));
-    if found.iter().any(is_way_out) || !found.iter().any(|key| may_control_access(key.kind)) {
+    if found.iter().any(is_way_out) || !found.iter().any(|key| key.kind.may_deny) {
         return None;
     }
     let mut policies = in_force(view, inputs);

@@ -1,6 +1,7 @@
 //! Tables of small meshes and their explanations.
 
 mod addresses;
+mod denials;
 
 use std::sync::Arc;
 
@@ -140,6 +141,8 @@ fn the_server_decides_by_tls_mode_trust_and_permissions() {
         (vec![], "Allowed", r#""caveats":[]"#),
         (vec![permission("all", "allowWithShadowDeny", "")], "Allowed", "allowWithShadowDeny[0]"),
         (vec![permission("all", "allow", "/other")], "Denied", "NoPermission"),
+        (vec![permission("all", "allow", "/workload/wbe")], "Denied", r#"(did you mean \"/workload/web\"?)"#),
+        (vec![permission("all", "allow", "/workload/api")], "Denied", r#""caveats":[]"#),
         (vec![deny.clone()], "Denied", "denied by MeshTrafficPermission no"),
         (vec![deny.clone(), permissive.clone()], "Denied", "deny[0]"),
         (vec![deny.clone(), permissive, only("api")], "Allowed", "in plaintext by MeshTLS open"),
@@ -212,7 +215,7 @@ fn an_answer_is_partial_without_the_zone_of_the_server() {
         let there = ask(&[own.clone(), zone_proxy("ZoneIngress"), more], |facts| {
             arrival(facts, &side.questions.first().unwrap().1)
         });
-        let answer = json!(side.clone().complete([Ok(there)]));
+        let answer = json!(side.clone().complete([Ok::<_, std::convert::Infallible>(there)]));
         assert!(answer["verdict"] == verdict && answer["partial"] == false, "{answer}");
     }
 }

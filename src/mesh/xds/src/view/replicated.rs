@@ -1,8 +1,10 @@
 //! The part of a mesh that the replica of a zone ingress gets. Its machine is exposed, so it gets only what is listed here.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking, Presence, Registration};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::labels::LISTENER_ZONE_INGRESS;
@@ -14,22 +16,15 @@ use super::{DataplaneEntry, Details, MeshView};
 
 /// Kinds that have no field for a credential. MeshIdentity and MeshExternalService can have private keys inline.
 /// A view has only those Configs whose content proxies get.
-const PUBLIC_KINDS: [Kind; 4] =
-    [registry::CONFIG, registry::MESH_TRUST, registry::MESH_ZONE_ADDRESS, registry::MESH_OPEN_TELEMETRY_BACKEND];
-
-/// Policies that can affect an ingress. Routes and health checks do not, and can have credentials in headers.
-const POLICY_KINDS: [Kind; 10] = [
-    registry::MESH_ACCESS_LOG,
-    registry::MESH_CIRCUIT_BREAKER,
-    registry::MESH_FAULT_INJECTION,
-    registry::MESH_METRIC,
-    registry::MESH_PROXY_PATCH,
-    registry::MESH_RATE_LIMIT,
-    registry::MESH_TIMEOUT,
-    registry::MESH_TLS,
-    registry::MESH_TRACE,
-    registry::MESH_TRAFFIC_PERMISSION,
+const PUBLIC_KINDS: [Kind; 5] = [
+    registry::CONFIG,
+    registry::MESH,
+    registry::MESH_TRUST,
+    registry::MESH_ZONE_ADDRESS,
+    registry::MESH_OPEN_TELEMETRY_BACKEND,
 ];
+
+type Replicated<'a> = BTreeMap<&'a Key, &'a Arc<Resource>>;
 
 impl DataplaneEntry {
     /// Whether it is a zone ingress and nothing else. The label is what its token must grant.
@@ -47,27 +42,46 @@ impl DataplaneEntry {
 impl MeshView {
     /// The resources from which the configuration of this zone ingress is generated; none for any other proxy. Pass them
     /// through [`as_replicated`].
-    pub fn replicated_to(&self, ingress: &str) -> BTreeMap<&Key, &Arc<Resource>> {
-        let Some(own) = self.dataplane(ingress).filter(|own| own.may_have_replica()) else { return BTreeMap::new() };
-        let policies =
-            POLICY_KINDS.into_iter().filter_map(|kind| self.policies.for_kind(kind)).flat_map(|set| set.policies());
-        let policies = policies.filter(|policy| select(policy, &own.subject) != Selection::None);
-        let services = self.destinations().filter(|destination| match destination.details {
-            Details::Service { .. } => destination.is_local,
-            Details::MultiZone(_) => true,
-            Details::External(_) => false,
+    pub fn replicated_to(&self, ingress: &str) -> Replicated<'_> {
+        self.filter_replicated(ingress, self.resources.keys())
+    }
+
+    /// [`Self::replicated_to`] of a previous view and of this one, without most of what they have in common.
+    pub fn replicated_since<'a>(&'a self, previous: &'a Self, ingress: &str) -> [Replicated<'a>; 2] {
+        let views = [previous, self];
+        let [before, after] = views.map(|view| view.dataplane(ingress).map(Arc::as_ptr));
+        if before != after {
+            // Other policies may select the ingress now.
+            return views.map(|view| view.replicated_to(ingress));
+        }
+        let changed = previous.resources.diff(&self.resources).map(|item| match item {
+            DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. } => key,
         });
-        let dataplanes = self
-            .dataplanes()
-            .filter(|it| !it.spec.inbounds().is_empty() || it.spec.has_listener(ListenerType::ZoneIngress));
-        dataplanes
-            .map(|entry| &entry.resource)
-            .chain(self.resource(&Key::global(registry::MESH, &self.mesh)))
-            .chain(services.filter_map(|service| self.resource(&service.key)))
-            .chain(policies.map(|policy| &policy.resource))
-            .chain(PUBLIC_KINDS.into_iter().flat_map(|kind| self.list_kind(kind)))
-            .map(|resource| (&resource.key, resource))
-            .collect()
+        let changed: Vec<_> = changed.collect();
+        views.map(|view| view.filter_replicated(ingress, changed.iter().copied()))
+    }
+
+    fn filter_replicated<'a>(&'a self, ingress: &str, keys: impl Iterator<Item = &'a Key>) -> Replicated<'a> {
+        let Some(own) = self.dataplane(ingress).filter(|own| own.may_have_replica()) else { return BTreeMap::new() };
+        let selecting = LazyCell::new(|| {
+            let kinds = self.policies.kinds().filter(|kind| kind.reaches_ingress);
+            let policies = kinds.filter_map(|kind| self.policies.for_kind(kind)).flat_map(|set| set.policies());
+            let policies = policies.filter(|policy| select(policy, &own.subject) != Selection::None);
+            policies.map(|policy| &policy.resource.key).collect::<BTreeSet<_>>()
+        });
+        let is_replicated = |key: &&Key| match key.kind {
+            kind if kind == registry::DATAPLANE => self
+                .dataplane(&key.name)
+                .is_some_and(|it| !it.spec.inbounds().is_empty() || it.spec.has_listener(ListenerType::ZoneIngress)),
+            kind if kind.is_destination => self.destinations.get(key).is_some_and(|it| match it.details {
+                Details::Service { .. } => it.is_local,
+                Details::MultiZone(_) => true,
+                Details::External(_) => false,
+            }),
+            kind if kind.is_policy => selecting.contains(*key),
+            kind => PUBLIC_KINDS.contains(&kind),
+        };
+        keys.filter(is_replicated).filter_map(|key| Some((key, self.resource(key)?))).collect()
     }
 }
 

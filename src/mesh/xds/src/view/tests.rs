@@ -4,6 +4,7 @@
 mod cost;
 mod listed;
 mod reasons;
+mod replicated;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

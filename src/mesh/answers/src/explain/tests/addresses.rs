@@ -14,7 +14,7 @@ fn in_cluster(more: &[Value]) -> Vec<Value> {
     [&[identity, pod(3)], more].concat()
 }
 
-fn passthrough(mode: &str, matches: &[(&str, &str, u16, &str)]) -> Value {
+pub(super) fn passthrough(mode: &str, matches: &[(&str, &str, u16, &str)]) -> Value {
     let matches = matches
         .iter()
         .map(|(kind, value, port, protocol)| json!({"type": kind, "value": value, "port": port, "protocol": protocol}));
