@@ -2,6 +2,7 @@
 //! policies can find and edit it.
 
 mod cluster;
+mod http_filters;
 mod listener;
 mod origin;
 
@@ -9,9 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use cluster::{ClusterResource, HTTP_OPTIONS};
+pub use http_filters::{FilterStage, add_http_filter};
 pub use listener::{
-    Chain, HTTP_CONNECTION_MANAGER, ListenerResource, NetworkFilter, TCP_PROXY, add_http_filter_first,
-    add_http_filter_last, http_filter_of, route_config_mut, routes_mut,
+    Chain, HTTP_CONNECTION_MANAGER, ListenerResource, NetworkFilter, TCP_PROXY, route_config_mut, routes_mut,
 };
 pub use origin::Origin;
 
@@ -134,11 +135,6 @@ impl ResourceSet {
             .values_mut()
             .filter(|endpoints| endpoints.origin == Origin::Outbound)
             .filter_map(|endpoints| Some((endpoints.destination.clone()?, endpoints)))
-    }
-
-    /// The clusters of external services on a zone egress, each with its destination port.
-    pub fn egress_clusters_mut(&mut self) -> impl Iterator<Item = (Kri, &mut ClusterResource)> {
-        self.clusters_of_mut(Origin::Egress).filter_map(|cluster| Some((cluster.destination.clone()?, cluster)))
     }
 
     /// The outbound clusters and those of a zone egress, each with its destination port.

@@ -36,7 +36,7 @@ use crate::envoy::upstream_http::http_protocol_options::{ExplicitHttpConfig, Ups
 use crate::envoy::{BoolValue, ads_source, core, pack, seconds, string_struct, types};
 use crate::names::stat_name;
 use crate::protocol::Protocol;
-use crate::resource_set::http_filter_of;
+use crate::resource_set::{FilterStage, add_http_filter};
 
 /// Metadata namespace of listener tags. MeshProxyPatch can select listeners by them.
 const TAGS_NAMESPACE: &str = "io.kuma.tags";
@@ -113,7 +113,7 @@ pub fn tcp_proxy(stat_prefix: &str, cluster: &str) -> TcpProxy {
 }
 
 /// Name of the filter that counts gRPC calls.
-pub(crate) const GRPC_STATS: &str = "envoy.filters.http.grpc_stats";
+pub(crate) const GRPC_STATS: &str = FilterStage::GrpcStats.name();
 
 /// An HTTP connection manager with inline routes and the router as its last filter.
 pub fn http_connection_manager(
@@ -124,7 +124,7 @@ pub fn http_connection_manager(
     HttpConnectionManager {
         stat_prefix: stat_name(stat_prefix),
         internal_address_config: internal.to_message(),
-        http_filters: vec![http_filter_of("envoy.filters.http.router", pack(&Router::default()))],
+        http_filters: vec![FilterStage::Router.filter(pack(&Router::default()))],
         route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
         ..Default::default()
     }
@@ -133,7 +133,7 @@ pub fn http_connection_manager(
 /// Adds the filter that counts gRPC calls, before the router.
 pub fn add_grpc_stats(hcm: &mut HttpConnectionManager) {
     let config = GrpcStats { emit_filter_state: true, ..Default::default() };
-    crate::resource_set::add_http_filter_last(hcm, GRPC_STATS, pack(&config));
+    add_http_filter(hcm, FilterStage::GrpcStats, pack(&config));
 }
 
 /// A route configuration with one virtual host for all domains.

@@ -13,7 +13,7 @@ use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
 use crate::envoy::{Any, duration, pack};
-use crate::resource_set::{ListenerResource, add_http_filter_last};
+use crate::resource_set::{FilterStage, ListenerResource, add_http_filter};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::common::fault::v3::{
     FaultDelay, FaultRateLimit, fault_delay, fault_rate_limit,
@@ -42,7 +42,7 @@ fn inject(listener: &mut ListenerResource, rules: &InboundRules, unapplied: &mut
         for fault in conf.http.iter().flatten() {
             let config = filter(fault, matcher.clone());
             for hcm in listener.hcms_mut() {
-                add_http_filter_last(hcm, &policy.kri.to_string(), config.clone());
+                add_http_filter(hcm, FilterStage::FaultInjection, config.clone()).name = policy.kri.to_string();
             }
         }
     }

@@ -18,12 +18,12 @@ use crate::envoy::route::Route;
 use crate::envoy::types::{FractionalPercent, HttpStatus, TokenBucket};
 use crate::envoy::{UInt32Value, duration, pack};
 use crate::generators::envoy_builders::header_option;
-use crate::resource_set::{Chain, NetworkFilter, add_http_filter_last, routes_mut};
+use crate::resource_set::{Chain, FilterStage, NetworkFilter, add_http_filter, routes_mut};
 
 pub(super) const POLICY: PolicyPlugin =
     PolicyPlugin { kind: registry::MESH_RATE_LIMIT, edits: &[(Part::Inbounds, &[Reads::InboundRules])], edit };
 
-const HTTP_FILTER: &str = "envoy.filters.http.local_ratelimit";
+const HTTP_FILTER: &str = FilterStage::RateLimit.name();
 const TCP_FILTER: &str = "envoy.extensions.filters.network.local_ratelimit.v3.LocalRateLimit";
 const HTTP_STAT_PREFIX: &str = "rate_limit";
 /// Prefix of the filter state that identifies the client.
@@ -73,7 +73,7 @@ fn limit(chain: &mut Chain, rules: &InboundRules, server_names: &[String], unapp
     let Some(hcm) = chain.hcm_mut().filter(|_| is_limited) else { return };
     if hcm.http_filters.iter().all(|filter| filter.name != HTTP_FILTER) {
         let config = HttpRateLimit { stat_prefix: HTTP_STAT_PREFIX.to_owned(), ..Default::default() };
-        add_http_filter_last(hcm, HTTP_FILTER, pack(&config));
+        add_http_filter(hcm, FilterStage::RateLimit, pack(&config));
     }
     routes_mut(hcm).for_each(|route| limit_requests(route, &conf));
     add(chain, NAMESPACE, &clients, limit_requests);

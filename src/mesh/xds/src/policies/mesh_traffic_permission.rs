@@ -20,7 +20,7 @@ use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
 use crate::names::stat_name;
-use crate::resource_set::{ListenerResource, NetworkFilter, Origin, add_http_filter_first};
+use crate::resource_set::{FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
@@ -52,7 +52,7 @@ fn edit(edit: &mut Edit<'_>) {
         for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
             let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
             let longest = rules.iter().copied().max_by_key(denials);
-            edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), why);
+            edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), &why.to_string());
         }
         protect(listener, &permissions);
     }
@@ -70,7 +70,7 @@ fn protect(listener: &mut ListenerResource, permissions: &Permissions) {
         let (matcher, shadow_matcher) = (Some(permissions.matcher()), permissions.shadow_matcher());
         if let Some(hcm) = chain.hcm_mut() {
             let rbac = HttpRbac { matcher, shadow_matcher, ..Default::default() };
-            add_http_filter_first(hcm, "envoy.filters.http.rbac", pack(&rbac));
+            add_http_filter(hcm, FilterStage::Rbac, pack(&rbac));
         } else {
             let rbac = NetworkRbac { matcher, shadow_matcher, stat_prefix: stat_prefix.clone(), ..Default::default() };
             chain.filters.insert(0, NetworkFilter::other("envoy.filters.network.rbac", pack(&rbac)));

@@ -2,8 +2,8 @@
 
 use super::Origin;
 use crate::envoy::core::{TrafficDirection, address, socket_address};
+use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::RouteSpecifier;
-use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter};
 use crate::envoy::listener::filter::ConfigType;
 use crate::envoy::listener::{Filter, FilterChain, Listener};
 use crate::envoy::route::{Route, RouteConfiguration};
@@ -196,25 +196,4 @@ pub fn route_config_mut(hcm: &mut HttpConnectionManager) -> Option<&mut RouteCon
 /// The routes of a connection manager, in order.
 pub fn routes_mut(hcm: &mut HttpConnectionManager) -> impl Iterator<Item = &mut Route> {
     route_config_mut(hcm).into_iter().flat_map(|config| &mut config.virtual_hosts).flat_map(|host| &mut host.routes)
-}
-
-/// Adds an HTTP filter before all others.
-pub fn add_http_filter_first(hcm: &mut HttpConnectionManager, name: &str, config: Any) {
-    hcm.http_filters.insert(0, http_filter_of(name, config));
-}
-
-/// Adds an HTTP filter after all others, but before the router, which must be last.
-pub fn add_http_filter_last(hcm: &mut HttpConnectionManager, name: &str, config: Any) {
-    let filters = &mut hcm.http_filters;
-    let end = filters.iter().rposition(|filter| filter.name == "envoy.filters.http.router").unwrap_or(filters.len());
-    filters.insert(end, http_filter_of(name, config));
-}
-
-/// An HTTP filter with this configuration.
-pub fn http_filter_of(name: &str, config: Any) -> HttpFilter {
-    HttpFilter {
-        name: name.to_owned(),
-        config_type: Some(http_filter::ConfigType::TypedConfig(config)),
-        ..Default::default()
-    }
 }

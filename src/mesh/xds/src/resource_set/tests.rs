@@ -68,14 +68,20 @@ fn a_listener_is_found_by_address_and_port() {
 }
 
 #[test]
-fn the_router_stays_the_last_http_filter() {
+fn http_filters_are_ordered_by_stage_and_the_router_stays_last() {
+    use FilterStage::{DrainAfterUnsent, FaultInjection, RateLimit, Rbac, Router};
+    let fault = |name| format!("kri_{}_m___{name}_", model::registry::MESH_FAULT_INJECTION.short);
     let mut hcm = HttpConnectionManager::default();
-    for name in ["envoy.filters.http.router", "b"] {
-        add_http_filter_last(&mut hcm, name, Any::default());
-    }
-    add_http_filter_first(&mut hcm, "a", Any::default());
+    add_http_filter(&mut hcm, Router, Any::default());
+    add_http_filter(&mut hcm, FaultInjection, Any::default()).name = fault("b");
+    add_http_filter(&mut hcm, RateLimit, Any::default());
+    add_http_filter(&mut hcm, FaultInjection, Any::default()).name = fault("a");
+    add_http_filter(&mut hcm, Rbac, Any::default());
+    add_http_filter(&mut hcm, RateLimit, Any::default()).name = "patched".to_owned();
+    add_http_filter(&mut hcm, DrainAfterUnsent, Any::default());
     let names: Vec<_> = hcm.http_filters.iter().map(|f| f.name.as_str()).collect();
-    assert_eq!(names, ["a", "b", "envoy.filters.http.router"]);
+    let [rbac, limit, drain, router] = [Rbac, RateLimit, DrainAfterUnsent, Router].map(FilterStage::name);
+    assert_eq!(names, [rbac, &fault("b"), &fault("a"), limit, "patched", drain, router]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use crate::policies::mesh_http_route::matches::{header, string};
 use crate::policies::mesh_retry::retry_policy::{
     RESET_BEFORE_REQUEST, RETRIABLE_HEADERS, add_condition, has_condition,
 };
-use crate::resource_set::{ListenerResource, Origin, ResourceSet, add_http_filter_last};
+use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet, add_http_filter};
 
 const FAILURE_HEADER: &str = "x-kuma-failure";
 /// The application has received nothing of the request.
@@ -26,9 +26,6 @@ const UNSENT: &str = "unsent";
 const RESET: &str = "reset";
 /// Envoy retries no response with this header, whatever its status.
 const FINAL_HEADER: &str = "x-envoy-ratelimited";
-
-/// A zone ingress leads a connection to one instance, so retries from another zone need a new connection to reach another.
-const DRAIN_FILTER: &str = "kuma.filters.http.drain_after_unsent";
 
 /// Marks the failures of inbounds and zone egresses.
 pub(crate) fn mark(set: &mut ResourceSet) {
@@ -54,6 +51,7 @@ pub(crate) fn mark(set: &mut ResourceSet) {
 }
 
 /// Has an inbound ask the caller for a new connection after an unsent request. Running requests are not affected.
+/// A zone ingress leads a connection to one instance, so retries from another zone need a new connection to reach another.
 pub(crate) fn drain_after_unsent(set: &mut ResourceSet) {
     for hcm in set.inbound_listeners_mut().flat_map(ListenerResource::hcms_mut) {
         let script = format!(
@@ -61,7 +59,8 @@ pub(crate) fn drain_after_unsent(set: &mut ResourceSet) {
              handle:streamInfo():drainConnectionUponCompletion() end end"
         );
         let source = DataSource { specifier: Some(Specifier::InlineString(script)), ..Default::default() };
-        add_http_filter_last(hcm, DRAIN_FILTER, pack(&Lua { default_source_code: Some(source), ..Default::default() }));
+        let lua = Lua { default_source_code: Some(source), ..Default::default() };
+        add_http_filter(hcm, FilterStage::DrainAfterUnsent, pack(&lua));
     }
 }
 

@@ -15,9 +15,9 @@ use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::{pack, string_struct};
 use crate::policies::{ProxyTraits, UnappliedPolicies};
-use crate::resource_set::{add_http_filter_first, routes_mut};
+use crate::resource_set::{FilterStage, add_http_filter, routes_mut};
 
-const LUA: &str = "envoy.filters.http.lua";
+const LUA: &str = FilterStage::RouteMetadata.name();
 const SCRIPT: &str = "function envoy_on_request(handle)
   local meta = handle:metadata():get(\"route_kri\")
   if meta ~= nil then
@@ -58,7 +58,7 @@ pub(super) fn log(
     // these requests as well.
     let source = DataSource { specifier: Some(Specifier::InlineString(SCRIPT.to_owned())), ..Default::default() };
     let lua = Lua { default_source_code: Some(source), ..Default::default() };
-    add_http_filter_first(hcm, LUA, pack(&lua));
+    add_http_filter(hcm, FilterStage::RouteMetadata, pack(&lua));
     for (kri, loggers) in own {
         hcm.access_log.extend(loggers.filtered(Some(&select_route(&kri))));
     }

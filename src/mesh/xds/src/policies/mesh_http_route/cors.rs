@@ -7,9 +7,9 @@ use crate::envoy::http::cors::v3::{Cors, CorsPolicy};
 use crate::envoy::matcher::{StringMatcher, string_matcher::MatchPattern};
 use crate::envoy::route::Route;
 use crate::envoy::{BoolValue, pack};
-use crate::resource_set::{ListenerResource, add_http_filter_last};
+use crate::resource_set::{FilterStage, ListenerResource, add_http_filter};
 
-const FILTER: &str = "envoy.filters.http.cors";
+const FILTER: &str = FilterStage::Cors.name();
 
 /// Sets the CORS policy of a route.
 pub(super) fn apply(cors: &RouteCors, route: &mut Route) {
@@ -36,6 +36,8 @@ fn origin_matcher(origin: &str) -> StringMatcher {
 /// Adds the filter if a route needs it.
 pub(super) fn add_filter(listener: &mut ListenerResource) {
     if listener.routes_mut().any(|route| route.typed_per_filter_config.contains_key(FILTER)) {
-        listener.hcms_mut().for_each(|hcm| add_http_filter_last(hcm, FILTER, pack(&Cors {})));
+        for hcm in listener.hcms_mut() {
+            add_http_filter(hcm, FilterStage::Cors, pack(&Cors {}));
+        }
     }
 }

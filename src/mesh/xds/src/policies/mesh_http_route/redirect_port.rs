@@ -7,10 +7,10 @@ use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::http::lua::v3::{Lua, LuaPerRoute, lua_per_route::Override};
 use crate::envoy::pack;
 use crate::envoy::route::Route;
-use crate::resource_set::{ListenerResource, add_http_filter_last};
+use crate::resource_set::{FilterStage, ListenerResource, add_http_filter};
 
 /// Name of the filter and of its script. It runs only on routes that name the script.
-const FILTER: &str = "kuma.filters.http.redirect_port";
+const FILTER: &str = FilterStage::RedirectPort.name();
 /// The default port of `https`.
 const HTTPS_PORT: u32 = 443;
 const SCRIPT: &str = "function envoy_on_response(handle)
@@ -46,7 +46,6 @@ pub(super) fn add_filter(listener: &mut ListenerResource) {
     let source = DataSource { specifier: Some(Specifier::InlineString(SCRIPT.to_owned())), ..Default::default() };
     let lua = Lua { source_codes: [(FILTER.to_owned(), source)].into(), ..Default::default() };
     for hcm in listener.hcms_mut() {
-        add_http_filter_last(hcm, FILTER, pack(&lua));
-        hcm.http_filters.iter_mut().filter(|filter| filter.name == FILTER).for_each(|filter| filter.disabled = true);
+        add_http_filter(hcm, FilterStage::RedirectPort, pack(&lua)).disabled = true;
     }
 }
