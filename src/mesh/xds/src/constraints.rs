@@ -86,9 +86,9 @@ fn check_message(message: &DynamicMessage, path: &dyn Fn() -> String, depth: usi
             let rules = options.get_extension(rules);
             let given = (message.has_field(&field) || !field.supports_presence()).then(|| message.get_field(&field));
             if let Some(rules) = rules.as_message()
-                && let Err(expected) = value::check(rules, given.as_deref())
+                && let Err(rule) = value::check(rules, given.as_deref())
             {
-                return Err(BrokenConstraint { field: path(), expected });
+                return Err(BrokenConstraint { field: path(), expected: rule.to_string() });
             }
             if rules.as_message().is_some_and(value::skips_message) {
                 continue;

@@ -1,10 +1,11 @@
 //! Combines what the zone of a caller and the zones of its servers know.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
+use api_types::{Caveat, CaveatReason, EndpointGroup, RequestExplanation, RequestVerdict};
 use serde::{Deserialize, Serialize};
 
-use super::report::{Caveat, CaveatReason, EndpointGroup, RequestExplanation, RequestVerdict};
 use super::server::{ArrivingCall, ServerSide};
 
 /// Each instance of a service can have the same caveat. This many of each reason are listed, and the others counted.
@@ -20,11 +21,11 @@ pub struct CallerSide {
 
 impl CallerSide {
     /// The explanation, given for each of the questions the answer, or why there is none.
-    pub fn complete(self, answers: impl IntoIterator<Item = Result<ServerSide, String>>) -> RequestExplanation {
+    pub fn complete<E: Display>(self, answers: impl IntoIterator<Item = Result<ServerSide, E>>) -> RequestExplanation {
         let mut all = self.explanation;
         for ((zone, call), answer) in self.questions.into_iter().zip(answers) {
             match answer {
-                Ok(side) => all.insert(&zone, &call, side),
+                Ok(side) => insert_zone(&mut all, &zone, &call, side),
                 Err(why) => {
                     let message = format!("zone {zone} could not be asked: {why}");
                     all.caveats.insert(Caveat { reason: CaveatReason::NotAsked, message });
@@ -32,7 +33,7 @@ impl CallerSide {
             }
         }
         RequestExplanation {
-            verdict: all.overall(),
+            verdict: combine_verdicts(&all),
             partial: is_partial(&all.caveats),
             caveats: shortened(all.caveats),
             ..all
@@ -40,31 +41,29 @@ impl CallerSide {
     }
 }
 
-impl RequestExplanation {
-    /// Replaces the ingresses of a zone by the endpoints behind them.
-    fn insert(&mut self, zone: &str, call: &ArrivingCall, side: ServerSide) {
-        let backends = self.routes.iter_mut().flat_map(|route| &mut route.backends);
-        for groups in backends.filter(|it| it.service.kri == call.port).map(|it| &mut it.endpoints) {
-            let Some(at) = groups.iter().position(|it| it.zone == zone && !it.via.is_empty()) else { continue };
-            let EndpointGroup { standby, via, .. } = groups[at].clone();
-            let behind =
-                |it: &EndpointGroup| EndpointGroup { zone: zone.to_owned(), standby, via: via.clone(), ..it.clone() };
-            groups.splice(at..=at, side.groups.iter().map(behind));
-        }
-        let in_zone = |it: Caveat| Caveat { message: format!("zone {zone}: {}", it.message), ..it };
-        self.caveats.extend(side.caveats.into_iter().map(in_zone));
+/// Replaces the ingresses of a zone by the endpoints behind them.
+fn insert_zone(explanation: &mut RequestExplanation, zone: &str, call: &ArrivingCall, side: ServerSide) {
+    let backends = explanation.routes.iter_mut().flat_map(|route| &mut route.backends);
+    for groups in backends.filter(|it| it.service.kri == call.port).map(|it| &mut it.endpoints) {
+        let Some(at) = groups.iter().position(|it| it.zone == zone && !it.via.is_empty()) else { continue };
+        let EndpointGroup { standby, via, .. } = groups[at].clone();
+        let behind =
+            |it: &EndpointGroup| EndpointGroup { zone: zone.to_owned(), standby, via: via.clone(), ..it.clone() };
+        groups.splice(at..=at, side.groups.iter().map(behind));
     }
+    let in_zone = |it: Caveat| Caveat { message: format!("zone {zone}: {}", it.message), ..it };
+    explanation.caveats.extend(side.caveats.into_iter().map(in_zone));
+}
 
-    fn overall(&self) -> RequestVerdict {
-        let groups = self.routes.iter().flat_map(|route| &route.backends).flat_map(|backend| &backend.endpoints);
-        let of_groups = groups.filter(|group| !group.standby).map(|group| group.verdict);
-        let verdicts: BTreeSet<_> = of_groups.chain(self.routes.iter().filter_map(|route| route.verdict)).collect();
-        match verdicts.first() {
-            _ if self.scope.address.is_none() => RequestVerdict::OutOfScope,
-            Some(only) if verdicts.len() == 1 => *only,
-            Some(_) if !verdicts.contains(&RequestVerdict::Unknown) => RequestVerdict::Mixed,
-            _ => RequestVerdict::Unknown,
-        }
+fn combine_verdicts(explanation: &RequestExplanation) -> RequestVerdict {
+    let groups = explanation.routes.iter().flat_map(|route| &route.backends).flat_map(|backend| &backend.endpoints);
+    let of_groups = groups.filter(|group| !group.standby).map(|group| group.verdict);
+    let verdicts: BTreeSet<_> = of_groups.chain(explanation.routes.iter().filter_map(|route| route.verdict)).collect();
+    match verdicts.first() {
+        _ if explanation.scope.address.is_none() => RequestVerdict::OutOfScope,
+        Some(only) if verdicts.len() == 1 => *only,
+        Some(_) if !verdicts.contains(&RequestVerdict::Unknown) => RequestVerdict::Mixed,
+        _ => RequestVerdict::Unknown,
     }
 }
 

@@ -3,14 +3,15 @@
 //! A proxy supplies only numbers. Its workload, its identity and the services that it serves come from the view.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
+use api_types::{ProxyCoverage, SilentProxy};
 use model::printable;
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
 use xds::names::stat_name;
 use xds::view::{Destination, Details, Port};
 
-use super::report::{ProxyCoverage, SilentProxy};
 use super::sample::{Members, ProxySample, Servers};
 use super::statistics::ProxyActivity;
 use super::tally::CallTally;
@@ -59,10 +60,15 @@ impl ZoneTraffic {
 
 impl ProxySample<'_> {
     /// Adds up the answers of the proxies that were asked, by the names of their Dataplanes. An error says why one is silent.
-    pub fn measure(&self, answers: &BTreeMap<String, Result<ProxyActivity, String>>) -> ZoneTraffic {
-        let measurement = Measurement { sample: self, answers, ports: ports_by_scope(self.view) };
+    pub fn measure<E: Display>(&self, answers: &BTreeMap<String, Result<ProxyActivity, E>>) -> ZoneTraffic {
+        let activities = answers.iter().map(|(name, answer)| (name.as_str(), answer.as_ref().ok())).collect();
+        let measurement = Measurement { sample: self, activities, ports: ports_by_scope(self.view) };
         let silent = answers.iter().filter_map(|(name, answer)| {
-            Some(SilentProxy { name: name.clone(), zone: String::new(), why: printable(answer.as_ref().err()?) })
+            Some(SilentProxy {
+                name: name.clone(),
+                zone: String::new(),
+                why: printable(&answer.as_ref().err()?.to_string()),
+            })
         });
         let workloads = self.callers.values().map(|members| measurement.coverage(members));
         let served = self.servers.iter().filter(|it| !it.scopes.is_empty());
@@ -79,13 +85,14 @@ impl ProxySample<'_> {
 
 struct Measurement<'a> {
     sample: &'a ProxySample<'a>,
-    answers: &'a BTreeMap<String, Result<ProxyActivity, String>>,
+    /// By the proxies that were asked; `None` if one did not answer.
+    activities: BTreeMap<&'a str, Option<&'a ProxyActivity>>,
     ports: BTreeMap<String, (&'a Destination, &'a Port)>,
 }
 
 impl Measurement<'_> {
     fn activity(&self, proxy: &str) -> Option<&ProxyActivity> {
-        self.answers.get(proxy)?.as_ref().ok()
+        *self.activities.get(proxy)?
     }
 
     fn coverage<'n>(&self, proxies: impl IntoIterator<Item = &'n &'n str>) -> ProxyCoverage {
@@ -94,7 +101,7 @@ impl Measurement<'_> {
             let is_online = self.sample.online.get(*name) == Some(&true);
             coverage.add(ProxyCoverage {
                 total: is_online.into(),
-                asked: self.answers.contains_key(*name).into(),
+                asked: self.activities.contains_key(*name).into(),
                 answered: self.activity(name).is_some().into(),
                 offline: (!is_online).into(),
             });

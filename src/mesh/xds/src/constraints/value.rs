@@ -7,14 +7,37 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prost_reflect::{DynamicMessage, Value};
 use regex::Regex;
 
+/// The rule that a value violates.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BrokenRule {
+    #[error("is required")]
+    Required,
+    #[error("must be {relation} {bound}")]
+    OutOfRange { relation: &'static str, bound: String },
+    #[error("must have {relation} {bound} {unit}{}", plural(.bound))]
+    Length { relation: &'static str, bound: u64, unit: &'static str },
+    #[error("must match {0}")]
+    Pattern(String),
+    #[error("must be one of {0}")]
+    NotListed(String),
+    #[error("must not contain control characters")]
+    ControlCharacters,
+    #[error("must not have this value")]
+    ForbiddenVariant,
+}
+
+fn plural(count: &u64) -> &'static str {
+    if *count == 1 { "" } else { "s" }
+}
+
 /// Checks a value against `validate.FieldRules`; `None` is a field that is not set.
-pub(super) fn check(rules: &DynamicMessage, value: Option<&Value>) -> Result<(), String> {
+pub(super) fn check(rules: &DynamicMessage, value: Option<&Value>) -> Result<(), BrokenRule> {
     for (kind, rule) in rules.fields() {
         let Some(rule) = rule.as_message() else { continue };
         let is_required = is_set(rule, "required");
         let Some(value) = value else {
             if is_required {
-                return Err("is required".to_owned());
+                return Err(BrokenRule::Required);
             }
             continue;
         };
@@ -72,39 +95,38 @@ fn seconds(duration: &Value) -> Option<f64> {
 }
 
 /// `compare` orders the value against a bound.
-fn check_bounds(rule: &DynamicMessage, compare: &dyn Fn(&Value) -> Option<Ordering>) -> Result<(), String> {
+fn check_bounds(rule: &DynamicMessage, compare: &dyn Fn(&Value) -> Option<Ordering>) -> Result<(), BrokenRule> {
     type Holds = fn(Ordering) -> bool;
-    let bounds: [(&str, Holds, &str); 4] = [
-        ("lt", Ordering::is_lt, "must be less than"),
-        ("lte", Ordering::is_le, "must be at most"),
-        ("gt", Ordering::is_gt, "must be greater than"),
-        ("gte", Ordering::is_ge, "must be at least"),
+    let bounds: [(&str, Holds, &'static str); 4] = [
+        ("lt", Ordering::is_lt, "less than"),
+        ("lte", Ordering::is_le, "at most"),
+        ("gt", Ordering::is_gt, "greater than"),
+        ("gte", Ordering::is_ge, "at least"),
     ];
-    for (name, holds, expected) in bounds {
+    for (name, holds, relation) in bounds {
         if !rule.has_field_by_name(name) {
             continue;
         }
         let Some(bound) = rule.get_field_by_name(name) else { continue };
         if compare(&bound).is_some_and(|order| !holds(order)) {
-            let shown = match seconds(&bound) {
+            let bound = match seconds(&bound) {
                 Some(seconds) => format!("{seconds}s"),
                 None => number(&bound).unwrap_or_default().to_string(),
             };
-            return Err(format!("{expected} {shown}"));
+            return Err(BrokenRule::OutOfRange { relation, bound });
         }
     }
     Ok(())
 }
 
-fn check_len(rule: &DynamicMessage, [min, max]: [&str; 2], len: usize, unit: &str) -> Result<(), String> {
+fn check_len(rule: &DynamicMessage, [min, max]: [&str; 2], len: usize, unit: &'static str) -> Result<(), BrokenRule> {
     let bound = |name: &str| rule.get_field_by_name(name).filter(|_| rule.has_field_by_name(name))?.as_u64();
-    let plural = |count: u64| if count == 1 { "" } else { "s" };
     let len = len as u64;
     if let Some(min) = bound(min).filter(|min| len < *min) {
-        return Err(format!("must have at least {min} {unit}{}", plural(min)));
+        return Err(BrokenRule::Length { relation: "at least", bound: min, unit });
     }
     if let Some(max) = bound(max).filter(|max| len > *max) {
-        return Err(format!("must have at most {max} {unit}{}", plural(max)));
+        return Err(BrokenRule::Length { relation: "at most", bound: max, unit });
     }
     Ok(())
 }
@@ -116,7 +138,7 @@ fn compiled(pattern: &str) -> Option<Arc<Regex>> {
     known.entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).ok().map(Arc::new)).clone()
 }
 
-fn check_text(rule: &DynamicMessage, text: &str) -> Result<(), String> {
+fn check_text(rule: &DynamicMessage, text: &str) -> Result<(), BrokenRule> {
     if text.is_empty() && is_set(rule, "ignore_empty") {
         return Ok(());
     }
@@ -125,19 +147,19 @@ fn check_text(rule: &DynamicMessage, text: &str) -> Result<(), String> {
     if let Some(pattern) = rule.get_field_by_name("pattern").filter(|_| rule.has_field_by_name("pattern")) {
         let pattern = pattern.as_str().unwrap_or_default().to_owned();
         if compiled(&pattern).is_some_and(|regex| !regex.is_match(text)) {
-            return Err(format!("must match {pattern}"));
+            return Err(BrokenRule::Pattern(pattern));
         }
     }
     let allowed = rule.get_field_by_name("in");
     let allowed: Vec<_> = allowed.iter().filter_map(|v| v.as_list()).flatten().filter_map(Value::as_str).collect();
     if !allowed.is_empty() && !allowed.contains(&text) {
-        return Err(format!("must be one of {}", allowed.join(", ")));
+        return Err(BrokenRule::NotListed(allowed.join(", ")));
     }
     check_header(rule, text)
 }
 
 /// Names and values of headers.
-fn check_header(rule: &DynamicMessage, text: &str) -> Result<(), String> {
+fn check_header(rule: &DynamicMessage, text: &str) -> Result<(), BrokenRule> {
     const HEADER_NAME: i32 = 1;
     const HEADER_VALUE: i32 = 2;
     let known = rule.get_field_by_name("well_known_regex").and_then(|value| value.as_enum_number());
@@ -151,10 +173,10 @@ fn check_header(rule: &DynamicMessage, text: &str) -> Result<(), String> {
         Some(HEADER_NAME | HEADER_VALUE) => !text.contains(['\0', '\r', '\n']),
         _ => true,
     };
-    if is_valid { Ok(()) } else { Err("must not contain control characters".to_owned()) }
+    if is_valid { Ok(()) } else { Err(BrokenRule::ControlCharacters) }
 }
 
-fn check_items(rule: &DynamicMessage, value: &Value) -> Result<(), String> {
+fn check_items(rule: &DynamicMessage, value: &Value) -> Result<(), BrokenRule> {
     let items = value.as_list().unwrap_or_default();
     check_len(rule, ["min_items", "max_items"], items.len(), "item")?;
     let inner = rule.get_field_by_name("items").filter(|_| rule.has_field_by_name("items"));
@@ -164,7 +186,7 @@ fn check_items(rule: &DynamicMessage, value: &Value) -> Result<(), String> {
     }
 }
 
-fn check_entries(rule: &DynamicMessage, value: &Value) -> Result<(), String> {
+fn check_entries(rule: &DynamicMessage, value: &Value) -> Result<(), BrokenRule> {
     let Some(entries) = value.as_map() else { return Ok(()) };
     check_len(rule, ["min_pairs", "max_pairs"], entries.len(), "entry")?;
     let keys = rule.get_field_by_name("keys").filter(|_| rule.has_field_by_name("keys"));
@@ -174,12 +196,12 @@ fn check_entries(rule: &DynamicMessage, value: &Value) -> Result<(), String> {
     }
 }
 
-fn check_enum(rule: &DynamicMessage, value: &Value) -> Result<(), String> {
+fn check_enum(rule: &DynamicMessage, value: &Value) -> Result<(), BrokenRule> {
     let number = value.as_enum_number().unwrap_or_default();
     let listed = |name: &str| {
         let numbers = rule.get_field_by_name(name);
         numbers.iter().filter_map(|v| v.as_list()).flatten().any(|item| item.as_i32() == Some(number))
     };
     let has_list = rule.has_field_by_name("in");
-    if listed("not_in") || (has_list && !listed("in")) { Err("must not have this value".to_owned()) } else { Ok(()) }
+    if listed("not_in") || (has_list && !listed("in")) { Err(BrokenRule::ForbiddenVariant) } else { Ok(()) }
 }

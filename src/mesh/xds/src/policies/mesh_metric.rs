@@ -6,7 +6,6 @@ mod document;
 
 use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::registry;
-use policy::Rules;
 
 use super::otel::clean_name;
 use super::{Edit, Part, PolicyPlugin, ProxyTraits, Reads};
@@ -56,38 +55,40 @@ fn edit(edit: &mut Edit<'_>) {
     dynamic_config::add(edit.set, place, "meshmetric", body);
 }
 
-/// The ports on which a proxy with these rules serves Prometheus.
-pub(crate) fn prometheus_ports(rules: &Rules) -> Vec<u16> {
-    let conf = rules.proxy.as_ref().and_then(|rules| rules.conf.typed::<MetricConf>().ok());
-    let backends = conf.iter().flat_map(|conf| conf.backends.iter().flatten());
-    backends.filter_map(|backend| backend.prometheus()).map(Prometheus::listen_port).collect()
+/// Why the port for Prometheus cannot have the TLS that its backend asks for.
+#[derive(Debug, thiserror::Error)]
+enum PrometheusTlsError {
+    #[error(
+        "ProvidedTLS needs KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH and KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH for kuma-dp"
+    )]
+    NoCertificate,
+    #[error("its tls.mode is not supported, expected ActiveMTLSBackend, ProvidedTLS or Disabled")]
+    UnknownMode,
 }
 
 /// The filter chains for the TLS mode of a backend.
 ///
 /// # Errors
 /// Why the proxy cannot use that mode. Kuma serves plain text then.
-fn chains(plain: Chain, conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Vec<Chain>, &'static str> {
+fn chains(plain: Chain, conf: &Prometheus, proxy: &ProxyTraits<'_>) -> Result<Vec<Chain>, PrometheusTlsError> {
     let (cert, key) = (&proxy.metadata.metrics_cert_path, &proxy.metadata.metrics_key_path);
     let file = |path: &str| DataSource { specifier: Some(Specifier::Filename(path.to_owned())), ..Default::default() };
     match conf.tls.as_ref().and_then(|tls| tls.mode.as_ref()) {
         None | Some(PrometheusTlsMode::Disabled) => Ok(vec![plain]),
         Some(PrometheusTlsMode::ActiveMtlsBackend) => Ok(with_mesh_identity(plain, proxy)),
-        Some(PrometheusTlsMode::ProvidedTls) if cert.is_empty() || key.is_empty() => Err(
-            "ProvidedTLS needs KUMA_DATAPLANE_RUNTIME_METRICS_CERT_PATH and KUMA_DATAPLANE_RUNTIME_METRICS_KEY_PATH for kuma-dp",
-        ),
+        Some(PrometheusTlsMode::ProvidedTls) if cert.is_empty() || key.is_empty() => {
+            Err(PrometheusTlsError::NoCertificate)
+        }
         Some(PrometheusTlsMode::ProvidedTls) => Ok(with_certificate(
             plain,
             TlsCertificate { certificate_chain: Some(file(cert)), private_key: Some(file(key)), ..Default::default() },
         )),
-        Some(PrometheusTlsMode::Unknown(_)) => {
-            Err("its tls.mode is not supported, expected ActiveMTLSBackend, ProvidedTLS or Disabled")
-        }
+        Some(PrometheusTlsMode::Unknown(_)) => Err(PrometheusTlsError::UnknownMode),
     }
 }
 
 /// The listener for Prometheus. It forwards to kuma-dp.
-fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -> Result<(), &'static str> {
+fn serve(conf: &Prometheus, proxy: &ProxyTraits<'_>, set: &mut ResourceSet) -> Result<(), PrometheusTlsError> {
     let client = conf.client().unwrap_or("default-backend");
     let name = format!("system_meshmetric_prometheus_{}", clean_name(client));
     let hijacker = proxy.socket(&format!("kuma-mh-{}-{}", proxy.name, proxy.mesh));

@@ -5,6 +5,7 @@
 
 mod budget;
 mod check;
+mod error;
 mod fields;
 mod filters;
 mod merge;
@@ -28,7 +29,8 @@ use crate::names;
 use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 use budget::Budget;
 pub(crate) use budget::added_len_max;
-pub use check::faults;
+pub(crate) use check::validate;
+use error::PatchError;
 use patch::{Change, ParsedValue};
 
 /// Metadata namespace of listener tags.
@@ -150,8 +152,7 @@ impl Patches {
                     .filter_map(|it| it.matched.as_ref()?.listener_tags.as_ref());
                 of_filters.chain(listener.iter().filter_map(|it| it.matched.as_ref()?.tags.as_ref()))
             });
-        let has = |(key, wanted): (&String, &String)| labels.get(key).is_some_and(|own| wanted == "*" || wanted == own);
-        matches.map(|tags| tags.iter().all(has)).collect()
+        matches.map(|tags| tags_match(tags, |key| labels.get(key))).collect()
     }
 }
 
@@ -168,7 +169,7 @@ fn modify(
     own: Option<&OwnNames>,
     set: &mut ResourceSet,
     budget: &Budget,
-) -> Result<bool, String> {
+) -> Result<bool, PatchError> {
     let change = |at: usize, value, json_patches| Change { value, json_patches, parsed: &values[at], budget };
     let mut found = false;
     if let Some(it) = &modification.cluster {
@@ -241,10 +242,6 @@ fn is(wanted: Option<&str>, actual: &str) -> bool {
     wanted.is_none_or(|wanted| wanted.is_empty() || wanted == actual)
 }
 
-fn unsupported<T>(operation: &ModOperation) -> Result<T, String> {
-    Err(format!("operation {operation} is not supported here"))
-}
-
 /// Whether a listener has the wanted origin, name and tags.
 fn listener_matches(wanted: Option<&FilterMatch>, listener: &ListenerResource) -> bool {
     let Some(wanted) = wanted else { return true };
@@ -268,10 +265,15 @@ fn current_name(name: &str) -> String {
 fn has_tags(listener: &ListenerResource, tags: &BTreeMap<String, String>) -> bool {
     let metadata = listener.listener.metadata.as_ref();
     let fields = metadata.and_then(|metadata| metadata.filter_metadata.get(TAGS_NAMESPACE));
-    tags.iter().all(|(key, wanted)| {
-        let actual = fields.and_then(|tags| tags.fields.get(key)).and_then(|value| value.kind.as_ref());
-        matches!(actual, Some(value::Kind::StringValue(text)) if wanted == "*" || wanted == text)
+    tags_match(tags, |key| match fields?.fields.get(key)?.kind.as_ref()? {
+        value::Kind::StringValue(text) => Some(text),
+        _ => None,
     })
+}
+
+/// Whether each wanted tag has its value. `*` matches any value.
+fn tags_match<'a>(wanted: &BTreeMap<String, String>, get_tag: impl Fn(&str) -> Option<&'a String>) -> bool {
+    wanted.iter().all(|(key, value)| get_tag(key).is_some_and(|actual| value == "*" || value == actual))
 }
 
 #[cfg(test)]

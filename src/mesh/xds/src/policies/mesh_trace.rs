@@ -36,7 +36,7 @@ fn edit(edit: &mut Edit<'_>) {
     let tracer = match Tracer::for_backend(backend, edit.proxy) {
         Ok(Some(tracer)) => tracer,
         Ok(None) => return,
-        Err(why) => return edit.unapplied.blame(rules.origin.last(), &why),
+        Err(why) => return edit.unapplied.blame(rules.origin.last(), &why.to_string()),
     };
     let service = service_name(edit.proxy);
     for listener in edit.set.listeners.values_mut() {

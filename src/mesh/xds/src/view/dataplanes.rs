@@ -6,8 +6,9 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType, Presence};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
-use model::{Labels, Resource};
+use model::{Kind, Labels, Resource, registry};
 use policy::label_index::LabelIndex;
+use policy::policy_spec::PolicySpecError;
 use policy::selection::{Selection, required_labels, select};
 use policy::{Policy, ProxySubject};
 
@@ -48,14 +49,25 @@ pub(crate) struct InboundFields {
     pub(crate) cluster: OwnFields,
 }
 
+/// Why a Dataplane or a destination cannot be part of a view.
+#[derive(Debug, thiserror::Error)]
+pub enum UnreadableSpec {
+    /// The spec was not decoded as this kind.
+    #[error("its spec is not that of a {0}")]
+    WrongType(Kind),
+    /// The fields by which policies select a Dataplane are invalid.
+    #[error(transparent)]
+    Selection(#[from] PolicySpecError),
+}
+
 impl DataplaneEntry {
     /// Parses a Dataplane.
     ///
     /// # Errors
     /// When it is invalid.
-    pub(super) fn read(resource: &Arc<Resource>, settings: &super::ViewSettings) -> Result<Self, String> {
-        let spec = resource.spec.shared::<Dataplane>().ok_or("its spec is not that of a Dataplane")?;
-        let subject = ProxySubject::read(resource).map_err(|e| e.to_string())?;
+    pub(super) fn read(resource: &Arc<Resource>, settings: &super::ViewSettings) -> Result<Self, UnreadableSpec> {
+        let spec = resource.spec.shared::<Dataplane>().ok_or(UnreadableSpec::WrongType(registry::DATAPLANE))?;
+        let subject = ProxySubject::read(resource)?;
         let subject = Arc::new(subject.trusting_producers(settings.trusts_producers));
         let labels = labels_of(resource);
         let own_backends = ReachableBackends::from_dataplane(&spec, &labels);

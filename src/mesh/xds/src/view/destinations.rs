@@ -11,9 +11,9 @@ use model::kinds::mesh_service::{
     MeshService, MeshServiceSelector, MeshServiceStatus, ServiceEndpoints, ServiceState, TlsStatus,
 };
 use model::{Key, Kind, Kri, Labels, Resource, registry};
-use policy::label_index::SelectorIndex;
+use policy::label_index::{SelectorIndex, remove_from, replace_names};
 
-use super::dataplanes::labels_of;
+use super::dataplanes::{UnreadableSpec, labels_of};
 use crate::protocol::Protocol;
 
 /// A port of a destination.
@@ -71,7 +71,7 @@ impl Destination {
     ///
     /// # Errors
     /// When its spec has the wrong type.
-    pub fn read(resource: &Arc<Resource>) -> Result<Self, String> {
+    pub fn read(resource: &Arc<Resource>) -> Result<Self, UnreadableSpec> {
         let kind = resource.key.kind;
         let read = if kind == registry::MESH_SERVICE {
             service(resource)
@@ -80,8 +80,7 @@ impl Destination {
         } else {
             multi_zone(resource)
         };
-        let Parts { mut ports, vips, hostnames, details } =
-            read.ok_or_else(|| format!("its spec is not that of a {kind}"))?;
+        let Parts { mut ports, vips, hostnames, details } = read.ok_or(UnreadableSpec::WrongType(kind))?;
         // Two listeners can share neither an address nor a name.
         let (mut numbers, mut sections) = (BTreeSet::new(), BTreeSet::new());
         ports.retain(|port| numbers.insert(port.number) && sections.insert(Arc::clone(&port.section)));
@@ -260,35 +259,34 @@ impl Destinations {
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Arc<Destination>> {
         let gone = self.by_key.remove(key)?;
-        forget(&mut self.by_kri, &gone.kri, key);
+        remove_from(&mut self.by_kri, &gone.kri, key);
         match &gone.details {
             Details::Service { selector, .. } if gone.is_local => {
                 if let Some(reference) = &selector.dataplane_ref {
-                    forget(&mut self.by_dataplane, &Arc::from(reference.name.as_str()), key);
+                    remove_from(&mut self.by_dataplane, reference.name.as_str(), key);
                 }
                 if let Some(labels) = &selector.dataplane_labels {
                     self.by_selector.remove(key, labels.match_labels.as_ref().unwrap_or(&Labels::new()));
                 }
             }
-            Details::Service { .. } => forget(&mut self.remote, &gone.kri.zone, key),
+            Details::Service { .. } => remove_from(&mut self.remote, &gone.kri.zone, key),
             Details::External(_) => {}
-            Details::MultiZone(members) => members.iter().for_each(|member| forget(&mut self.by_member, member, key)),
+            Details::MultiZone(members) => {
+                members.iter().for_each(|member| remove_from(&mut self.by_member, member, key))
+            }
         }
         Some(gone)
     }
 
     /// Replaces the dataplanes that Kubernetes lists for a service.
     pub(super) fn relist(&mut self, key: &Key, old: &BTreeSet<&str>, new: &BTreeSet<&str>) {
-        old.difference(new).for_each(|name| forget(&mut self.by_listed, &Arc::from(*name), key));
-        for name in new.difference(old) {
-            self.by_listed.entry(Arc::from(*name)).or_default().insert(key.clone());
-        }
+        replace_names(&mut self.by_listed, key, old, new);
     }
 
     /// Replaces the addresses of a service's Pods without sidecars, given its old and new list.
     pub(super) fn relist_plaintext(&mut self, key: &Key, lists: [Option<&ServiceEndpoints>; 2]) {
         let [old, new] = lists.map(|list| list.into_iter().flat_map(|it| &it.pods).filter(|pod| pod.without_sidecar));
-        old.for_each(|pod| forget(&mut self.by_plaintext_address, &Arc::from(pod.address.as_str()), key));
+        old.for_each(|pod| remove_from(&mut self.by_plaintext_address, pod.address.as_str(), key));
         for pod in new {
             self.by_plaintext_address.entry(pod.address.as_str().into()).or_default().insert(key.clone());
         }
@@ -323,14 +321,5 @@ impl Destinations {
     /// MeshMultiZoneServices that contain a service.
     pub(super) fn with_member(&self, member: &Kri) -> impl Iterator<Item = &Key> {
         self.by_member.get(member).into_iter().flatten()
-    }
-}
-
-/// Removes a key from an index.
-pub(super) fn forget<I: Ord + Clone>(index: &mut OrdMap<I, OrdSet<Key>>, at: &I, key: &Key) {
-    let Some(keys) = index.get_mut(at) else { return };
-    keys.remove(key);
-    if keys.is_empty() {
-        index.remove(at);
     }
 }

@@ -112,7 +112,7 @@ impl<'a> Fold<'a> {
         let entry = after.and_then(|resource| match DataplaneEntry::read(resource, &self.view.settings) {
             Ok(entry) => Some(Arc::new(entry)),
             Err(why) => {
-                self.view.invalid.insert(key.clone(), why);
+                self.view.invalid.insert(key.clone(), why.to_string());
                 None
             }
         });
@@ -162,7 +162,7 @@ impl<'a> Fold<'a> {
         let read = after.and_then(|resource| match Destination::read(resource) {
             Ok(destination) => Some(Arc::new(self.view.with_confirmed_addresses(destination))),
             Err(why) => {
-                self.view.invalid.insert(key.clone(), why);
+                self.view.invalid.insert(key.clone(), why.to_string());
                 None
             }
         });

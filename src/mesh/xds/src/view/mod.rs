@@ -27,8 +27,8 @@ mod unapplied;
 mod versions;
 pub(crate) mod vips;
 
-pub use dataplanes::DataplaneEntry;
 pub(crate) use dataplanes::InboundFields;
+pub use dataplanes::{DataplaneEntry, UnreadableSpec};
 pub use destinations::{Destination, Details, Port};
 pub(crate) use endpoints::topology::{CallerLocation, TopologyLevel};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};

@@ -5,6 +5,8 @@ use std::cell::Cell;
 
 use serde_json::Value;
 
+use super::error::PatchError;
+
 /// Maximum number of levels in a patched message.
 pub(super) const DEPTH_MAX: usize = 48;
 
@@ -29,10 +31,6 @@ const COPIED_LEN_MAX: usize = 256 << 10;
 /// About the memory of a JSON value, and of an object, without their content.
 const VALUE_LEN: usize = 32;
 const OBJECT_LEN: usize = 512;
-
-const ADD_TOO_MUCH: &str = "add too much: this modification and all later ones are left out";
-const CHANGE_TOO_MUCH: &str =
-    "change too much: this modification and all later ones with the operation Patch are left out";
 
 /// How much patches may add to so many clusters and listeners together, in bytes.
 pub(crate) fn added_len_max(resources: usize) -> usize {
@@ -73,11 +71,11 @@ impl Budget {
     }
 
     /// Counts a message that is changed.
-    pub(super) fn convert(&self, message: &Value) -> Result<(), String> {
+    pub(super) fn convert(&self, message: &Value) -> Result<(), PatchError> {
         if self.patches.get() <= FREE_PATCHES {
             return Ok(());
         }
-        spend(&self.to_convert, len(message), CHANGE_TOO_MUCH)
+        spend(&self.to_convert, len(message), PatchError::ChangesTooMuch)
     }
 
     /// What has been added so far.
@@ -86,31 +84,31 @@ impl Budget {
     }
 
     /// Counts a value whose length is known.
-    pub(super) fn add_len(&self, len: usize) -> Result<(), String> {
-        spend(&self.to_add, len, ADD_TOO_MUCH)
+    pub(super) fn add_len(&self, len: usize) -> Result<(), PatchError> {
+        spend(&self.to_add, len, PatchError::AddsTooMuch)
     }
 
     /// Counts a value that is put at a JSON pointer.
-    pub(super) fn add(&self, path: &str, value: &Value) -> Result<(), String> {
+    pub(super) fn add(&self, path: &str, value: &Value) -> Result<(), PatchError> {
         if levels(path) + depth(value) > DEPTH_MAX {
-            return Err(format!("the result must not have more than {DEPTH_MAX} levels"));
+            return Err(PatchError::TooDeep { levels_max: DEPTH_MAX });
         }
-        spend(&self.to_add, levels(path) * OBJECT_LEN + path.len() + len(value), ADD_TOO_MUCH)
+        spend(&self.to_add, levels(path) * OBJECT_LEN + path.len() + len(value), PatchError::AddsTooMuch)
     }
 
     /// The same for a copy of a part of the message.
-    pub(super) fn add_copy(&self, path: &str, value: &Value) -> Result<(), String> {
+    pub(super) fn add_copy(&self, path: &str, value: &Value) -> Result<(), PatchError> {
         if len(value) > COPIED_LEN_MAX {
-            return Err(format!("a copy must not be larger than {} KiB", COPIED_LEN_MAX >> 10));
+            return Err(PatchError::CopyTooLarge { kib_max: COPIED_LEN_MAX >> 10 });
         }
         self.add(path, value)
     }
 }
 
-fn spend(left: &Cell<usize>, len: usize, excess: &str) -> Result<(), String> {
+fn spend(left: &Cell<usize>, len: usize, excess: PatchError) -> Result<(), PatchError> {
     left.set(left.get().saturating_sub(len));
     match left.get() {
-        0 => Err(format!("the patches of this proxy {excess}")),
+        0 => Err(excess),
         _ => Ok(()),
     }
 }

@@ -2,14 +2,15 @@
 
 use model::kinds::mesh_proxy_patch::{FilterMod, ModOperation};
 
+use super::error::PatchError;
 use super::patch::{Change, ConfiguredFilter};
-use super::{is, listener_matches, unsupported};
+use super::{is, listener_matches};
 use crate::envoy::hcm::HttpFilter;
 use crate::envoy::listener::Filter;
 use crate::resource_set::{ListenerResource, NetworkFilter, ResourceSet};
 
 /// Modifies the network filters of all matching listeners.
-pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, String> {
+pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, PatchError> {
     let mut found = false;
     for listener in matching(conf, set) {
         for chain in &mut listener.chains {
@@ -24,7 +25,7 @@ pub(super) fn modify_network(conf: &FilterMod, set: &mut ResourceSet, change: Ch
 }
 
 /// Modifies the HTTP filters of all matching listeners.
-pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, String> {
+pub(super) fn modify_http(conf: &FilterMod, set: &mut ResourceSet, change: Change<'_>) -> Result<bool, PatchError> {
     let mut found = false;
     for listener in matching(conf, set) {
         for hcm in listener.hcms_mut() {
@@ -43,7 +44,7 @@ fn modify<T>(
     change: Change<'_>,
     filters: &mut Vec<T>,
     name_of: fn(&T) -> &String,
-) -> Result<bool, String>
+) -> Result<bool, PatchError>
 where
     T: ConfiguredFilter,
 {
@@ -70,7 +71,7 @@ where
                 *filter = change.apply_to_config(filter)?;
             }
         }
-        other @ (ModOperation::Add | ModOperation::Unknown(_)) => return unsupported(other),
+        other @ (ModOperation::Add | ModOperation::Unknown(_)) => return Err(PatchError::Unsupported(other.clone())),
     }
     Ok(found)
 }

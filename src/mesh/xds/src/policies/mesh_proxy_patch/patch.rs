@@ -8,9 +8,10 @@ use prost::{Message, Name};
 use serde_json::{Value, json};
 
 use super::budget::{Budget, DEPTH_MAX, USUAL_RESOURCES, levels};
+use super::error::{PatchError, PointerError};
 use super::fields::TouchedFields;
 use super::merge::merge_fields;
-use crate::constraints;
+use crate::constraints::{self, BrokenConstraint};
 use crate::envoy::Any;
 use crate::envoy::hcm::{HttpFilter, http_filter};
 use crate::envoy::listener::{Filter, filter};
@@ -19,7 +20,6 @@ use crate::json::{bytes_to_json, descriptor, from_json, to_json};
 /// Fields with keys and with other values of Secrets. Answers of the API hide these values where they belong, but could
 /// not in a name or in an error.
 const SECRET_FIELDS: [&str; 2] = ["privateKey", "inlineBytes"];
-const NO_SECRETS: &str = "must not lead to keys or certificates: they cannot be copied or moved";
 
 /// A modification of a message.
 #[derive(Clone, Copy, Debug)]
@@ -32,14 +32,16 @@ pub(super) struct Change<'a> {
     pub(super) budget: &'a Budget,
 }
 
-pub(super) fn read_json(yaml: Option<&str>) -> Result<Value, String> {
-    let yaml = yaml.ok_or("value must be defined")?;
-    model::yaml::read(yaml).map_err(|e| e.message)
+/// Parses the YAML of a message. It is charged to the budget first: the two bytes `{}` can become a message of two kilobytes.
+pub(super) fn parse_message<T: Message + Name + Default>(yaml: &str, budget: &Budget) -> Result<T, PatchError> {
+    let json = model::yaml::read(yaml)?;
+    budget.add("", &json)?;
+    Ok(from_json(&json)?)
 }
 
 /// The value of a modification, once it is needed.
 #[derive(Debug, Default)]
-pub(super) struct ParsedValue(OnceLock<Result<Parsed, String>>);
+pub(super) struct ParsedValue(OnceLock<Result<Parsed, PatchError>>);
 
 #[derive(Debug)]
 struct Parsed {
@@ -49,46 +51,45 @@ struct Parsed {
     /// What each use takes from a budget.
     len: usize,
     /// Whether it keeps the constraints of Envoy as a whole message.
-    constraints: Result<(), String>,
+    constraints: Result<(), BrokenConstraint>,
 }
 
 impl<'a> Change<'a> {
     /// The value as a message, perhaps only the part of it that changes. `T` is the same in all calls.
-    fn parse<T: Message + Name + Default>(&self) -> Result<&'a Parsed, String> {
+    fn parse<T: Message + Name + Default>(&self) -> Result<&'a Parsed, PatchError> {
         let parsed = self.parsed.0.get_or_init(|| {
-            let (json, budget) = (read_json(self.value.as_deref())?, Budget::for_resources(USUAL_RESOURCES));
-            budget.add("", &json)?;
-            let message: T = from_json(&json).map_err(|e| e.to_string())?;
+            let budget = Budget::for_resources(USUAL_RESOURCES);
+            let message: T = parse_message(self.value.as_deref().ok_or(PatchError::MissingValue)?, &budget)?;
             Ok(Parsed {
                 encoded: message.encode_to_vec(),
-                json: to_json(&message).map_err(|e| e.to_string())?,
+                json: to_json(&message)?,
                 len: budget.added(),
-                constraints: constraints::check(&message).map_err(|broken| broken.to_string()),
+                constraints: constraints::check(&message),
             })
         });
-        parsed.as_ref().map_err(String::clone)
+        parsed.as_ref().map_err(PatchError::clone)
     }
 
     /// The same, to be added to a message.
-    fn spend<T: Message + Name + Default>(&self) -> Result<&'a Parsed, String> {
+    fn spend<T: Message + Name + Default>(&self) -> Result<&'a Parsed, PatchError> {
         let parsed = self.parse::<T>()?;
         self.budget.add_len(parsed.len).map(|()| parsed)
     }
 
     /// The name in the value.
-    pub(super) fn name<T: Message + Name + Default>(&self) -> Result<&'a str, String> {
+    pub(super) fn name<T: Message + Name + Default>(&self) -> Result<&'a str, PatchError> {
         Ok(self.parse::<T>()?.json["name"].as_str().unwrap_or_default())
     }
 
     /// The value as a whole message, which must keep the constraints of Envoy.
-    pub(super) fn read<T: Message + Name + Default>(&self) -> Result<T, String> {
+    pub(super) fn read<T: Message + Name + Default>(&self) -> Result<T, PatchError> {
         let parsed = self.spend::<T>()?;
         parsed.constraints.clone()?;
-        T::decode(&*parsed.encoded).map_err(|e| e.to_string())
+        Ok(T::decode(&*parsed.encoded)?)
     }
 
     /// What [`Self::apply`] reads or changes.
-    pub(super) fn fields<T: Message + Name + Default>(&self) -> Result<TouchedFields<'a>, String> {
+    pub(super) fn fields<T: Message + Name + Default>(&self) -> Result<TouchedFields<'a>, PatchError> {
         Ok(match self.json_patches {
             Some(patches) => TouchedFields::from_operations(patches),
             None => TouchedFields::from_merge(&self.parse::<T>()?.json),
@@ -96,24 +97,24 @@ impl<'a> Change<'a> {
     }
 
     /// The modified message.
-    pub(super) fn apply<T: Message + Name + Default>(&self, message: &T) -> Result<T, String> {
+    pub(super) fn apply<T: Message + Name + Default>(&self, message: &T) -> Result<T, PatchError> {
         let name = T::full_name();
         let (touched, others) = self.fields::<T>()?.split(&name, &message.encode_to_vec());
-        let mut json = bytes_to_json(&name, &touched).map_err(|e| e.to_string())?;
+        let mut json = bytes_to_json(&name, &touched)?;
         self.budget.convert(&json)?;
         match self.json_patches {
             Some(patches) => apply_patches(&mut json, patches, self.budget)?,
             None => merge_fields(descriptor(&name).ok().as_ref(), &mut json, self.spend::<T>()?.json.clone()),
         }
-        let mut patched: T = from_json(&json).map_err(|e| e.to_string())?;
-        patched.merge(&*others).map_err(|e| e.to_string())?;
+        let mut patched: T = from_json(&json)?;
+        patched.merge(&*others)?;
         Ok(patched)
     }
 
     /// Modifies the configuration inside the filter `T`. Without one in the change, the filter stays as it is.
-    pub(super) fn apply_to_config<T: ConfiguredFilter>(&self, filter: &T) -> Result<T, String> {
+    pub(super) fn apply_to_config<T: ConfiguredFilter>(&self, filter: &T) -> Result<T, PatchError> {
         let mut reduced = filter.clone();
-        let packed = reduced.config_mut().ok_or("the filter has no typedConfig")?;
+        let packed = reduced.config_mut().ok_or(PatchError::NoTypedConfig)?;
         let (fields, change) = match self.json_patches {
             Some(patches) => (TouchedFields::from_operations(patches), &Value::Null),
             None => match self.spend::<T>()?.json.get("typedConfig") {
@@ -124,7 +125,7 @@ impl<'a> Change<'a> {
         let name = packed.type_url.rsplit('/').next().unwrap_or_default().to_owned();
         let (touched, others) = fields.split(&name, &packed.value);
         packed.value = touched;
-        let mut json = to_json(&reduced).map_err(|e| e.to_string())?;
+        let mut json = to_json(&reduced)?;
         self.budget.convert(&json)?;
         let config = &mut json["typedConfig"];
         match self.json_patches {
@@ -133,13 +134,11 @@ impl<'a> Change<'a> {
                 merge_fields(descriptor(&name).ok().as_ref(), config, change.clone())
             }
             None => {
-                let (own, other) = (&config["@type"], &change["@type"]);
-                return Err(format!(
-                    "could not patch the resource: type URL of dst {own} is different than src {other}"
-                ));
+                let (target, patch) = (config["@type"].to_string(), change["@type"].to_string());
+                return Err(PatchError::DifferentType { target, patch });
             }
         }
-        let mut patched: T = from_json(&json).map_err(|e| e.to_string())?;
+        let mut patched: T = from_json(&json)?;
         patched.config_mut().into_iter().for_each(|packed| packed.value.extend_from_slice(&others));
         Ok(patched)
     }
@@ -167,10 +166,10 @@ impl ConfiguredFilter for HttpFilter {
 
 /// Applies JSON Patch with three differences to RFC 6902: removing an absent value does nothing, adding
 /// creates missing parents, and negative indices count from the end.
-fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Result<(), String> {
+fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Result<(), PatchError> {
     for patch in patches {
-        if let Some((field, why)) = pointer_fault(patch) {
-            return Err(format!("{field}: {why}"));
+        if let Some((field, error)) = find_invalid_pointer(patch) {
+            return Err(PatchError::Pointer { field, error });
         }
         let path = resolve(json, &patch.path);
         let from = patch.from.as_ref().map(|from| resolve(json, from));
@@ -180,7 +179,7 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
             .and_then(|from| json.pointer(from))
             .unwrap_or(&Value::Null);
         if has_secret(source) {
-            return Err(format!("from: {NO_SECRETS}"));
+            return Err(PatchError::Pointer { field: "from", error: PointerError::LeadsToSecret });
         }
         match patch.op {
             PatchOp::Remove if json.pointer(&path).is_none() => {
@@ -201,8 +200,9 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
         if let Some(from) = from {
             operation["from"] = Value::from(from);
         }
-        let operation: PatchOperation = serde_json::from_value(operation).map_err(|e| e.to_string())?;
-        json_patch::patch(json, &[operation]).map_err(|e| e.to_string())?;
+        let operation: PatchOperation =
+            serde_json::from_value(operation).map_err(|e| PatchError::Operation(e.to_string()))?;
+        json_patch::patch(json, &[operation]).map_err(|e| PatchError::Operation(e.to_string()))?;
     }
     Ok(())
 }
@@ -211,16 +211,16 @@ fn apply_patches(json: &mut Value, patches: &[JsonPatch], budget: &Budget) -> Re
 const POINTER_LEN_MAX: usize = 1024;
 
 /// The field of an operation that is wrong for every message, and why.
-pub(super) fn pointer_fault(patch: &JsonPatch) -> Option<(&'static str, String)> {
+pub(super) fn find_invalid_pointer(patch: &JsonPatch) -> Option<(&'static str, PointerError)> {
     let from = patch.from.as_deref().unwrap_or_default();
     if from.split('/').any(|part| SECRET_FIELDS.contains(&camel_case(part).as_str())) {
-        return Some(("from", NO_SECRETS.to_owned()));
+        return Some(("from", PointerError::LeadsToSecret));
     }
     [("path", &*patch.path), ("from", from)].into_iter().find_map(|(field, path)| {
         if levels(path) > DEPTH_MAX {
-            return Some((field, format!("must not have more than {DEPTH_MAX} levels")));
+            return Some((field, PointerError::TooDeep { levels_max: DEPTH_MAX }));
         }
-        (path.len() > POINTER_LEN_MAX).then(|| (field, format!("must not be longer than {POINTER_LEN_MAX} bytes")))
+        (path.len() > POINTER_LEN_MAX).then_some((field, PointerError::TooLong { len_max: POINTER_LEN_MAX }))
     })
 }
 

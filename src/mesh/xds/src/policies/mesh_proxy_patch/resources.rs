@@ -2,8 +2,9 @@
 
 use model::kinds::mesh_proxy_patch::{ClusterMod, FilterMatch, ListenerMod, ModOperation, VirtualHostMod};
 
+use super::error::PatchError;
 use super::patch::Change;
-use super::{is, listener_matches, unsupported};
+use super::{is, listener_matches};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::listener::Listener;
 use crate::envoy::route::VirtualHost;
@@ -18,7 +19,7 @@ pub(super) fn modify_clusters(
     takes: NameFilter<'_>,
     set: &mut ResourceSet,
     change: Change<'_>,
-) -> Result<bool, String> {
+) -> Result<bool, PatchError> {
     let matched = conf.matched.as_ref();
     let matches = |cluster: &ClusterResource| {
         is(matched.and_then(|m| m.origin.as_deref()), cluster.origin.as_str())
@@ -42,7 +43,7 @@ pub(super) fn modify_clusters(
                 set.add_cluster(ClusterResource::unpack(origin, destination, protocol, patched));
             }
         }
-        other => return unsupported(other),
+        other => return Err(PatchError::Unsupported(other.clone())),
     }
     Ok(found)
 }
@@ -52,7 +53,7 @@ pub(super) fn modify_listeners(
     takes: NameFilter<'_>,
     set: &mut ResourceSet,
     change: Change<'_>,
-) -> Result<bool, String> {
+) -> Result<bool, PatchError> {
     let wanted = conf.matched.as_ref().map(|m| FilterMatch {
         origin: m.origin.clone(),
         name: None,
@@ -84,7 +85,7 @@ pub(super) fn modify_listeners(
                 set.add_listener(ListenerResource::unpack(origin, destination, protocol, patched));
             }
         }
-        other => return unsupported(other),
+        other => return Err(PatchError::Unsupported(other.clone())),
     }
     Ok(found)
 }
@@ -93,7 +94,7 @@ pub(super) fn modify_virtual_hosts(
     conf: &VirtualHostMod,
     set: &mut ResourceSet,
     change: Change<'_>,
-) -> Result<bool, String> {
+) -> Result<bool, PatchError> {
     let matched = &conf.matched;
     let matches = |host: &VirtualHost| is(matched.name.as_deref(), &host.name);
     let listeners = set.listeners.values_mut().filter(|l| is(matched.origin.as_deref(), l.origin.as_str()));
@@ -111,7 +112,7 @@ pub(super) fn modify_virtual_hosts(
                     *host = change.apply(host)?;
                 }
             }
-            other => return unsupported(other),
+            other => return Err(PatchError::Unsupported(other.clone())),
         }
     }
     Ok(found)

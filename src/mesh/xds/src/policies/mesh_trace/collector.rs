@@ -1,6 +1,8 @@
 //! Tracers and the clusters of their collectors.
 
-use model::kinds::mesh_trace::{CollectorUrl, Datadog, OtelTraceBackend, TraceBackend, TraceBackendType, Zipkin};
+use model::kinds::mesh_trace::{
+    CollectorUrl, CollectorUrlError, Datadog, OtelTraceBackend, TraceBackend, TraceBackendType, Zipkin,
+};
 
 use crate::envoy::core::GrpcService;
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
@@ -28,6 +30,19 @@ enum Kind {
     OpenTelemetry,
 }
 
+/// The URL of a backend to which no spans can be sent.
+#[derive(Debug, thiserror::Error)]
+#[error("URL of {backend} {reason}: {url}")]
+pub(super) struct InvalidCollectorUrl {
+    backend: &'static str,
+    reason: CollectorUrlError,
+    url: String,
+}
+
+fn parse_url(backend: &'static str, url: &str) -> Result<CollectorUrl, InvalidCollectorUrl> {
+    CollectorUrl::parse(url).map_err(|reason| InvalidCollectorUrl { backend, reason, url: url.to_owned() })
+}
+
 /// Where Zipkin takes spans, for URLs without a path. Envoy refuses a tracer without one.
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
@@ -36,7 +51,10 @@ impl Tracer {
     ///
     /// # Errors
     /// When its URL is invalid.
-    pub(super) fn for_backend(backend: &TraceBackend, proxy: &ProxyTraits<'_>) -> Result<Option<Self>, String> {
+    pub(super) fn for_backend(
+        backend: &TraceBackend,
+        proxy: &ProxyTraits<'_>,
+    ) -> Result<Option<Self>, InvalidCollectorUrl> {
         match backend.kind {
             TraceBackendType::Zipkin => backend.zipkin.as_ref().map(|conf| Self::zipkin(conf, proxy)).transpose(),
             TraceBackendType::Datadog => backend.datadog.as_ref().map(|conf| Self::datadog(conf, proxy)).transpose(),
@@ -45,8 +63,8 @@ impl Tracer {
         }
     }
 
-    fn zipkin(conf: &Zipkin, proxy: &ProxyTraits<'_>) -> Result<Self, String> {
-        let url = CollectorUrl::parse(&conf.url).map_err(|why| format!("URL of Zipkin {why}: {}", conf.url))?;
+    fn zipkin(conf: &Zipkin, proxy: &ProxyTraits<'_>) -> Result<Self, InvalidCollectorUrl> {
+        let url = parse_url("Zipkin", &conf.url)?;
         let name = format!("system_meshtrace_zipkin_{}", clean_name(&conf.url));
         let mut cluster = host_cluster(&name, &url.host, url.port, proxy.address);
         if url.is_tls {
@@ -70,8 +88,8 @@ impl Tracer {
         Ok(Self { kind: Kind::Zipkin(Box::new(config)), cluster })
     }
 
-    fn datadog(conf: &Datadog, proxy: &ProxyTraits<'_>) -> Result<Self, String> {
-        let url = CollectorUrl::parse(&conf.url).map_err(|why| format!("URL of Datadog {why}: {}", conf.url))?;
+    fn datadog(conf: &Datadog, proxy: &ProxyTraits<'_>) -> Result<Self, InvalidCollectorUrl> {
+        let url = parse_url("Datadog", &conf.url)?;
         let name = format!("system_meshtrace_datadog_{}", clean_name(&conf.url));
         let cluster = host_cluster(&name, &url.host, url.port, proxy.address);
         let cluster = ClusterResource::new(Origin::MeshTrace, cluster);

@@ -50,8 +50,16 @@ pub(super) struct Accepted {
     pub(super) lacks_denials: bool,
 }
 
-/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The error is one of the policies.
-pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), &'static str> {
+/// The handshake accepts some denied clients, because their denials are beyond [`DENIED_LEN_MAX`].
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "too many denials for the TLS handshake: some denied clients of a TCP service can read until they send a byte; \
+     deny by prefixes, or allow less"
+)]
+pub(super) struct TooManyDenials;
+
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients.
+pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), TooManyDenials> {
     if chain.tcp_proxy_mut().is_some()
         && let Some(socket) = &mut chain.chain.transport_socket
         && let Some(ConfigType::TypedConfig(config)) = &mut socket.config_type
@@ -66,10 +74,7 @@ pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(
             patterns.into_iter().map(|pattern| san(SanType::Uri, pattern)).collect();
         *config = pack(&context);
         if lacks_denials {
-            return Err(
-                "too many denials for the TLS handshake: some denied clients of a TCP service can read until they \
-                        send a byte; deny by prefixes, or allow less",
-            );
+            return Err(TooManyDenials);
         }
     }
     Ok(())
