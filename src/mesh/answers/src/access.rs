@@ -1,22 +1,19 @@
 //! Decides whether a caller may use an inbound, from the rules that its TLS settings and its RBAC filter are generated from.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
+use api_types::{AccessDecision, AccessReason};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
-use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use xds::MeshView;
 use xds::generators::dataplane::zone_listeners;
 use xds::view::{DataplaneEntry, matches_caller};
 
-use crate::PolicyField;
+use crate::policy_field::policy_field;
 
 /// What a server learns about a caller.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,60 +28,6 @@ impl CallerIdentity<'_> {
     /// `None` if the match has an unknown type.
     pub(crate) fn matches(self, wanted: &Match) -> Option<bool> {
         self.spiffe_id.map_or(Some(false), |id| matches_caller(wanted, id, self.server_name.or(Some(""))))
-    }
-}
-
-/// Why a call is allowed or denied.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-pub enum AccessReason {
-    /// An item of `allow` matches.
-    Allowed,
-    /// An item of `allowWithShadowDeny` matches.
-    AllowedWithShadowDeny,
-    /// The server has no identity, so it checks no permissions.
-    NotEnforced,
-    /// The call is in plaintext and the inbound is permissive.
-    Permissive,
-    /// An item of `deny` matches.
-    Denied,
-    /// No permission matches.
-    NoPermission,
-    /// An invalid permission denies all callers.
-    InvalidPermission,
-    /// The call is in plaintext and the inbound is strict.
-    MtlsRequired,
-}
-
-impl AccessReason {
-    fn allows(self) -> bool {
-        matches!(self, Self::Allowed | Self::AllowedWithShadowDeny | Self::NotEnforced | Self::Permissive)
-    }
-}
-
-/// Whether a call is allowed, and why.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
-pub struct AccessDecision {
-    /// Whether the server accepts the call.
-    pub allowed: bool,
-    /// The cause, for programs.
-    pub reason: AccessReason,
-    /// The rule that decides; absent if a default does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rule: Option<PolicyField>,
-}
-
-impl fmt::Display for AccessDecision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rule = self.rule.as_ref().map_or_else(|| "default".to_owned(), PolicyField::to_string);
-        match self.reason {
-            AccessReason::Allowed | AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}"),
-            AccessReason::NotEnforced => f.write_str("allowed: without a MeshIdentity, no permission is checked"),
-            AccessReason::Permissive => write!(f, "allowed in plaintext by {rule}: no permission is checked"),
-            AccessReason::Denied => write!(f, "denied by {rule}"),
-            AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),
-            AccessReason::InvalidPermission => write!(f, "denied: {rule} is invalid and denies all callers"),
-            AccessReason::MtlsRequired => write!(f, "denied: the call is in plaintext, and mTLS is required by {rule}"),
-        }
     }
 }
 
@@ -129,7 +72,7 @@ impl InboundAccess {
     }
 
     /// Who may call the ports of the same Pod that have no inbound, with mTLS.
-    pub(crate) fn of_other_ports(self) -> Self {
+    pub(crate) fn for_other_ports(self) -> Self {
         Self { skips_sections: true, ..self }
     }
 
@@ -157,7 +100,7 @@ impl InboundAccess {
                     String::new()
                 }
             };
-            PolicyField::new(&origin.policy, format!("spec.rules[{}].default{field}", origin.rule_index))
+            policy_field(&origin.policy, format!("spec.rules[{}].default{field}", origin.rule_index))
         });
         AccessDecision { allowed: reason.allows(), reason, rule }
     }
@@ -192,8 +135,10 @@ impl InboundAccess {
 
     fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {
         let Some(tls) = &self.tls else { return (AccessReason::MtlsRequired, None) };
-        let is_permissive = tls.catch_all().typed::<TlsConf>().is_ok_and(|conf| conf.mode == Some(TlsMode::Permissive));
         let rule = tls.rules.iter().rfind(|rule| rule.conf.value().get("mode").is_some());
-        (if is_permissive { AccessReason::Permissive } else { AccessReason::MtlsRequired }, rule.map(|rule| (rule, 0)))
+        (
+            if tls.is_permissive() { AccessReason::Permissive } else { AccessReason::MtlsRequired },
+            rule.map(|rule| (rule, 0)),
+        )
     }
 }

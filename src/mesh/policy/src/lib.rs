@@ -30,7 +30,7 @@ pub use conf::{Conf, ConfError};
 pub use destinations::{PolicyTarget, PolicyTargets, ServicePort};
 pub use inbound::{InboundRule, InboundRules};
 pub use mesh_rules::{MeshRules, ProxyConf, Rules};
-pub use outbound::{ResourceRule, ResourceRules};
+pub use outbound::{Memo, ResourceRule, ResourceRules};
 pub use policy::{InvalidPolicy, Policy, PolicyOrigin, PolicyRole, RuleOrigin};
 pub use policy_spec::PolicySpec;
 pub use selection::{InboundKey, ProxySubject};

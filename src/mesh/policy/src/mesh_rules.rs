@@ -1,10 +1,11 @@
 //! The rules of one kind of policy for all dataplanes of a mesh.
 
+mod tls_mode;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::{Kind, Resource};
 
 use crate::conf::Conf;
@@ -63,12 +64,6 @@ impl Rules {
     pub fn for_all_ports(&self) -> Vec<&InboundRule> {
         let rules = self.inbound.values().take(1).flat_map(|inbound| &inbound.rules);
         rules.filter(|rule| rule.origin.policy.spec.target_ref.section().is_none()).collect()
-    }
-
-    /// For the rules of MeshTLS: the mode of the ports without an inbound. An invalid policy is strict.
-    pub fn tls_mode_of_all_ports(&self) -> Option<TlsMode> {
-        let mut rules = self.for_all_ports().into_iter().rev().filter(|rule| rule.matched.is_none());
-        rules.find_map(|rule| rule.conf.typed::<TlsConf>().map_or(Some(TlsMode::Strict), |conf| conf.mode.clone()))
     }
 
     /// The merge of all rules for all clients of the policies that select the dataplane: what holds where

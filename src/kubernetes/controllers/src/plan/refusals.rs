@@ -10,7 +10,6 @@ use kubernetes_convert::objects::{PodView, ServiceView};
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_identity::has_identity;
 use model::kinds::mesh_metric::MetricConf;
-use model::kinds::mesh_tls::{TlsConf, TlsMode};
 use model::registry::{MESH_IDENTITY, MESH_METRIC, MESH_TLS};
 use model::{Kind, Resource};
 use policy::{MeshRules, PolicySet, ProxySubject, Rules, Shadow};
@@ -72,27 +71,21 @@ impl Planner<'_> {
         *dataplane.key.mesh == *mesh && has_identity(self.state.in_mesh(MESH_IDENTITY, mesh), dataplane)
     }
 
-    /// Follows how the MeshTLS policy configures a proxy. `None` if the proxy has no identity.
+    /// The ports on which a proxy requires mTLS; `None` if the proxy has no identity.
     fn strict_ports(&self, dataplane: &Resource) -> Option<StrictPorts> {
         let mesh = &*dataplane.key.mesh;
         let spec = dataplane.spec::<Dataplane>().filter(|_| self.uses_mtls(dataplane, mesh))?;
         let subject = ProxySubject::read(dataplane).ok()?;
         let tls = self.rules(MESH_TLS, mesh, &subject);
-        let is_permissive = |address: &str, port| {
-            let conf = tls.inbound(address, port).and_then(|rules| rules.catch_all().typed::<TlsConf>().ok());
-            conf.is_some_and(|conf| conf.mode == Some(TlsMode::Permissive))
-        };
         let networking = spec.networking.as_ref()?;
         let inbounds =
-            spec.inbounds().iter().map(|it| (it.port, !is_permissive(networking.inbound_address(it), it.port)));
+            spec.inbounds().iter().map(|it| (it.port, !tls.is_permissive(networking.inbound_address(it), it.port)));
         let mut listeners: BTreeMap<_, _> = inbounds.collect();
-        let others =
-            listeners.values().any(|is_strict| *is_strict) && tls.tls_mode_of_all_ports() != Some(TlsMode::Permissive);
+        let others = !tls.are_other_ports_permissive(listeners.values().any(|is_strict| *is_strict));
         // MeshTLS does not apply to the listeners of zone proxies, nor to those of a MeshMetric.
         let metrics = self.rules(MESH_METRIC, mesh, &subject).proxy.and_then(|it| it.conf.typed::<MetricConf>().ok());
-        let backends = metrics.iter().flat_map(|conf| conf.backends.iter().flatten());
-        let of_metrics = backends.filter_map(|backend| Some(u32::from(backend.prometheus()?.listen_port())));
-        for port in of_metrics.chain(spec.listeners().iter().map(|listener| listener.port)) {
+        let metrics_ports = metrics.iter().flat_map(|conf| conf.prometheus_ports()).map(u32::from);
+        for port in metrics_ports.chain(spec.listeners().iter().map(|listener| listener.port)) {
             listeners.entry(port).or_insert(false);
         }
         Some(StrictPorts { listeners, others })

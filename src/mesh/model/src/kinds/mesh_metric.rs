@@ -48,6 +48,13 @@ pub struct MetricConf {
     pub backends: Option<Vec<MetricBackend>>,
 }
 
+impl MetricConf {
+    /// The ports on which the proxy serves Prometheus.
+    pub fn prometheus_ports(&self) -> impl Iterator<Item = u16> {
+        self.backends.iter().flatten().filter_map(MetricBackend::prometheus).map(Prometheus::listen_port)
+    }
+}
+
 /// Metrics of Envoy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

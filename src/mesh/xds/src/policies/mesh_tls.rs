@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::kinds::mesh_tls::{TlsConf, TlsMode};
+use model::kinds::mesh_tls::TlsConf;
 use model::registry;
 use policy::Rules;
 
@@ -48,11 +48,11 @@ fn edit(edit: &mut Edit<'_>) {
     let mut strict_ports = BTreeSet::new();
     for inbound in edit.proxy.inbounds {
         let conf = conf_of(edit.rules, inbound, edit.unapplied);
-        let own_mode = conf.mode.clone().unwrap_or(TlsMode::Strict);
+        let is_permissive = edit.rules.is_permissive(&inbound.address, inbound.port.into());
         if let Some(listener) = edit.set.listeners.get_mut(&names::inbound(&inbound.section)) {
-            protect(listener, &own_mode, identity, edit.proxy.trust_domains, tls_params(&conf).as_ref());
+            protect(listener, is_permissive, identity, edit.proxy.trust_domains, tls_params(&conf).as_ref());
         }
-        if own_mode != TlsMode::Permissive {
+        if !is_permissive {
             strict_ports.insert(inbound.port);
         }
     }
@@ -84,17 +84,17 @@ pub(crate) fn upstream_params(
     inbounds.iter().rev().find_map(|inbound| tls_params(&conf_of(rules, inbound, unapplied)))
 }
 
-/// Replaces the filter chains of an inbound according to the mode. Unknown modes are strict.
+/// Replaces the filter chains of an inbound by those for mTLS and, if it is permissive, for plaintext.
 fn protect<'a>(
     listener: &mut ListenerResource,
-    mode: &TlsMode,
+    is_permissive: bool,
     identity: &TlsIdentity,
     trust_domains: impl IntoIterator<Item = &'a String>,
     params: Option<&TlsParameters>,
 ) {
     let Some(mut secured) = std::mem::take(&mut listener.chains).into_iter().next() else { return };
     let context = identity.downstream(trust_domains.into_iter().map(String::as_str), params.cloned());
-    let plain = matches!(mode, TlsMode::Permissive).then(|| secured.clone());
+    let plain = is_permissive.then(|| secured.clone());
     // The TLS of the application itself is not inspected.
     let passed_through = Chain::from_filters(vec![inbound::tcp_filter(listener.name())]);
     secured.chain.transport_socket = Some(transport_socket(&context));

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use model::kinds::mesh_tls::TlsMode;
-
 use super::{matching, wait_for_first_bytes};
 use crate::envoy::listener::ListenerFilter;
 use crate::generators::envoy_builders::{is_any_port, original_dst, tcp_proxy, tls_inspector};
@@ -16,7 +14,7 @@ use crate::resource_set::{Chain, NetworkFilter};
 /// Makes the inbound passthrough accept calls to the address of the Pod. `strict_ports` are those of strict inbounds.
 pub(super) fn protect(edit: &mut Edit<'_>, identity: &TlsIdentity, strict_ports: &BTreeSet<u16>) {
     let Some(inputs) = edit.proxy.passthrough else { return };
-    let is_permissive = strict_ports.is_empty() || edit.rules.tls_mode_of_all_ports() == Some(TlsMode::Permissive);
+    let is_permissive = edit.rules.are_other_ports_permissive(!strict_ports.is_empty());
     let inbound_ports: Vec<_> = inputs.strict_inbound_ports.iter().flatten().copied().collect();
     for family in [IpFamily::V4, IpFamily::V6] {
         let mut passthrough = inbound_listener(family, inputs, strict_ports);

@@ -237,6 +237,26 @@ proptest! {
         }
     }
 
+    /// Scopes, explanations and previews use `matches_caller` instead of the filter.
+    #[test]
+    fn the_control_plane_matches_callers_as_the_filter_does(mut matched in any_match(), is_unknown in any::<bool>()) {
+        if let Some(sni) = matched.sni.as_mut().filter(|_| is_unknown) {
+            sni.kind = "Future".into();
+        }
+        let list = Some(vec![matched.clone()]);
+        let everyone = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://")]);
+        let [allowing, denying] = [(list.clone(), None), (everyone, list)].map(|(allow, deny)| {
+            Permissions(vec![permission(TrafficPermissionConf { allow, deny, ..Default::default() })]).matcher()
+        });
+        for id in IDS {
+            for name in NAMES {
+                let is_caller = crate::view::matches_caller(&matched, id, Some(name));
+                prop_assert_eq!(allows(&allowing, id, name), is_caller == Some(true), "{} {}", id, name);
+                prop_assert_eq!(allows(&denying, id, name), is_caller == Some(false), "{} {}", id, name);
+            }
+        }
+    }
+
     #[test]
     fn one_more_denial_never_lets_anyone_in(confs in prop::collection::vec(any_conf(), 0..4), denied in any_match()) {
         let before = Permissions(confs.iter().cloned().map(permission).collect()).matcher();

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use envoy_types::pb::envoy::extensions::filters::listener::original_src::v3::OriginalSrc;
+use model::kinds::mesh_metric::MetricConf;
 use model::{Unapplied, registry};
 
 use crate::envoy::listener::{ListenerFilter, listener_filter::ConfigType};
@@ -13,7 +14,6 @@ use crate::envoy::pack;
 use crate::generators::envoy_builders::{is_any_port, original_dst};
 use crate::generators::inbound::InboundListener;
 use crate::names::passthrough_inbound;
-use crate::policies::mesh_metric;
 use crate::proxy_builder::context::ProxyContext;
 use crate::resource_set::ResourceSet;
 
@@ -25,7 +25,9 @@ impl ProxyContext<'_> {
             let mut ports: BTreeSet<_> = self.forwarding_inbounds().map(|inbound| inbound.port).collect();
             ports.extend(self.zone_listeners.iter().map(|listener| listener.port));
             ports.extend(u16::try_from(self.inputs.metadata.admin_port).ok().filter(|port| *port > 0));
-            ports.extend(self.rules.get(&registry::MESH_METRIC).into_iter().flat_map(mesh_metric::prometheus_ports));
+            let metrics = self.rules.get(&registry::MESH_METRIC).and_then(|rules| rules.proxy.as_ref());
+            let metrics = metrics.and_then(|merged| merged.conf.typed::<MetricConf>().ok());
+            ports.extend(metrics.iter().flat_map(|conf| conf.prometheus_ports()));
             ports.into_iter().collect()
         })
     }

@@ -88,6 +88,9 @@ fn allows(rules: &ListenerRules, id: &str, server_name: Option<&str>) -> bool {
 /// Whether a rule is for the caller with this SPIFFE ID; `None` if that is unknown. An inbound is called under the server names
 /// of several services.
 pub fn matches_caller(rule: &Match, id: &str, server_name: Option<&str>) -> Option<bool> {
+    if rule.sni.as_ref().is_some_and(|sni| !sni.kind.is_known()) {
+        return None;
+    }
     if let Some(wanted) = &rule.spiffe_id {
         let is_caller = match wanted.kind {
             SpiffeMatchType::Exact => id == wanted.value,
@@ -131,10 +134,7 @@ impl MeshView {
                 .map(|kind_rules| kind_rules.rules(&entry.subject, Shadow::Excluded).inbound)
                 .unwrap_or_default()
         });
-        let is_strict = |key: &&InboundKey| {
-            let conf = tls.get(*key).and_then(|rules| rules.catch_all().typed::<TlsConf>().ok());
-            conf.is_none_or(|conf| conf.mode != Some(TlsMode::Permissive))
-        };
+        let is_strict = |key: &&InboundKey| !tls.get(*key).is_some_and(|rules| rules.is_permissive());
         let with_rules = |key: &InboundKey| {
             let rules = permissions.get(key).into_iter().flat_map(|inbound| &inbound.rules);
             (key.clone(), rules.filter_map(|rule| rule.conf.typed().ok()).collect())
