@@ -62,9 +62,9 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
     Ok(record)
 }
 
-/// A record of a body that was encoded before.
-pub(crate) fn record_of(format: u8, body: &[u8]) -> Vec<u8> {
-    [&[format], checksum(format, body).to_le_bytes().as_slice(), body].concat()
+/// Makes a record from a body that is already encoded.
+pub(crate) fn frame(body: &[u8]) -> Vec<u8> {
+    [&[FORMAT], checksum(FORMAT, body).to_le_bytes().as_slice(), body].concat()
 }
 
 fn checksum(format: u8, body: &[u8]) -> u64 {

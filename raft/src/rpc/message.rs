@@ -203,7 +203,7 @@ impl GuardFailureRecord {
 
 /// Whether `body` is a request between replicas. For fuzz tests.
 pub fn is_request(body: &[u8]) -> bool {
-    codec::decode::<Request>(&codec::record_of(codec::FORMAT, body)).is_ok()
+    codec::decode::<Request>(&codec::frame(body)).is_ok()
 }
 
 impl Request {

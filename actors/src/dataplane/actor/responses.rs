@@ -7,15 +7,11 @@ use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::Status;
 use tracing::debug;
-use xds::session::DeltaResponse;
+use xds::session::{DeltaResponse, WARMING_TIMEOUT};
 
 use super::DataplaneActor;
 use crate::ads::response_body::Outgoing;
 use crate::ads::write_permits::WritePermit;
-
-/// How long listeners and further clusters wait for warming clusters. Clusters that only need endpoints and secrets
-/// are ready much sooner. Health checks and DNS can take many seconds.
-const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Clusters are retained for two to three ticks, which covers the default drain time of 30 seconds. With a longer drain time,
 /// a connection that stays idle for longer than that gets one 503.

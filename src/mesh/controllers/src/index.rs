@@ -15,7 +15,7 @@ use model::registry::{
     MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Labels, Resource};
-use policy::label_index::{LabelIndex, SelectorIndex};
+use policy::label_index::{LabelIndex, SelectorIndex, remove_from, replace_names};
 use store::State;
 
 use super::backend_refs::REFERRING;
@@ -48,7 +48,7 @@ struct MeshIndex {
     /// Services that select one dataplane by name.
     naming: OrdMap<String, OrdSet<Key>>,
     /// Services by the dataplanes that Kubernetes lists for them.
-    listing: OrdMap<String, OrdSet<Key>>,
+    listing: OrdMap<Arc<str>, OrdSet<Key>>,
     /// MeshMultiZoneServices by their selector.
     multi_zone: SelectorIndex<Key>,
     /// Workloads by display name.
@@ -265,7 +265,7 @@ impl Index {
         }
         let own = self.mesh(&key.mesh);
         if let Some(before) = &change.before {
-            forget(&mut own.workloads, display_name(before), key);
+            remove_from(&mut own.workloads, display_name(before), key);
         }
         if let Some(after) = &change.after {
             own.workloads.entry(display_name(after).to_owned()).or_default().insert(key.clone());
@@ -289,10 +289,7 @@ impl MeshIndex {
     fn relist(&mut self, Change { key, before, after }: &Change) {
         let [old, new] =
             [before, after].map(|it| it.as_deref().map(ServiceEndpoints::dataplanes_of).unwrap_or_default());
-        old.difference(&new).for_each(|name| forget(&mut self.listing, name, key));
-        for name in new.difference(&old) {
-            self.listing.entry((*name).to_owned()).or_default().insert(key.clone());
-        }
+        replace_names(&mut self.listing, key, &old, &new);
     }
 
     fn select(&mut self, key: &Key, service: &Resource) {
@@ -307,7 +304,7 @@ impl MeshIndex {
     fn unselect(&mut self, key: &Key, service: &Resource) {
         let Some(spec) = service.spec::<MeshService>() else { return };
         if let Some(reference) = &spec.selector.dataplane_ref {
-            forget(&mut self.naming, &reference.name, key);
+            remove_from(&mut self.naming, &reference.name, key);
         } else if let Some(labels) = &spec.selector.dataplane_labels {
             self.selecting.remove(key, labels.match_labels.as_ref().unwrap_or(&Labels::new()));
         }
@@ -323,14 +320,6 @@ pub fn is_status_alone(change: &Change) -> bool {
 fn has_same_labels(change: &Change) -> bool {
     let (Some(before), Some(after)) = (&change.before, &change.after) else { return false };
     before.meta.labels == after.meta.labels
-}
-
-fn forget(index: &mut OrdMap<String, OrdSet<Key>>, at: &str, key: &Key) {
-    let Some(keys) = index.get_mut(at) else { return };
-    keys.remove(key);
-    if keys.is_empty() {
-        index.remove(at);
-    }
 }
 
 #[cfg(test)]

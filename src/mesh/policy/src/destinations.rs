@@ -215,13 +215,4 @@ impl PolicyTargets {
             None => self.list_kind(kind).filter(has).cloned().collect(),
         }
     }
-
-    /// The identifier with the section name that policies use: the name of a port that was given by number,
-    /// or the only port if none was given.
-    #[must_use]
-    pub fn with_policy_section(&self, kri: &Kri) -> Kri {
-        let port =
-            self.get(kri).and_then(|destination| destination.port_of_backend(&kri.section).map(ServicePort::section));
-        port.map_or_else(|| kri.clone(), |section| kri.with_section(&section))
-    }
 }

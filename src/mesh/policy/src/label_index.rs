@@ -1,5 +1,7 @@
-//! Indexes for lookups by label.
+//! Indexes for lookups by label or by name.
 
+use std::borrow::Borrow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -99,11 +101,30 @@ impl<K: Ord + Clone> SelectorIndex<K> {
     }
 }
 
-fn remove_from<P: Ord + Clone, K: Ord + Clone>(map: &mut OrdMap<P, OrdSet<K>>, at: &P, key: &K) {
-    let Some(set) = map.get_mut(at) else { return };
-    set.remove(key);
-    if set.is_empty() {
-        map.remove(at);
+/// Removes a key from one entry of an index, and the entry if it is empty then.
+pub fn remove_from<P, Q, K>(index: &mut OrdMap<P, OrdSet<K>>, at: &Q, key: &K)
+where
+    P: Ord + Clone + Borrow<Q>,
+    Q: Ord + ?Sized,
+    K: Ord + Clone,
+{
+    let Some(keys) = index.get_mut(at) else { return };
+    keys.remove(key);
+    if keys.is_empty() {
+        index.remove(at);
+    }
+}
+
+/// Moves a key from the entries of its `old` names to those of its `new` ones. Names that stay cost no update.
+pub fn replace_names<K: Ord + Clone>(
+    index: &mut OrdMap<Arc<str>, OrdSet<K>>,
+    key: &K,
+    old: &BTreeSet<&str>,
+    new: &BTreeSet<&str>,
+) {
+    old.difference(new).for_each(|name| remove_from(index, *name, key));
+    for name in new.difference(old) {
+        index.entry(Arc::from(*name)).or_default().insert(key.clone());
     }
 }
 

@@ -2,8 +2,11 @@
 
 mod authors;
 pub mod matches_hash;
+mod memo;
 pub mod merged;
 pub mod targets;
+
+pub use memo::Memo;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -60,7 +63,7 @@ impl ResourceRule {
     /// A rule for the same destination.
     fn with_items(&self, items: impl Iterator<Item = (Rank, RuleOrigin)>) -> Self {
         let (ranks, origin) = items.unzip();
-        let merged = MergedItems::new(Strategy::Patch, origin);
+        let merged = Arc::new(MergedItems::new(Strategy::Patch, origin));
         Self { resource: Arc::clone(&self.resource), section: Arc::clone(&self.section), merged, ranks }
     }
 }

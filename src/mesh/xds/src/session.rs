@@ -34,6 +34,7 @@ mod type_state;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+pub use in_flight::WARMING_TIMEOUT;
 pub use message::{
     CloseReason, DeltaRequest, DeltaResponse, MESSAGE_LEN_MAX, Nonce, Rejection, RequestKind, RevisionRange,
 };
@@ -227,7 +228,7 @@ impl Session {
         clusters.is_due(offer.resources(Cluster)) || self.has_listeners_to_send(&offer)
     }
 
-    /// The proxy needs too long for its clusters. What waits for them can be sent now.
+    /// The proxy has needed another [`WARMING_TIMEOUT`] for its clusters. What waits for them can be sent now.
     pub fn stop_waiting(&mut self) {
         self.hurries_listeners = self.offer.clone().is_some_and(|offer| self.has_listeners_to_send(&offer));
         self.type_state(Cluster).stop_waiting();

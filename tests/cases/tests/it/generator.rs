@@ -99,8 +99,6 @@ fn dns_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
     let mesh = if case == "4" { "default" } else { "" };
     let outbound_addresses: BTreeSet<_> = spec.outbounds().iter().map(|o| o.listen_address()).collect();
     let mode = yaml(input)["networking"]["transparentProxying"]["ipFamilyMode"].clone();
-    let inputs =
-        dns::DnsInputs { mesh, labels: &labels, outbound_addresses: &outbound_addresses, ipv6_mapped: mode != "IPv4" };
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     let vips = [
         ("240.0.0.1", names(&["httpbin.mesh"])),
@@ -109,7 +107,8 @@ fn dns_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
     ];
     let vips = vips.iter().map(|(address, domains)| dns::VipDomains { address, domains });
     let mut set = ResourceSet::new();
-    dns::generate(&mut set, dynamic_config::ListenerLocation { work_dir: "", ipv6: false }, &inputs, vips);
+    let place = dynamic_config::ListenerLocation { work_dir: "", ipv6: false };
+    dns::DnsRecords::new(&outbound_addresses, mode != "IPv4", vips).serve(&mut set, place, mesh, &labels);
     holds(set, &dir.join(format!("{case}-envoy-config.golden.yaml")))
 }
 
@@ -154,7 +153,7 @@ fn endpoint(address: &str, port: u16) -> Endpoint {
         port,
         weight: 1,
         is_last_resort: false,
-        tags: std::sync::Arc::new(tags),
+        tags: Arc::new(tags),
         locality: None,
     }
 }
@@ -172,8 +171,11 @@ fn ingress_case(case: &str, golden: &Path) -> Result<(), String> {
     };
     let listener =
         ZoneListener { section: "zone-ingress-port".to_owned(), address: "10.0.0.1".to_owned(), port: 10001 };
-    let endpoints = Arc::new(load_assignment(&kri.to_string(), &endpoints));
-    holds(ingress::generate(&listener, &[ingress::IngressDestination { kri, endpoints }]), golden)
+    let mut set = ingress::generate(&listener, &[kri]);
+    for (name, resource) in &mut set.endpoints {
+        *resource.edit() = load_assignment(name, &endpoints);
+    }
+    holds(set, golden)
 }
 
 fn egress_case(case: &str, golden: &Path) -> Result<(), String> {

@@ -14,7 +14,6 @@ use crate::resource::Resource;
 /// Name of a resource that is the same in every zone, and of a section of it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Kri {
-    /// Its kind.
     pub kind: Kind,
     /// Its mesh; empty for global kinds.
     pub mesh: Arc<str>,
@@ -84,16 +83,6 @@ impl Kri {
     /// Parses an identifier; the section may contain `_`. `None` when it is none.
     pub fn parse(text: &str) -> Option<Self> {
         text.parse().ok()
-    }
-
-    /// The short name of the kind in an identifier, such as `msvc`. The rest is not read.
-    pub fn short_kind_of(text: &str) -> Option<&str> {
-        Some(text.strip_prefix("kri_")?.split_once('_')?.0)
-    }
-
-    /// The key under which the resource is stored where it was created (except on Kubernetes).
-    pub fn local_key(&self) -> Key {
-        Key::new(self.kind, &self.mesh, &self.name)
     }
 }
 

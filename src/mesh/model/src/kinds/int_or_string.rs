@@ -15,14 +15,6 @@ pub enum IntOrString {
 crate::schema::scalar_schema!(IntOrString, {"x-kubernetes-int-or-string": true});
 
 impl IntOrString {
-    /// The number, also when it was given as decimal text without a fraction.
-    pub fn as_int(&self) -> Option<i32> {
-        match self {
-            Self::Int(value) => Some(*value),
-            Self::Text(text) => text.parse().ok(),
-        }
-    }
-
     /// The value as a decimal number.
     pub fn as_decimal(&self) -> Option<f64> {
         match self {

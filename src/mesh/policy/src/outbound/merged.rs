@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
 use super::authors;
 use super::matches_hash::matches_hash;
+use super::memo::Memo;
 use crate::conf::Conf;
 use crate::merge::{Strategy, merge};
 use crate::policy::RuleOrigin;
@@ -31,7 +32,7 @@ impl MergedItems {
         authors::confs(&self.origin)
     }
 
-    pub(super) fn new(strategy: Strategy, origin: Vec<RuleOrigin>) -> Arc<Self> {
+    pub(super) fn new(strategy: Strategy, origin: Vec<RuleOrigin>) -> Self {
         let confs = authors::confs(&origin);
         let conf = Conf::new(merge(strategy, confs.iter().map(AsRef::as_ref)));
         let mut origin_by_matches = BTreeMap::new();
@@ -40,36 +41,18 @@ impl MergedItems {
                 origin_by_matches.insert(matches_hash(&rule["matches"]), item.clone());
             }
         }
-        Arc::new(Self { conf, origin, origin_by_matches, digest: OnceLock::new() })
+        Self { conf, origin, origin_by_matches, digest: OnceLock::new() }
     }
 }
 
-/// Finds the merges of one kind of policy that are in use. It keeps none of them alive.
+/// The merges of one kind of policy that are in use, by the address of each policy and the index of its item. A merge keeps its
+/// policies alive, so their addresses are not reused.
 #[derive(Debug, Default)]
-pub(crate) struct SharedMerges(Mutex<Known>);
-
-#[derive(Debug, Default)]
-struct Known {
-    /// By the address of each policy and the index of its item. A merge keeps its policies, so their addresses are not reused.
-    by_items: BTreeMap<Vec<(usize, usize)>, Weak<MergedItems>>,
-    /// How many were in use at the last cleaning.
-    used: usize,
-}
+pub(crate) struct SharedMerges(Memo<Vec<(usize, usize)>, MergedItems>);
 
 impl SharedMerges {
     pub(super) fn get_or_merge(&self, strategy: Strategy, origin: Vec<RuleOrigin>) -> Arc<MergedItems> {
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key: Vec<_> = origin.iter().map(|item| (Arc::as_ptr(&item.policy) as usize, item.rule_index)).collect();
-        if let Some(merged) = lock().by_items.get(&key).and_then(Weak::upgrade) {
-            return merged;
-        }
-        let merged = MergedItems::new(strategy, origin);
-        let mut known = lock();
-        known.by_items.insert(key, Arc::downgrade(&merged));
-        if known.by_items.len() > 2 * known.used {
-            known.by_items.retain(|_, merged| merged.strong_count() > 0);
-            known.used = known.by_items.len();
-        }
-        merged
+        let key = origin.iter().map(|item| (Arc::as_ptr(&item.policy).addr(), item.rule_index)).collect();
+        self.0.get_or_make(key, || MergedItems::new(strategy, origin))
     }
 }

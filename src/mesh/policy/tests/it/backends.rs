@@ -68,10 +68,8 @@ fn ports_are_found_by_name_or_number_or_if_there_is_only_one() {
     assert_eq!(port("kri_msvc_m___one_"), Some(80));
     assert_eq!(port("kri_msvc_m___one_8080"), None);
     assert_eq!(port("kri_extsvc_m___e_any"), Some(443));
-    let section = |text: &str| all.with_policy_section(&Kri::parse(text).expect("an identifier")).to_string();
-    assert_eq!(section("kri_msvc_m___two_80"), "kri_msvc_m___two_http");
-    assert_eq!(section("kri_msvc_m___two_81"), "kri_msvc_m___two_81");
-    assert_eq!(section("kri_msvc_m___gone_80"), "kri_msvc_m___gone_80");
+    assert_eq!(port("kri_msvc_m___two_81"), None);
+    assert_eq!(port("kri_msvc_m___gone_80"), None);
 }
 
 #[test]

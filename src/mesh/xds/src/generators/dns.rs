@@ -21,17 +21,6 @@ pub struct VipDomains<'a> {
     pub domains: &'a [String],
 }
 
-/// Inputs of the generator.
-#[derive(Clone, Debug)]
-pub struct DnsInputs<'a> {
-    pub mesh: &'a str,
-    pub labels: &'a BTreeMap<String, String>,
-    /// Addresses of its outbounds. Names of other addresses are left out.
-    pub outbound_addresses: &'a BTreeSet<&'a str>,
-    /// Whether names also resolve to the IPv4-mapped IPv6 address.
-    pub ipv6_mapped: bool,
-}
-
 #[derive(Serialize)]
 struct Record<'a> {
     name: &'a str,
@@ -50,24 +39,14 @@ struct ExtraLabels<'a> {
     mesh: &'a str,
 }
 
-/// Adds the records to the dynamic configuration of the proxy. If two destinations have the same name,
-/// the later one wins.
-pub fn generate<'a>(
-    set: &mut ResourceSet,
-    place: ListenerLocation<'_>,
-    inputs: &DnsInputs<'_>,
-    vips: impl IntoIterator<Item = VipDomains<'a>>,
-) {
-    DnsRecords::new(inputs.outbound_addresses, inputs.ipv6_mapped, vips).serve(set, place, inputs.mesh, inputs.labels);
-}
-
 /// The start of the document. It is the same for all workloads with the same destinations.
 #[derive(Debug)]
-pub(crate) struct DnsRecords(HashedDocument);
+pub struct DnsRecords(HashedDocument);
 
 impl DnsRecords {
-    /// See [`DnsInputs`].
-    pub(crate) fn new<'a>(
+    /// The records for the `vips` that are among the addresses of the proxy's outbounds. If two destinations have the same name,
+    /// the later one wins. With `ipv6_mapped`, names also resolve to the IPv4-mapped IPv6 address.
+    pub fn new<'a>(
         outbound_addresses: &BTreeSet<&str>,
         ipv6_mapped: bool,
         vips: impl IntoIterator<Item = VipDomains<'a>>,
@@ -85,7 +64,7 @@ impl DnsRecords {
     }
 
     /// Adds the whole document for a Dataplane with these labels.
-    pub(crate) fn serve(
+    pub fn serve(
         &self,
         set: &mut ResourceSet,
         place: ListenerLocation<'_>,

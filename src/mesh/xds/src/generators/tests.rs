@@ -166,19 +166,14 @@ fn direct_access_leaves_taken_addresses_and_other_services_out() {
 fn names_of_the_own_outbounds_are_served_with_their_hash() {
     let mut set = ResourceSet::new();
     let place = super::dynamic_config::ListenerLocation { work_dir: "/w", ipv6: false };
-    let inputs = dns::DnsInputs {
-        mesh: "m",
-        labels: &labels(&[("kuma.io/zone", "east"), ("app", "a")]),
-        outbound_addresses: &BTreeSet::from(["241.0.0.1", "fd00::1"]),
-        ipv6_mapped: true,
-    };
     let (web, gone) = (["web.mesh".to_owned(), "a.mesh".to_owned()], ["gone.mesh".to_owned()]);
     let vips = [
         dns::VipDomains { address: "241.0.0.1", domains: &web },
         dns::VipDomains { address: "241.0.0.2", domains: &gone },
         dns::VipDomains { address: "fd00::1", domains: &web[1..] },
     ];
-    dns::generate(&mut set, place, &inputs, vips);
+    let records = dns::DnsRecords::new(&BTreeSet::from(["241.0.0.1", "fd00::1"]), true, vips);
+    records.serve(&mut set, place, "m", &labels(&[("kuma.io/zone", "east"), ("app", "a")]));
     super::dynamic_config::add(&mut set, place, "otel", "{}".to_owned());
     check(set, expect_file!["golden/dns.json"]);
 }
@@ -282,16 +277,16 @@ fn zone_listener() -> ZoneListener {
 
 #[test]
 fn an_ingress_passes_through_by_server_name() {
-    let to = |kri: Kri| ingress::IngressDestination {
-        endpoints: Arc::new(outbound::load_assignment(&kri.to_string(), &[endpoint("10.0.0.2", None)])),
-        kri,
-    };
     let destinations = [
-        to(kri(MESH_MULTI_ZONE_SERVICE, "", "web", "80")),
-        to(kri(MESH_SERVICE, "east", "web", "80")),
-        to(kri(MESH_SERVICE, "east", "not.a.label", "80")),
+        kri(MESH_MULTI_ZONE_SERVICE, "", "web", "80"),
+        kri(MESH_SERVICE, "east", "web", "80"),
+        kri(MESH_SERVICE, "east", "not.a.label", "80"),
     ];
-    check(ingress::generate(&zone_listener(), &destinations), expect_file!["golden/zone_ingress.json"]);
+    let mut set = ingress::generate(&zone_listener(), &destinations);
+    for (name, resource) in &mut set.endpoints {
+        *resource.edit() = outbound::load_assignment(name, &[endpoint("10.0.0.2", None)]);
+    }
+    check(set, expect_file!["golden/zone_ingress.json"]);
     assert_eq!(ingress::generate(&zone_listener(), &[]), ResourceSet::new());
 }
 

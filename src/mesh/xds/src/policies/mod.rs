@@ -10,6 +10,7 @@ pub(crate) mod failover;
 #[cfg(test)]
 mod fixtures;
 pub(crate) mod guards;
+pub(crate) mod inbound_passthrough;
 pub mod mesh_access_log;
 pub mod mesh_circuit_breaker;
 pub mod mesh_fault_injection;
@@ -31,6 +32,7 @@ pub(crate) mod pod_addresses;
 mod predicate;
 mod registry;
 mod scope;
+pub(crate) mod validation;
 
 pub use edit::{Edit, ProxyTraits, UnappliedPolicies};
 pub use registry::{POLICIES, PolicyPlugin, apply};

@@ -13,7 +13,9 @@ use crate::generators::outbound::EndpointLabels;
 use crate::generators::{admin, direct_access, transparent_proxy};
 use crate::policies::mesh_load_balancing_strategy::client_affinity;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::policies::{self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, otel};
+use crate::policies::{
+    self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, inbound_passthrough, otel,
+};
 use crate::proxy_config::{Layer, ResourceType, VersionedResource};
 use crate::resource_set::{ClusterResource, Origin, ResourceSet};
 
@@ -45,6 +47,7 @@ impl ProxyContext<'_> {
             problems.unapplied.extend(outcome.unapplied.0);
             (problems.unmatched, problems.patched_len) = (Some(outcome.unmatched), outcome.added_len);
         }
+        inbound_passthrough::lift_limits(set);
         self.add_failover(set);
         if part.has(Origin::Prometheus) {
             self.serve_metrics_to_pods(set);
@@ -60,7 +63,6 @@ impl ProxyContext<'_> {
     fn add_failover(&self, set: &mut ResourceSet) {
         failover::connections::close_silent(self.view, set);
         failover::connections::limit_age(self.rules.get(&registry::MESH_TIMEOUT), set);
-        failover::connections::lift_inbound_passthrough_limits(set);
         failover::marked_failures::mark(set);
         if !self.inputs.metadata.has_old_envoy() {
             failover::marked_failures::drain_after_unsent(set);

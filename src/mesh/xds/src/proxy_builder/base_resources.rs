@@ -8,7 +8,7 @@ mod source_address;
 
 use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
-use model::{Key, Kri, Unapplied, UnappliedReason, registry};
+use model::{Key, Unapplied, UnappliedReason, registry};
 
 pub(super) use self::documents::DocumentsPart;
 pub(super) use self::pod_addresses::pod_table;
@@ -21,9 +21,8 @@ use crate::generators::admin::{self, AdminCerts};
 use crate::generators::dataplane::zone_listeners;
 use crate::generators::external_service::external_destination;
 use crate::generators::identity::{certificate_secret, no_trust_secret, spire_cluster, trust_bundle_secret};
-use crate::generators::outbound::load_assignment;
 use crate::generators::zone_proxy::egress::{self, EgressTraits};
-use crate::generators::zone_proxy::ingress::{self, IngressDestination};
+use crate::generators::zone_proxy::ingress;
 use crate::policies::Part;
 use crate::resource_set::{Origin, ResourceSet};
 use crate::view::Details;
@@ -154,8 +153,7 @@ impl ProxyContext<'_> {
                 Details::External(_) => false,
             });
             let ports = offered.flat_map(|destination| destination.ports.iter().map(|port| destination.port_kri(port)));
-            let empty = |kri: Kri| IngressDestination { endpoints: load_assignment(&kri.to_string(), &[]).into(), kri };
-            set.append(ingress::generate(&listener, &ports.map(empty).collect::<Vec<_>>()));
+            set.append(ingress::generate(&listener, &ports.collect::<Vec<_>>()));
         }
     }
 

@@ -7,7 +7,7 @@ use model::kinds::dataplane::{Dataplane, ListenerType, TransparentProxying};
 use model::{Labels, Resource, registry};
 
 use super::mesh_cache::{InputsHash, SharedParts};
-use super::policy_inputs::ProxyRules;
+use super::policy_inputs::{ProxyRules, hash_proxy_conf};
 use super::proxy_cache::Last;
 use super::{ProxyInputs, reachable_destinations};
 use crate::bootstrap::{self, Feature, ProxyMetadata, RedirectPort, TransparentProxyConfig};
@@ -71,9 +71,8 @@ impl<'a> ProxyContext<'a> {
             rules.update(view, entry, inputs.shadow, &all);
         }
         let patches = rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
-        let patches = patches.map(|conf| {
-            view.cache.shared.patches.get_or_make(view.policies().proxy_digest(conf), || Patches::new(conf))
-        });
+        let patches =
+            patches.map(|conf| view.cache.shared.patches.get_or_make(hash_proxy_conf(conf), || Patches::new(conf)));
         let redirection = redirection_of(&entry.spec, &inputs.metadata);
         let is_transparent = redirection.enabled(entry.spec.address());
         let binds_outbounds = inputs.metadata.has(Feature::BindOutbounds);

@@ -1,14 +1,11 @@
 //! The parts that the proxies of a mesh share, across its views.
 
-mod memo;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use model::Key;
 
-use self::memo::Memo;
 use super::assemble::EncodedPart;
 use super::base_resources::DocumentsPart;
 use super::endpoints::{Affinity, EndpointsPart};
@@ -59,6 +56,8 @@ counters! {
     /// Encoded secrets.
     encoded_secrets,
 }
+
+type Memo<V> = policy::Memo<InputsHash, V>;
 
 /// What proxies share, by the hash of its inputs.
 #[derive(Default)]

@@ -13,6 +13,7 @@ use policy::backend::{self, Unresolved};
 use super::assemble::{Adapted, EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
+use super::policy_inputs::hash_destination_rules;
 use crate::generators::outbound::OutboundListener;
 use crate::policies::destinations::OutboundInputs;
 use crate::policies::mesh_http_route::{self, HttpRules};
@@ -49,7 +50,7 @@ struct Lookups {
 
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
-        let rules = self.destination_rules().map(|rules| (rules.kind, self.view.policies().to_digest(&rules.to)));
+        let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
         digest((self.outbounds.hash, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
@@ -151,8 +152,8 @@ impl ProxyContext<'_> {
     pub(super) fn routed(&self, outbounds: &[OutboundListener], unapplied: &mut Vec<Unapplied>) -> ResourceSet {
         let (traits, identity) = (&self.outbound_traits, self.identity.as_ref());
         let inputs = OutboundInputs { outbounds, traits, identity, destinations: self.view };
-        let of = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
-        let (http, tcp) = (of(registry::MESH_HTTP_ROUTE), of(registry::MESH_TCP_ROUTE));
+        let rules_for = |kind: Kind| self.rules.get(&kind).cloned().unwrap_or_else(|| Rules::none(kind));
+        let (http, tcp) = (rules_for(registry::MESH_HTTP_ROUTE), rules_for(registry::MESH_TCP_ROUTE));
         let mut set = ResourceSet::new();
         mesh_http_route::generate(
             &inputs,

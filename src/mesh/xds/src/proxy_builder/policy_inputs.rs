@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock, Weak};
 
 use model::{Kind, Kri, registry};
-use policy::{MeshRules, Rules, Shadow};
+use policy::{InboundRules, MeshRules, ProxyConf, ResourceRules, RuleOrigin, Rules, Shadow};
 use prost::Message;
 
 use super::context::ProxyContext;
@@ -79,18 +79,54 @@ impl ProxyRules {
 
 /// In the order of [`Reads`]. Inbounds count by their position, because their addresses differ by proxy.
 fn hash_rules(view: &MeshView, rules: &Rules, listeners: &[(&str, u16)]) -> [InputsHash; 4] {
-    let policies = view.policies();
-    let of_mesh = || policies.digests(&rules.to).get(&Kri::mesh(view.mesh())).copied().unwrap_or_default();
+    let of_mesh = || hash_each_target(&rules.to).get(&Kri::mesh(view.mesh())).copied().unwrap_or_default();
     let of_listener = |(address, port): &(&str, u16)| {
         let (_, own) = rules.inbound.iter().find(|(at, _)| at.port == u32::from(*port) && *at.address == **address)?;
-        Some(policies.inbound_digest(own))
+        Some(hash_inbound_rules(own))
     };
     [
         if rules.inbound.is_empty() { 0 } else { digest(listeners.iter().map(of_listener).collect::<Vec<_>>()) },
-        if rules.to.is_empty() { 0 } else { policies.to_digest(&rules.to) },
-        rules.proxy.as_ref().map_or(0, |conf| policies.proxy_digest(conf)),
+        if rules.to.is_empty() { 0 } else { hash_destination_rules(&rules.to) },
+        rules.proxy.as_ref().map_or(0, |conf| hash_proxy_conf(conf)),
         if rules.to.is_empty() { 0 } else { of_mesh() },
     ]
+}
+
+/// The hash of each rule, by its target. It covers the items of the rule. The merged conf is not enough: items are merged again for
+/// routes, those of producers are restricted, and routes and errors have the names of their policies.
+pub(super) fn hash_each_target(rules: &Arc<ResourceRules>) -> Arc<BTreeMap<Kri, InputsHash>> {
+    let mut known = BTreeMap::new();
+    let mut hash_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
+        *known
+            .entry((Arc::as_ptr(policy), *rule_index))
+            .or_insert_with(|| digest(policy.cache_key_of_item(*rule_index)))
+    };
+    Arc::clone(rules.digests(|items| digest(items.iter().map(&mut hash_item).collect::<Vec<_>>())))
+}
+
+/// A hash of all of [`hash_each_target`]. Computed once per set of rules.
+pub(super) fn hash_destination_rules(rules: &Arc<ResourceRules>) -> InputsHash {
+    rules.digest(|| digest(hash_each_target(rules)))
+}
+
+/// A hash of the conf for a whole proxy, and of its policies, which errors name. Computed once per conf.
+pub(super) fn hash_proxy_conf(conf: &ProxyConf) -> InputsHash {
+    let policies = conf.origin.iter().map(|it| (&it.resource.key, it.spec.default.as_ref().map(ToString::to_string)));
+    conf.digest(|| digest(policies.collect::<Vec<_>>()))
+}
+
+/// A hash of the rules for an inbound. Computed once per set of rules.
+fn hash_inbound_rules(rules: &Arc<InboundRules>) -> InputsHash {
+    rules.digest(|rules| {
+        let mut hasher = InputsHasher::default();
+        for rule in rules {
+            let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
+            let origin = rule.origin.policy.cache_key();
+            let conf = rule.conf.digest(|conf| digest(conf.to_string()));
+            (matched, conf, origin, rule.origin.rule_index).hash(&mut hasher);
+        }
+        hasher.digest()
+    })
 }
 
 impl ProxyContext<'_> {
@@ -101,7 +137,7 @@ impl ProxyContext<'_> {
         let has_values = self.values.placeholders().map(str::is_empty);
         (tls, self.internal(), has_values, self.inputs.metadata.has_old_envoy()).hash(&mut hasher);
         let patches = self.rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
-        patches.map(|conf| self.view.policies().proxy_digest(conf)).hash(&mut hasher);
+        patches.map(|conf| hash_proxy_conf(conf)).hash(&mut hasher);
         for backend in &self.otel_backends {
             (&backend.key, backend.spec.json(), &backend.meta.labels, backend.meta.creation_time).hash(&mut hasher);
         }
@@ -123,7 +159,7 @@ impl ProxyContext<'_> {
         let targets = [port, &port.with_section(""), &Kri::mesh(self.view.mesh())];
         let mut hasher = InputsHasher::default();
         for rules in rules {
-            let digests = self.view.policies().digests(&rules.to);
+            let digests = hash_each_target(&rules.to);
             let own = targets.map(|target| digests.get(target));
             if own.iter().any(Option::is_some) {
                 (rules.kind, own).hash(&mut hasher);

@@ -4,6 +4,7 @@
 //! That can take as long as a health check or a DNS lookup.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::known_versions::ProxyHas;
 use super::message::{Nonce, RevisionRange};
@@ -15,9 +16,13 @@ const UNREAD_LEN_MAX: usize = 4;
 /// Maximum number of unanswered responses.
 const LEN_MAX: usize = 256;
 
-/// After this many calls of [`InFlight::stop_waiting`], a cluster that never warms no longer blocks the next batch. With a
-/// call every half second, that is longer than the default timeout of a health check.
-pub(super) const BATCH_TIMEOUTS_MAX: u8 = 40;
+/// How long listeners and further clusters wait for warming clusters, before the caller uses
+/// [`Session::stop_waiting`](super::Session::stop_waiting). Clusters that only need endpoints and secrets are ready much sooner.
+/// Health checks and DNS can take many seconds.
+pub const WARMING_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a cluster that never warms blocks the next batch. This is longer than the default timeout of a health check.
+pub(super) const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The change of one resource in a response.
 #[derive(Clone, Debug)]
@@ -130,7 +135,7 @@ impl InFlight {
 
     /// Whether further replacements of clusters must wait for an answer.
     pub(super) fn has_warming_batch(&self) -> bool {
-        self.0.iter().any(|sent| sent.is_batch && sent.timeouts < BATCH_TIMEOUTS_MAX)
+        self.0.iter().any(|sent| sent.is_batch && WARMING_TIMEOUT * sent.timeouts.into() < BATCH_TIMEOUT)
     }
 
     pub(super) fn push(&mut self, sent: SentResponse) {

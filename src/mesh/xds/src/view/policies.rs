@@ -1,26 +1,20 @@
 //! The policies of a mesh and their rules.
 
 use std::collections::BTreeMap;
-use std::hash::Hash;
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
-use model::{Key, Kind, Kri, Labels, Resource, registry};
+use model::{Key, Kind, Labels, Resource, registry};
 use policy::backend::list_in_route;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
-use policy::{InboundRules, MeshRules, Policy, PolicySet, PolicyTargets, ProxyConf, ResourceRules, RuleOrigin};
-
-use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
+use policy::{MeshRules, Policy, PolicySet, PolicyTargets};
 
 /// Policies that send traffic to other destinations than their target.
 pub(super) const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
 
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
-
-/// Hashes of rules, by their target.
-type DigestsByKri = Arc<BTreeMap<Kri, InputsHash>>;
 
 /// A route with the labels of each of its backends.
 type Route = (Arc<Policy>, Arc<[Labels]>);
@@ -119,44 +113,6 @@ impl Policies {
         let kind_rules = self.rules_by_kind.get(&kind)?;
         let set = self.sets.get(&kind)?;
         Some(kind_rules.get_or_init(|| MeshRules::new(Arc::clone(set), Arc::clone(&self.destinations))))
-    }
-
-    /// The hash of each rule, by its target. It is that of its items. The merged conf is not enough: items are merged again for
-    /// routes, those of producers are restricted, and routes and errors have the names of their policies.
-    pub(crate) fn digests(&self, rules: &Arc<ResourceRules>) -> DigestsByKri {
-        let mut known = BTreeMap::new();
-        let mut of_item = |RuleOrigin { policy, rule_index }: &RuleOrigin| {
-            *known
-                .entry((Arc::as_ptr(policy), *rule_index))
-                .or_insert_with(|| digest(policy.cache_key_of_item(*rule_index)))
-        };
-        Arc::clone(rules.digests(|items| digest(items.iter().map(&mut of_item).collect::<Vec<_>>())))
-    }
-
-    /// A hash of all [`Self::digests`]. Computed once per set of rules.
-    pub(crate) fn to_digest(&self, rules: &Arc<ResourceRules>) -> InputsHash {
-        rules.digest(|| digest(self.digests(rules)))
-    }
-
-    /// A hash of the conf for a whole proxy, and of its policies, which errors name. Computed once per conf.
-    pub(crate) fn proxy_digest(&self, conf: &ProxyConf) -> InputsHash {
-        let policies =
-            conf.origin.iter().map(|it| (&it.resource.key, it.spec.default.as_ref().map(ToString::to_string)));
-        conf.digest(|| digest(policies.collect::<Vec<_>>()))
-    }
-
-    /// A hash of the rules for an inbound. Computed once per set of rules.
-    pub(crate) fn inbound_digest(&self, rules: &Arc<InboundRules>) -> InputsHash {
-        rules.digest(|rules| {
-            let mut hasher = InputsHasher::default();
-            for rule in rules {
-                let matched = serde_json::to_string(&rule.matched).unwrap_or_default();
-                let origin = rule.origin.policy.cache_key();
-                let conf = rule.conf.digest(|conf| digest(conf.to_string()));
-                (matched, conf, origin, rule.origin.rule_index).hash(&mut hasher);
-            }
-            hasher.digest()
-        })
     }
 
     /// The destinations that policies and backends can refer to.

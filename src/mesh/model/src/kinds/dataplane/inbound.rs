@@ -60,11 +60,6 @@ impl Inbound {
         if self.name.is_empty() { self.port.to_string() } else { self.name.clone() }
     }
 
-    /// Whether `section` selects it.
-    pub fn is_section(&self, section: &str) -> bool {
-        if self.name.is_empty() { section == self.port.to_string() } else { section == self.name }
-    }
-
     /// Port of the workload.
     pub fn workload_port(&self) -> u32 {
         if self.service_port == 0 { self.port } else { self.service_port }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use model::sni;
 
 use super::super::envoy_builders::{eds_cluster, tcp_proxy};
+use super::super::outbound::load_assignment;
 use super::listener::{ZoneListener, server_name_match};
 use crate::envoy::cluster::Cluster;
-use crate::envoy::endpoint::ClusterLoadAssignment;
 use crate::envoy::listener::FilterChain;
 use crate::envoy::seconds;
 use crate::names::{self, Kri};
@@ -19,32 +19,25 @@ use crate::resource_set::{Chain, ClusterResource, EndpointsResource, NetworkFilt
 /// the connect timeout of callers, which runs meanwhile.
 const CONNECT_TIMEOUT_S: i64 = 1;
 
-/// A service port that other zones can call.
-#[derive(Clone, Debug)]
-pub struct IngressDestination {
-    pub kri: Kri,
-    /// Its endpoints in this zone.
-    pub endpoints: Arc<ClusterLoadAssignment>,
-}
-
 /// The listener of a zone ingress and its clusters; nothing without destinations. If two destinations
 /// have the same server name, the first one wins. Destinations without a valid server name are left out.
-pub fn generate(listener: &ZoneListener, destinations: &[IngressDestination]) -> ResourceSet {
+/// The endpoint sets are empty: they only say which service port each cluster is for.
+pub fn generate(listener: &ZoneListener, destinations: &[Kri]) -> ResourceSet {
     let mut set = ResourceSet::new();
     let mut server_names = BTreeSet::new();
     let mut chains = BTreeMap::new();
     for destination in destinations {
-        let Ok(server_name) = sni::server_name(&destination.kri) else { continue };
+        let Ok(server_name) = sni::server_name(destination) else { continue };
         if !server_names.insert(server_name.clone()) {
             continue;
         }
-        let name = destination.kri.to_string();
+        let name = destination.to_string();
         let cluster = Cluster { connect_timeout: Some(seconds(CONNECT_TIMEOUT_S)), ..eds_cluster(&name) };
         set.add_cluster(ClusterResource::new(Origin::Ingress, cluster));
         set.add_endpoints(EndpointsResource {
             origin: Origin::Ingress,
-            destination: Some(destination.kri.clone()),
-            endpoints: Arc::clone(&destination.endpoints),
+            destination: Some(destination.clone()),
+            endpoints: Arc::new(load_assignment(&name, &[])),
         });
         let chain = Chain {
             chain: FilterChain { filter_chain_match: Some(server_name_match(&server_name)), ..Default::default() },

@@ -12,8 +12,8 @@ use crate::envoy::upstream_http::http_protocol_options::UpstreamProtocolOptions;
 use crate::envoy::upstream_http::http_protocol_options::explicit_http_config::ProtocolConfig;
 use crate::envoy::{UInt32Value, duration, seconds};
 use crate::generators::envoy_builders::tcp_option;
-use crate::names::{PASSTHROUGH_INBOUND, POD_ADDRESSES};
-use crate::policies::mesh_circuit_breaker::{ENVOY_LIMIT, default_threshold, effective_limit, lift_limits};
+use crate::names::POD_ADDRESSES;
+use crate::policies::mesh_circuit_breaker::{ENVOY_LIMIT, default_threshold, effective_limit};
 use crate::resource_set::{ClusterResource, ListenerResource, Origin, ResourceSet};
 use crate::view::MeshView;
 
@@ -92,16 +92,6 @@ fn http2_options(resource: &mut ClusterResource) -> Option<&mut Http2ProtocolOpt
     let UpstreamProtocolOptions::ExplicitHttpConfig(explicit) = options else { return None };
     let ProtocolConfig::Http2ProtocolOptions(http2) = explicit.protocol_config.as_mut()? else { return None };
     Some(http2)
-}
-
-/// No policy selects the ports without an inbound, so nobody could lift Envoy's idle timeout and limits there.
-pub(crate) fn lift_inbound_passthrough_limits(set: &mut ResourceSet) {
-    let listeners = set.listeners_of_mut(Origin::Transparent).filter(|it| it.name().starts_with(PASSTHROUGH_INBOUND));
-    for proxy in listeners.flat_map(ListenerResource::tcp_proxies_mut) {
-        proxy.idle_timeout.get_or_insert(seconds(0));
-    }
-    let clusters = set.clusters_of_mut(Origin::Transparent).filter(|it| it.name().starts_with(PASSTHROUGH_INBOUND));
-    clusters.for_each(|resource| lift_limits(&mut resource.cluster));
 }
 
 /// Limits the age of HTTP connections to destinations. This also gives requests to new instances behind a zone ingress, which

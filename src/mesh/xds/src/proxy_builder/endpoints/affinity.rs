@@ -9,6 +9,7 @@ use policy::{ResourceRule, ResourceRules};
 
 use crate::generators::outbound::Endpoint;
 use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::policy_inputs::hash_destination_rules;
 use crate::proxy_config::digest::{InputsHash, digest};
 
 /// The load balancing rules of a proxy, with their affinity tags.
@@ -23,7 +24,7 @@ impl Affinity {
     /// `None` without rules for load balancing.
     pub(super) fn for_proxy(proxy: &ProxyContext<'_>) -> Option<Arc<Self>> {
         let rules = &proxy.rules.get(&MESH_LOAD_BALANCING_STRATEGY).filter(|rules| !rules.to.is_empty())?.to;
-        let hash = proxy.view.policies().to_digest(rules);
+        let hash = hash_destination_rules(rules);
         Some(proxy.shared().affinities.get_or_make(hash, || Self {
             rules: Arc::clone(rules),
             hash,

@@ -10,6 +10,7 @@ use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
 use policy::{RuleOrigin, backend};
 
 use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::policy_inputs::hash_each_target;
 use crate::proxy_config::digest::{InputsHash, InputsHasher, digest};
 use crate::view::MeshView;
 
@@ -32,7 +33,7 @@ impl ProxyContext<'_> {
         backends.hash(&mut hasher);
         used.push(backends);
         for rules in self.destination_rules() {
-            let digests = self.view.policies().digests(&rules.to);
+            let digests = hash_each_target(&rules.to);
             for route in items.iter().map(|item| &item.policy.kri) {
                 let sections = digests.range(route..).take_while(|(kri, _)| kri.with_section("") == *route);
                 sections.for_each(|section| (rules.kind, section).hash(&mut hasher));

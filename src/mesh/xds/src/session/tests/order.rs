@@ -105,7 +105,7 @@ fn a_batch_that_never_warms_delays_only_the_next_one_and_not_forever() {
     assert_eq!(sizes(&accept_all(&mut session)), [(Listener, 1)]);
     session.offer(3, many_clusters(201, "2"));
     assert_eq!(said(&mut session), [(Cluster, list(&["+c200=2"]))]);
-    for _ in 1..in_flight::BATCH_TIMEOUTS_MAX {
+    for _ in 1..in_flight::BATCH_TIMEOUT.as_millis() / WARMING_TIMEOUT.as_millis() {
         assert_eq!(said(&mut session), []);
         assert!(session.waits_for_clusters());
         session.stop_waiting();

@@ -8,11 +8,11 @@ use model::kinds::dataplane::ListenerType;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Key, Labels, sni};
 use policy::backend::list_in_route;
+use policy::label_index::remove_from;
 use policy::target_ref::service_kind;
 use policy::{InboundKey, Policy};
 
 use super::callers::{Callers, ListenerRules, may_select, terminated};
-use crate::view::destinations::forget;
 use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 
@@ -121,7 +121,7 @@ impl AccessTable {
             None => self.ports.remove(key),
         };
         let new = self.own_prefixes(key);
-        old.difference(&new).for_each(|prefix| forget(&mut self.by_prefix, &prefix.as_str().into(), key));
+        old.difference(&new).for_each(|prefix| remove_from(&mut self.by_prefix, prefix.as_str(), key));
         for prefix in new.difference(&old) {
             self.by_prefix.entry(prefix.as_str().into()).or_default().insert(key.clone());
         }

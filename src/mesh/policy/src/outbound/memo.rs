@@ -1,35 +1,36 @@
-//! Values by the hash of their inputs, kept as long as somebody uses them.
+//! A cache that keeps each value only while it is in use.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Weak};
-
-use super::{InputsHash, lock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// Keys of dropped values are removed when there are twice as many keys as after the last sweep, and this many more.
 const SLACK_LEN: usize = 256;
 
 /// The first caller computes a value. Others wait only if they need the same one.
-pub(crate) struct Memo<V>(Mutex<Cells<V>>);
+#[derive(Debug)]
+pub struct Memo<K, V>(Mutex<Cells<K, V>>);
 
-struct Cells<V> {
-    by_key: BTreeMap<InputsHash, Arc<Mutex<Weak<V>>>>,
+#[derive(Debug)]
+struct Cells<K, V> {
+    by_key: BTreeMap<K, Arc<Mutex<Weak<V>>>>,
     sweep_at: usize,
 }
 
-impl<V> Default for Memo<V> {
+impl<K, V> Default for Memo<K, V> {
     fn default() -> Self {
         Self(Mutex::new(Cells { by_key: BTreeMap::new(), sweep_at: SLACK_LEN }))
     }
 }
 
-impl<V> Memo<V> {
-    pub(crate) fn get(&self, key: InputsHash) -> Option<Arc<V>> {
+impl<K: Ord, V> Memo<K, V> {
+    /// The value, if it is still in use.
+    pub fn get(&self, key: K) -> Option<Arc<V>> {
         let cell = Arc::clone(lock(&self.0).by_key.get(&key)?);
         lock(&cell).upgrade()
     }
 
-    /// `make` must not ask for the same key.
-    pub(crate) fn get_or_make(&self, key: InputsHash, make: impl FnOnce() -> V) -> Arc<V> {
+    /// The value that is in use, or a new one. `make` must not ask for the same key.
+    pub fn get_or_make(&self, key: K, make: impl FnOnce() -> V) -> Arc<V> {
         let cell = self.cell(key);
         let mut known = lock(&cell);
         known.upgrade().unwrap_or_else(|| {
@@ -39,7 +40,7 @@ impl<V> Memo<V> {
         })
     }
 
-    fn cell(&self, key: InputsHash) -> Arc<Mutex<Weak<V>>> {
+    fn cell(&self, key: K) -> Arc<Mutex<Weak<V>>> {
         let mut cells = lock(&self.0);
         if cells.by_key.len() > cells.sweep_at {
             // A cell without other references is not locked.
@@ -48,6 +49,10 @@ impl<V> Memo<V> {
         }
         Arc::clone(cells.by_key.entry(key).or_default())
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
