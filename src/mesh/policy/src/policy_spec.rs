@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::envoy::placeholder;
 use model::kinds::matches::Match;
 use model::kinds::target_ref::TargetRef;
 use model::{Kind, registry};
@@ -41,17 +42,13 @@ pub struct RuleItem {
     pub conf: Arc<Conf>,
 }
 
-/// In JSON, the start of the placeholders that listeners have for the values of proxies. A service owner could otherwise
-/// make the listeners of its callers a hundred times as large as its route.
-const PLACEHOLDER_PREFIX: &str = r"\u0000kuma-proxy-value";
-
 /// An invalid spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read the spec: {0}")]
 pub struct PolicySpecError(String);
 
 impl PolicySpecError {
-    pub(crate) fn new(cause: serde_json::Error) -> Self {
+    pub(crate) fn new(cause: impl std::error::Error) -> Self {
         Self(cause.to_string())
     }
 }
@@ -85,9 +82,8 @@ impl PolicySpec {
     /// # Errors
     /// If it is not a valid policy spec.
     pub fn decode(kind: Kind, json: &str) -> Result<Self, PolicySpecError> {
-        if json.contains(PLACEHOLDER_PREFIX) {
-            return Err(PolicySpecError(format!("remove the reserved text {PLACEHOLDER_PREFIX}")));
-        }
+        // Writes are refused for it, but the policy may have been stored before, or by Kuma.
+        placeholder::check(json).map_err(PolicySpecError::new)?;
         let raw: RawSpec = serde_json::from_str(json).map_err(PolicySpecError::new)?;
         let to = raw.to.unwrap_or_default().into_iter().map(|item| to_item(kind, item)).collect();
         let rules = raw.rules.unwrap_or_default().into_iter().map(rule_item).collect();

@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::codec::{Codec, DecodeError, Document, decode, decode_field, no_status, no_stored_status, restore};
+use crate::envoy::placeholder;
 use crate::resource::Spec;
 use crate::schema::Schema;
 use crate::violation::Violations;
@@ -43,9 +44,9 @@ pub(crate) const fn plain<T: SpecType>() -> Codec {
         restore: restore::<T>,
         restore_status: no_stored_status,
         validate: |document| {
-            let mut violations = Violations::new();
-            if let Some(spec) = document.spec.get::<T>() {
-                spec.check(&mut violations);
+            let mut violations = check_rules::<T>(document);
+            if let Err(reserved) = placeholder::check(document.spec.json()) {
+                violations.add("spec", reserved.to_string());
             }
             violations
         },
@@ -69,7 +70,21 @@ where
 
 /// A codec of a protobuf-born kind: `null` means absent, and the schema only says which fields exist.
 pub(crate) const fn proto<T: SpecType>() -> Codec {
-    Codec { decode: decode_proto::<T>, default: |_| {}, schema: |_| Violations::new(), ..plain::<T>() }
+    Codec {
+        decode: decode_proto::<T>,
+        default: |_| {},
+        schema: |_| Violations::new(),
+        validate: check_rules::<T>,
+        ..plain::<T>()
+    }
+}
+
+fn check_rules<T: SpecType>(document: &Document<'_>) -> Violations {
+    let mut violations = Violations::new();
+    if let Some(spec) = document.spec.get::<T>() {
+        spec.check(&mut violations);
+    }
+    violations
 }
 
 fn decode_proto<T: SpecType>(mut raw: Value) -> Result<Spec, DecodeError> {

@@ -123,7 +123,7 @@ fn any_policy() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(test_support::short_or_long(6, 48)))]
 
     #[test]
     fn cached_outbounds_equal_new_ones(steps in prop::collection::vec((prop_oneof![1 => any_service(), 2 => any_policy()], 0..5), 40)) {
@@ -206,4 +206,8 @@ fn a_policy_cannot_forge_a_placeholder() {
     let before = world.config("web");
     world.put(&forged);
     assert_eq!((world.config("web"), world.view.policies().invalid().count()), (before, 1));
+    let forged = crate::test_mesh::resource(&forged);
+    let document = model::Document { mesh: "m", name: "a", labels: &forged.meta.labels, spec: &forged.spec };
+    let violations = (forged.key.kind.codec.validate)(&document).to_string();
+    assert!(violations.ends_with(r"spec: remove the reserved text \u0000kuma-proxy-value"), "{violations}");
 }
