@@ -25,11 +25,10 @@ impl Draft {
     /// Checks it as the API does, as far as that needs no control plane.
     pub(crate) fn validate(&self, old: &OldResource) -> Result<()> {
         let Self { kind, mesh, name, .. } = self;
-        let invalid = |why: &dyn std::fmt::Display| {
-            violation("", format!("the new {kind} is not valid: {why}").replace("; see kumactl convert", ""))
-        };
-        let Submission { spec, labels, .. } =
-            Submission::read_strict(*kind, self.universal()).map_err(|why| invalid(&why))?;
+        let invalid = |why: &dyn std::fmt::Display| violation("", format!("the new {kind} is not valid: {why}"));
+        let document = self.universal();
+        model::input::unknown_converted_fields(*kind, &document).into_result().map_err(|why| invalid(&why))?;
+        let Submission { spec, labels, .. } = Submission::read(*kind, document).map_err(|why| invalid(&why))?;
         let mut found = (kind.codec.validate)(&Document { mesh, name, labels: &labels, spec: &spec });
         found.append(if *kind == registry::MESH { names::check_new_mesh_name(name) } else { names::check_name(name) });
         found.append(names::check_display_name(*kind, name));

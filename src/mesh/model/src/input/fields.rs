@@ -21,7 +21,16 @@ const OBJECT_METADATA: &[&str] = &[
 
 /// The unknown fields, and the removed values, of a resource in the form of the REST API.
 pub fn unknown_fields(kind: Kind, document: &Value) -> Violations {
-    let mut search = Search { kind: kind.name, form: kind.form, found: Violations::new() };
+    search_document(kind, document, kuma_2::with_command)
+}
+
+/// As [`unknown_fields`], for a result of `kumactl convert`. The messages do not refer to that command.
+pub fn unknown_converted_fields(kind: Kind, document: &Value) -> Violations {
+    search_document(kind, document, str::to_owned)
+}
+
+fn search_document(kind: Kind, document: &Value, advise: fn(&str) -> String) -> Violations {
+    let mut search = Search { kind: kind.name, form: kind.form, advise, found: Violations::new() };
     match (kind.form, (kind.codec.shape)()) {
         (_, None) => {}
         (Form::Proto, Some(schema)) => search.object("", document, schema, METADATA),
@@ -38,7 +47,7 @@ pub fn unknown_object_fields(kind_name: &str, object: &Value) -> Violations {
     let patch = (kind_name == crd::CONTAINER_PATCH).then(crd::container_patch_schema);
     let Some(schema) = kind.and_then(|kind| (kind.codec.shape)()).or(patch.as_ref()) else { return Violations::new() };
     let form = kind.map_or(Form::Spec, |kind| kind.form);
-    let mut search = Search { kind: kind_name, form, found: Violations::new() };
+    let mut search = Search { kind: kind_name, form, advise: kuma_2::with_command, found: Violations::new() };
     if kind.is_some() && form == Form::Spec && object.get("mesh").is_some() {
         search.found.add("mesh", "unknown field (use the label kuma.io/mesh)");
     }
@@ -65,6 +74,8 @@ pub fn unknown_keys(given: &Value, defaults: &Value, removed: Successors) -> Vio
 struct Search<'a> {
     kind: &'a str,
     form: Form,
+    /// Completes the advice for a removed field.
+    advise: fn(&str) -> String,
     found: Violations,
 }
 
@@ -124,7 +135,7 @@ impl Search<'_> {
         if !self.found.is_full() {
             let is_wrong_case = known.iter().any(|known| known.eq_ignore_ascii_case(name));
             let successor = kuma_2::FIELDS.find(&format!("{}.{}", self.kind, table_path(path)));
-            let successor = successor.filter(|_| !is_wrong_case).map(kuma_2::with_command);
+            let successor = successor.filter(|_| !is_wrong_case).map(self.advise);
             self.found.add(path, message(name, successor.as_deref(), known));
         }
     }

@@ -12,7 +12,7 @@ mod tests;
 mod variables;
 
 pub use duplicates::duplicate_fields;
-pub use fields::{unknown_fields, unknown_keys, unknown_object_fields};
+pub use fields::{unknown_converted_fields, unknown_fields, unknown_keys, unknown_object_fields};
 pub use kuma_2::{kind_hint, kind_successor};
-pub use suggestion::{Successors, hint};
+pub use suggestion::{Successors, did_you_mean, hint, nearest};
 pub use variables::{unknown_variables, variable_names};
