@@ -15,9 +15,9 @@ use crate::rules::{Machine, rules};
 /// The rules of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineRules {
-    /// Those of IPv4, in the format of `iptables-restore`.
+    /// The rules for IPv4, in the format of `iptables-restore`.
     pub v4: String,
-    /// Those of IPv6, unless only IPv4 is redirected.
+    /// The rules for IPv6, unless only IPv4 is redirected.
     pub v6: Option<String>,
 }
 
@@ -34,17 +34,20 @@ impl MachineRules {
         warn: &dyn Fn(&str),
     ) -> Result<Self, BadExclusion> {
         let dns = &config.redirect.dns;
-        let resolv_conf = std::fs::read_to_string(&dns.resolv_config_path).unwrap_or_default();
+        let servers = name_servers(&std::fs::read_to_string(&dns.resolv_config_path).unwrap_or_default());
+        let list_servers = |family| -> Vec<String> {
+            servers.iter().filter(|ip| ip.is_ipv4() == (family == Family::V4)).map(ToString::to_string).collect()
+        };
         let has_docker_output =
             programs.is_some_and(|(v4, _)| v4.rules().is_ok_and(|rules| rules.contains(":DOCKER_OUTPUT")));
         let of_family = |family| {
-            let dns_servers = name_servers(&resolv_conf, family);
+            let dns_servers = list_servers(family);
             let has_docker_output = has_docker_output && family == Family::V4;
             let machine = Machine { uid: uid.to_owned(), loopback: loopback(), dns_servers, has_docker_output };
             rules(config, &machine, family)
         };
         let is_dualstack = config.ip_family_mode == FamilyMode::Dualstack;
-        let lacks_servers = |family| name_servers(&resolv_conf, family).is_empty();
+        let lacks_servers = |family| list_servers(family).is_empty();
         if dns.enabled && !dns.capture_all && lacks_servers(Family::V4) && (!is_dualstack || lacks_servers(Family::V6))
         {
             warn("resolv.conf has no name server that can be redirected, so the names of the mesh do not resolve");

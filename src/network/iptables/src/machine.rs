@@ -2,16 +2,11 @@
 
 use std::net::IpAddr;
 
-use crate::exclusions::Family;
-
-/// The name servers of an address family in the text of `resolv.conf`.
-pub fn name_servers(resolv_conf: &str, family: Family) -> Vec<String> {
-    let named = resolv_conf.lines().filter_map(|line| line.trim().strip_prefix("nameserver"));
-    let addresses = named.filter_map(|rest| rest.split_whitespace().next());
-    let is_of_family = |text: &&str| {
-        text.parse::<IpAddr>().is_ok_and(|ip| if family == Family::V4 { ip.is_ipv4() } else { ip.is_ipv6() })
-    };
-    addresses.filter(is_of_family).map(str::to_owned).collect()
+/// The name servers in the text of `resolv.conf(5)`, in its order. Invalid lines are skipped, as glibc does.
+pub fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
+    let lines = resolv_conf.lines().map(str::split_whitespace);
+    let addresses = lines.filter_map(|mut words| words.next().filter(|word| *word == "nameserver").and(words.next()));
+    addresses.filter_map(|address| address.parse().ok()).collect()
 }
 
 /// Name of the loopback interface.

@@ -13,13 +13,13 @@ use anyhow::{Context, Result, anyhow, ensure};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hickory_proto::op::ResponseCode::{NXDomain, NotImp, Refused, ServFail};
+use server::interfaces::interface_addresses;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::response_code;
-use super::resolv_conf::ResolvConf;
-use crate::machine::own_addresses;
+use super::resolv_conf::{ResolvConf, ResolvConfFile};
 
 /// The longest timeout that `resolv.conf` can set. Conntrack also forgets an unanswered query after this time.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +60,8 @@ pub(crate) struct Upstreams {
 impl Upstreams {
     /// The servers that this file lists at the time of each query.
     pub(crate) fn from_resolv_conf(path: &'static str) -> Self {
-        Self::new(move || ResolvConf::parse(&std::fs::read_to_string(path).unwrap_or_default()))
+        let file = ResolvConfFile::new(path);
+        Self::new(move || file.read())
     }
 
     pub(super) fn new(read_conf: impl Fn() -> ResolvConf + Send + Sync + 'static) -> Self {
@@ -89,7 +90,7 @@ impl Upstreams {
         }
         // A duplicate may come from a forwarder on this machine, such as dnsmasq, whose own queries are redirected too.
         if duplicates > 0 {
-            let own: BTreeSet<_> = own_addresses().collect();
+            let own: BTreeSet<_> = interface_addresses().map(|(_, ip)| ip).collect();
             let is_local = |server: &SocketAddr| server.ip().is_loopback() || own.contains(&server.ip());
             conf.servers.sort_by_key(is_local);
             conf.servers.retain(|server| duplicates < DUPLICATES_MAX || !is_local(server));

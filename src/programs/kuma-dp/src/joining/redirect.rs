@@ -6,7 +6,7 @@ use std::io::Write;
 
 use anyhow::{Context, Result, ensure};
 use ipnet::IpNet;
-use iptables::{Family, MachineRules, ProgramsOfFamilies, name_servers};
+use iptables::{MachineRules, ProgramsOfFamilies, name_servers};
 use nix::unistd::User;
 use serde::{Deserialize, Serialize};
 use transparent_proxy::{PortList, TproxySettings};
@@ -35,8 +35,7 @@ impl RuleInputs {
             false => None,
         };
         let resolv_conf = std::fs::read_to_string(RESOLV_CONF).unwrap_or_default();
-        let servers = [Family::V4, Family::V6].into_iter().flat_map(|family| name_servers(&resolv_conf, family));
-        Ok(Self { name_servers: servers.collect(), ranges })
+        Ok(Self { name_servers: name_servers(&resolv_conf).iter().map(ToString::to_string).collect(), ranges })
     }
 
     /// The values in the installed rules.

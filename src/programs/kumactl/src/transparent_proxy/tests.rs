@@ -57,15 +57,16 @@ fn flags_win_over_the_environment_and_that_over_files() {
 
 #[test]
 fn unusable_settings_are_told() {
-    for (line, message) in [
-        ("--exclude-inbound-ports 0", "value '0' is not a valid port (uint16 in the range [1, 65535])"),
-        ("--ip-family-mode ipv6", "must be one of 'dualstack' or 'ipv4'"),
-        ("--redirect-dns --redirect-all-dns-traffic", "only one of '--redirect-dns' or '--redirect-all-dns-traffic'"),
-        ("--config nowhere", "unable to access configuration file 'nowhere'"),
-    ] {
-        let error = format!("{:#}", settled(line, &[], &[]).unwrap_err());
-        assert!(error.contains(message), "{line}: {error}");
-    }
+    let lines = [
+        "--exclude-inbound-ports 0",
+        "--ip-family-mode ipv6",
+        "--redirect-dns --redirect-all-dns-traffic",
+        "--config nowhere",
+    ];
+    crate::testing::check_text(
+        "transparent_proxy_errors",
+        &lines.map(|line| format!("{line}\n  {:#}\n", settled(line, &[], &[]).unwrap_err())).concat(),
+    );
 }
 
 #[test]
@@ -188,8 +189,7 @@ fn the_machine_is_read() {
     assert_eq!(find_user(users, "5678").as_deref(), Some("5678"));
     assert_eq!(find_user(users, "nobody"), None);
     let resolv = "search x\nnameserver 10.0.0.2\n nameserver fd00::2 \noptions ndots:5\n";
-    assert_eq!(name_servers(resolv, Family::V4), ["10.0.0.2"]);
-    assert_eq!(name_servers(resolv, Family::V6), ["fd00::2"]);
+    assert_eq!(format!("{:?}", name_servers(resolv)), "[10.0.0.2, fd00::2]");
 }
 
 /// The flags with which the injector starts it.
