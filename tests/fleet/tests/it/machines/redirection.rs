@@ -118,6 +118,7 @@ fn only_the_mesh_is_redirected_also_after_its_ranges_become_ipv6() {
     assert_eq!(vm.run("getent ahostsv4 orders.svc.mesh.local").stdout, "");
     let explained = explain("[fd00:1::]:8080");
     assert!(explained.contains("in scope at [fd00:1::]:8080"), "{explained}");
+    assert!(!explained.contains("--redirect-mesh-only"), "{explained}");
 
     // All traffic is redirected again, and IPv6 addresses work there too.
     vm.kill("dp");
