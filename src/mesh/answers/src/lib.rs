@@ -2,6 +2,14 @@
 //!
 //! They are computed from the view and the generated configuration that proxies are served from.
 //! This crate is pure: no I/O, no clock, no randomness.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `explain` | where the values of a proxy come from, and what happens to a request |
+//! | `neighbors` | who may call a service, and which services it may call |
+//! | `preview` | what a write would change for the proxies of a mesh |
+//! | `search` | finds the names, addresses and identifiers in a text |
+//! | `traffic` | live traffic, from two readings of Envoy's statistics |
 
 pub mod access;
 mod callers;
@@ -13,4 +21,4 @@ pub mod preview;
 pub mod search;
 pub mod traffic;
 
-pub use policy_field::{PolicyField, namespaced_name};
+pub use policy_field::namespaced_name;

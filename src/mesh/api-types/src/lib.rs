@@ -7,20 +7,38 @@
 //!
 //! | directory | what it contains |
 //! |---|---|
+//! | `answers` | explanations, previews, live traffic, the search, and the lists of services, proxies and policies |
 //! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
+//! | `history.rs` | the writes of users, and their rollbacks |
 //! | `status` | faults, the propagation of a write, checks, zones, and who did not answer |
+//! | `tokens.rs` | join tokens and revocation |
 
+mod answers;
 mod control_plane;
+mod history;
 mod status;
+mod tokens;
 
+pub use answers::access::*;
+pub use answers::effect::*;
+pub use answers::excerpt::*;
+pub use answers::explain::*;
+pub use answers::inventory::*;
+pub use answers::neighbors::*;
+pub use answers::policies::*;
+pub use answers::preview::*;
+pub use answers::search::*;
+pub use answers::traffic::*;
 pub use control_plane::credentials::*;
 pub use control_plane::meta::*;
 pub use control_plane::raft::*;
 pub use control_plane::replicas::*;
 pub use control_plane::rotation::*;
+pub use history::*;
 pub use status::check::*;
 pub use status::faults::*;
 pub use status::impact::*;
 pub use status::propagation::*;
 pub use status::unreachable::*;
 pub use status::zones::*;
+pub use tokens::*;

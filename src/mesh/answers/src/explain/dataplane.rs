@@ -16,7 +16,7 @@ use xds::view::{Destination, Port};
 use xds::{Protocol, ResourceType};
 
 use super::generated::{Configured, MeshFacts, host_port, is_http, routes};
-use super::names::{ExplainError, find_service, service_name, describe_port};
+use super::names::{ExplainError, describe_port, find_service, service_name};
 use super::outbound::Outbound;
 use super::request::is_of_route;
 use super::verdict::{is_partial, shortened};

@@ -12,7 +12,7 @@ use xds::view::{Destination, Details, Port};
 
 use super::generated::{Configured, address_of};
 use super::names::{ExplainError, describe_port};
-use super::server::{ArrivingCall, ClientTls, ServerSide, instances, trusted_domains, empty_group};
+use super::server::{ArrivingCall, ClientTls, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
 use crate::access::identity_of;
 use crate::json::{list, text};

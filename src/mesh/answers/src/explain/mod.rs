@@ -11,7 +11,6 @@ mod matching;
 mod names;
 mod outbound;
 mod probes;
-mod report;
 mod request;
 pub(crate) mod server;
 #[cfg(test)]
@@ -24,7 +23,6 @@ pub use generated::{MeshFacts, host_port};
 pub use matching::SampleRequest;
 pub use names::{ExplainError, find_dataplane, find_stored_service};
 pub(crate) use names::{full_name, not_found, service_name, service_names, spellings};
-pub use report::{Caveat, CaveatReason, DataplaneExplanation, RequestExplanation};
 pub use request::request;
 pub use server::{ArrivingCall, ServerSide, arrival};
 pub use verdict::CallerSide;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api_types::ExplainedService;
 use model::input::hint;
 use model::labels::WORKLOAD;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
@@ -11,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port};
 
-use super::report::ExplainedService;
 use crate::callers::application;
 use crate::policy_field::namespaced_name;
 
@@ -57,9 +57,10 @@ fn is_local_service(service: &Destination) -> bool {
     service.is_local && service.key.kind == MESH_SERVICE
 }
 
-impl ExplainedService {
-    pub(super) fn of(service: &Destination, port: &Port) -> Self {
-        Self { name: format!("{}:{}", service_name(service), port.number), kri: service.port_kri(port).to_string() }
+pub(super) fn describe_port(service: &Destination, port: &Port) -> ExplainedService {
+    ExplainedService {
+        name: format!("{}:{}", service_name(service), port.number),
+        kri: service.port_kri(port).to_string(),
     }
 }
 
@@ -86,14 +87,15 @@ pub fn find_dataplane<'a>(
     is_online: impl Fn(&Resource) -> bool,
 ) -> Result<&'a Arc<Resource>, ExplainError> {
     let wanted = Kri::parse(name);
-    let is_exact = |it: &Resource| *it.key.name == *name || wanted.as_ref().is_some_and(|kri| *kri == Kri::of(it));
+    let is_exact =
+        |it: &Resource| *it.key.name == *name || wanted.as_ref().is_some_and(|kri| *kri == Kri::from_resource(it));
     if let Some(exact) = all.iter().find(|it| is_exact(it)) {
         return Ok(exact);
     }
     let identifiers: [fn(&Resource) -> Option<Kri>; 3] = [
-        |it| Some(Kri::of(it)),
-        |it| Some(Kri { name: application(&it.meta.labels)?.as_str().into(), ..Kri::of(it) }),
-        |it| Some(Kri { name: it.label(WORKLOAD)?.into(), ..Kri::of(it) }),
+        |it| Some(Kri::from_resource(it)),
+        |it| Some(Kri { name: application(&it.meta.labels)?.as_str().into(), ..Kri::from_resource(it) }),
+        |it| Some(Kri { name: it.label(WORKLOAD)?.into(), ..Kri::from_resource(it) }),
     ];
     let has_name = |kri: &Kri| name.starts_with(&*kri.name) && spellings(kri).iter().any(|it| it == name);
     for identify in identifiers {
@@ -116,15 +118,16 @@ pub fn find_dataplane<'a>(
 /// If there is none, or several have the name.
 pub fn find_stored_service<'a>(all: &[&'a Arc<Resource>], name: &str) -> Result<&'a Arc<Resource>, ExplainError> {
     let wanted = Kri::parse(name).map(|kri| kri.with_section(""));
-    let is_exact = |it: &Resource| *it.key.name == *name || wanted.as_ref().is_some_and(|kri| *kri == Kri::of(it));
+    let is_exact =
+        |it: &Resource| *it.key.name == *name || wanted.as_ref().is_some_and(|kri| *kri == Kri::from_resource(it));
     let mut found: Vec<_> = all.iter().copied().filter(|it| is_exact(it)).collect();
     if found.is_empty() {
-        found.extend(all.iter().copied().filter(|it| spellings(&Kri::of(it)).iter().any(|own| own == name)));
+        found.extend(all.iter().copied().filter(|it| spellings(&Kri::from_resource(it)).iter().any(|own| own == name)));
     }
     match found[..] {
-        [] => Err(not_found("service", name, all.iter().flat_map(|it| spellings(&Kri::of(it))))),
+        [] => Err(not_found("service", name, all.iter().flat_map(|it| spellings(&Kri::from_resource(it))))),
         [only] => Ok(only),
-        _ => Err(ambiguous(name, found.iter().map(|it| full_name(&Kri::of(it))))),
+        _ => Err(ambiguous(name, found.iter().map(|it| full_name(&Kri::from_resource(it))))),
     }
 }
 
@@ -169,7 +172,7 @@ fn named_service<'a>(
     caller: &DataplaneEntry,
     name: &str,
 ) -> Result<&'a Arc<Destination>, ExplainError> {
-    let namespace = Kri::of(&caller.resource).namespace;
+    let namespace = Kri::from_resource(&caller.resource).namespace;
     let reachable: BTreeSet<_> = view.reachable_ports(caller).into_iter().map(|(service, _)| &service.key).collect();
     let rank = |it: &Destination| {
         (!namespace.is_empty() && it.kri.namespace == namespace, reachable.contains(&it.key), is_local_service(it))

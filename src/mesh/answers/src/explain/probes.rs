@@ -1,5 +1,6 @@
 //! Reads values back from the generated configuration. This finds the built-in defaults, and what overrides a policy.
 
+use api_types::{EffectiveValue, OverriddenValue, PolicyField, ValueSource};
 use model::Kind;
 use model::kinds::duration::GoDuration;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_LOAD_BALANCING_STRATEGY, MESH_RETRY, MESH_TIMEOUT};
@@ -7,8 +8,6 @@ use serde_json::{Value, json};
 use xds::Protocol;
 
 use super::generated::{Fragment, is_http};
-use super::report::{EffectiveValue, OverriddenValue, ValueSource};
-use crate::PolicyField;
 use crate::json::text;
 
 const HTTP_OPTIONS: &str =

@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::{AccessReason, Caveat, CaveatReason, EffectiveValue, EndpointGroup, ExplainedEndpoint, RequestVerdict};
 use model::Kri;
 use model::kinds::dataplane::ListenerType;
-use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_TIMEOUT};
+use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION};
+use model::spiffe::SpiffeId;
+use policy::warnings::KnownWorkloads;
 use policy::{InboundKey, InboundRule};
 use serde::{Deserialize, Serialize};
 use xds::generators::dataplane::zone_listeners;
@@ -12,9 +15,9 @@ use xds::view::{DataplaneEntry, Destination, Details, Port};
 use xds::{MeshView, WorkloadIdentity};
 
 use super::generated::{MeshFacts, host_port};
-use super::report::{Caveat, CaveatReason, EffectiveValue, EndpointGroup, ExplainedEndpoint, RequestVerdict};
 use super::values;
 use crate::access::{CallerIdentity, InboundAccess, identity_of};
+use crate::policy_field::policy_field;
 
 /// A service can have thousands of instances. A group names this many, and counts all.
 const INSTANCES_MAX: usize = 10;
@@ -65,11 +68,7 @@ pub fn arrival(facts: MeshFacts<'_>, call: &ArrivingCall) -> ServerSide {
     }
     if side.groups.is_empty() {
         let missing = if ingresses.is_empty() { "zone ingress" } else { "ready instance with a sidecar" };
-        side.groups.push(EndpointGroup::new(
-            view,
-            RequestVerdict::Failed,
-            format!("no endpoints: the zone has no {missing}"),
-        ));
+        side.groups.push(empty_group(view, RequestVerdict::Failed, format!("no endpoints: the zone has no {missing}")));
     }
     side
 }
@@ -110,10 +109,13 @@ pub(super) fn trusted_domains(view: &MeshView, entry: &DataplaneEntry) -> Option
     (!is_external).then(|| view.trusted_cas().keys().cloned().collect())
 }
 
-impl EndpointGroup {
-    /// A group in this zone without instances.
-    pub(super) fn new(view: &MeshView, verdict: RequestVerdict, message: impl Into<String>) -> Self {
-        Self { zone: view.settings().zone.to_string(), verdict, message: message.into(), ..Self::default() }
+/// A group in this zone without instances.
+pub(super) fn empty_group(view: &MeshView, verdict: RequestVerdict, message: impl Into<String>) -> EndpointGroup {
+    EndpointGroup {
+        zone: view.settings().zone.to_string(),
+        verdict,
+        message: message.into(),
+        ..EndpointGroup::default()
     }
 }
 
@@ -131,6 +133,10 @@ impl ServerSide {
         let message = |policy| format!("{policy} delays or aborts requests of this caller");
         self.caveats.extend(faults.map(|it| Caveat { reason: CaveatReason::FaultInjection, message: message(it) }));
         let address = host_port(&instance.inbound.address, instance.inbound.port);
+        // The search for typos reads the whole mesh, so it runs once for each result, and not for each instance.
+        if self.groups.iter().all(|known| known.message != group.message) {
+            self.caveats.extend(instance.find_typos(facts, call, &group));
+        }
         self.add(group, address, Some(instance.entry.name().to_string()));
     }
 
@@ -157,18 +163,18 @@ impl<'a> Instance<'a> {
     fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
         let (view, tls) = (facts.view, call.tls.as_ref());
         if let Some(why) = self.handshake_failure(view, tls) {
-            return EndpointGroup::new(view, RequestVerdict::Failed, format!("the TLS handshake fails: {why}"));
+            return empty_group(view, RequestVerdict::Failed, format!("the TLS handshake fails: {why}"));
         }
         let caller =
             CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
         let mut all = InboundAccess::all(view, self.entry);
         let own = all.remove(&self.inbound);
         let of_other_ports =
-            all.into_values().next().filter(|_| self.service.is_none()).map(InboundAccess::of_other_ports);
+            all.into_values().next().filter(|_| self.service.is_none()).map(InboundAccess::for_other_ports);
         let Some(access) = own.or(of_other_ports).map(|it| it.decide(caller)) else {
-            return EndpointGroup::new(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
+            return empty_group(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
         };
-        let mut group = EndpointGroup::new(view, RequestVerdict::Denied, access.to_string());
+        let mut group = empty_group(view, RequestVerdict::Denied, access.to_string());
         if access.allowed {
             (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
             if let Some(Details::External(spec)) = self.service {
@@ -177,6 +183,27 @@ impl<'a> Instance<'a> {
             }
         }
         EndpointGroup { access: Some(access), ..group }
+    }
+
+    /// The permissions of this instance that would decide about the caller, if they did not misspell it.
+    fn find_typos(&self, facts: MeshFacts<'_>, call: &ArrivingCall, group: &EndpointGroup) -> Vec<Caveat> {
+        let Some(caller) = call.tls.as_ref().and_then(|tls| SpiffeId::parse(&tls.spiffe_id).ok()) else {
+            return Vec::new();
+        };
+        let mut known = KnownWorkloads::in_zone(|kind| facts.view.list_kind(kind));
+        // A similar name can be that of another workload in the zone of the caller. So it is only a hint for a denied call.
+        if group.access.as_ref().is_some_and(|access| access.reason == AccessReason::NoPermission) {
+            known.insert(&caller);
+        }
+        let mut caveats = Vec::new();
+        for policy in facts.rules(self.entry, MESH_TRAFFIC_PERMISSION).policies.iter() {
+            for typo in known.find_unknown(policy).iter().filter(|unknown| unknown.is_typo_of(&caller)) {
+                let field = policy_field(policy, &typo.field);
+                let message = format!("{field} names {:?}, which is not this caller{}", typo.id.value, typo.hint());
+                caveats.push(Caveat { reason: CaveatReason::Unapplied, message });
+            }
+        }
+        caveats
     }
 
     fn handshake_failure(&self, view: &MeshView, client: Option<&ClientTls>) -> Option<String> {
@@ -202,7 +229,10 @@ impl<'a> Instance<'a> {
         let applies = |rule: &&InboundRule| rule.matched.as_ref().is_none_or(|it| caller.matches(it) == Some(true));
         let all = [MESH_TIMEOUT, MESH_RATE_LIMIT, MESH_FAULT_INJECTION].into_iter().flat_map(|kind| {
             let rules = facts.rules(self.entry, kind).inbound;
-            values::of_inbound(kind, rules.get(&self.inbound).into_iter().flat_map(|it| &it.rules).filter(applies))
+            values::collect_for_inbound(
+                kind,
+                rules.get(&self.inbound).into_iter().flat_map(|it| &it.rules).filter(applies),
+            )
         });
         let is_limit =
             |it: &EffectiveValue| it.field == "http.requestTimeout" && (it.value != "0s" || it.matches.is_some());

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use api_types::{EffectiveValue, OverriddenValue, PolicyField, ValueSource};
 use model::Kind;
 use model::registry::{MESH_FAULT_INJECTION, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
 use policy::merge::{Strategy, merge, strategy};
 use policy::{InboundRule, Policy, ProxyConf, ResourceRule};
 use serde_json::{Value, json};
 
-use super::report::{EffectiveValue, OverriddenValue, ValueSource};
-use crate::PolicyField;
 use crate::json::list;
+use crate::policy_field::policy_field;
 
 /// One of the confs that were merged.
 struct Item<'a> {
@@ -27,7 +27,7 @@ impl<'a> Item<'a> {
     }
 
     fn origin(&self) -> PolicyField {
-        PolicyField::new(self.policy, &self.path)
+        policy_field(self.policy, &self.path)
     }
 
     fn sets(&self, field: &str, value: &Value) -> EffectiveValue {
@@ -44,18 +44,6 @@ impl<'a> Item<'a> {
             self.policy.why_lower(winner.policy, self.to_index.zip(winner.to_index))
         };
         OverriddenValue { value: value.clone(), policy: self.origin(), reason: reason.to_owned() }
-    }
-}
-
-impl EffectiveValue {
-    pub(super) fn built_in(kind: Kind, field: &str, value: Value) -> Self {
-        let (kind, field, source) = (kind.name.to_owned(), field.to_owned(), ValueSource::BuiltIn);
-        Self { kind, field, matches: None, value, source, policy: None, overridden: Vec::new() }
-    }
-
-    /// Whether it is this field, for all callers and requests.
-    pub(super) fn is(&self, kind: Kind, field: &str) -> bool {
-        self.kind == kind.name && self.field == field && self.matches.is_none()
     }
 }
 
@@ -95,7 +83,7 @@ fn trace(merged: &Value, items: &[Item<'_>], matches: Option<&Value>) -> Vec<Eff
 }
 
 /// The values for the whole proxy.
-pub(super) fn of_proxy(conf: &ProxyConf) -> Vec<EffectiveValue> {
+pub(super) fn collect_for_proxy(conf: &ProxyConf) -> Vec<EffectiveValue> {
     let items = conf
         .origin
         .iter()
@@ -104,7 +92,10 @@ pub(super) fn of_proxy(conf: &ProxyConf) -> Vec<EffectiveValue> {
 }
 
 /// The values of these rules of an inbound. Rules with the same match are merged.
-pub(super) fn of_inbound<'a>(kind: Kind, rules: impl IntoIterator<Item = &'a InboundRule>) -> Vec<EffectiveValue> {
+pub(super) fn collect_for_inbound<'a>(
+    kind: Kind,
+    rules: impl IntoIterator<Item = &'a InboundRule>,
+) -> Vec<EffectiveValue> {
     let mut by_match = BTreeMap::<_, Vec<_>>::new();
     for rule in rules {
         by_match.entry(rule.matched.as_ref().map(|matched| json!(matched).to_string())).or_default().push(rule);
@@ -121,9 +112,12 @@ pub(super) fn of_inbound<'a>(kind: Kind, rules: impl IntoIterator<Item = &'a Inb
 }
 
 /// The values for a destination.
-pub(super) fn of_destination(rule: &ResourceRule) -> Vec<EffectiveValue> {
+pub(super) fn collect_for_destination(rule: &ResourceRule) -> Vec<EffectiveValue> {
     if rule.origin.iter().any(|item| item.policy.kri.kind == MESH_HTTP_ROUTE) {
-        return list(&rule.conf.value()["rules"]).iter().flat_map(|merged| of_http_rule(rule, merged).1).collect();
+        return list(&rule.conf.value()["rules"])
+            .iter()
+            .flat_map(|merged| collect_for_http_rule(rule, merged).1)
+            .collect();
     }
     let confs = rule.confs();
     let items = rule.origin.iter().zip(&confs);
@@ -133,7 +127,7 @@ pub(super) fn of_destination(rule: &ResourceRule) -> Vec<EffectiveValue> {
 }
 
 /// For one of the merged rules of MeshHTTPRoutes: the rule with the highest precedence, and the values.
-pub(super) fn of_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
+pub(super) fn collect_for_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
     let (confs, mut items) = (all.confs(), Vec::new());
     for (origin, conf) in all.origin.iter().zip(&confs) {
         let same = list(&conf["rules"]).iter().enumerate().rev().filter(|(_, it)| it["matches"] == merged["matches"]);

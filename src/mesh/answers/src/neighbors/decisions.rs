@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::{AccessReason, CallParty, MissingPermission, Neighbor, PortDecision};
 use model::labels::{DISPLAY_NAME, NAMESPACE, WORKLOAD, ZONE};
 use model::{Kri, Labels, sni};
 use xds::MeshView;
 use xds::view::{Destination, Details, Port};
 
 use super::participants::Participants;
-use super::report::{CallParty, MissingPermission, Neighbor, Neighbors, PortDecision};
-use crate::access::{AccessReason, CallerIdentity, InboundAccess};
+use super::report::Neighbors;
+use crate::access::{CallerIdentity, InboundAccess};
 use crate::callers::{WITHOUT_PROXY, named_ids};
 use crate::explain::server::{Instance, instances};
 use crate::policy_field::namespaced_name;

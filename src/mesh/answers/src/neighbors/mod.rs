@@ -11,4 +11,4 @@ mod tests;
 
 pub use decisions::decide;
 pub use participants::{Participants, participants};
-pub use report::{CallAccess, Neighbor, Neighbors};
+pub use report::Neighbors;

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::CallParty;
 use model::Kri;
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Details};
 
-use super::report::CallParty;
 use crate::access::identity_of;
 use crate::callers::{is_zone_proxy, workload};
 

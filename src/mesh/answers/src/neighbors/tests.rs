@@ -1,10 +1,10 @@
 //! Small meshes and the neighbors of their service `api`.
 
+use api_types::{CallAccess, Neighbor, PortDecision};
 use model::Kri;
 use serde_json::{Value, json};
 
-use super::report::PortDecision;
-use super::{CallAccess, Neighbor, Neighbors, decide, participants};
+use super::{Neighbors, decide, participants};
 use crate::explain::tests::{DOMAIN, ask, named, permission, proxy, service, with, zone_proxy};
 
 const API: &str = "kri_msvc_m_east__api_";

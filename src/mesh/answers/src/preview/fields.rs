@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::FieldChange;
 use model::envoy::quotes::REDACTED;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use xds::Redactor;
 
@@ -13,20 +12,6 @@ const VALUE_CHARS_MAX: usize = 200;
 
 /// Fields of Envoy and of resources that hold keys, passwords or certificates.
 const HIDDEN: [&str; 5] = ["privateKey", "password", "inlineBytes", "insecureInline", "pem"];
-
-/// A field with its old and new value. Values are text or JSON of at most 200 characters, with secrets redacted.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub struct FieldChange {
-    /// Its path, such as `spec.to[0].default`; empty if the change is not about one field.
-    pub field: String,
-    /// Absent if the field is added.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub before: Option<String>,
-    /// Absent if the field is removed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub after: Option<String>,
-}
 
 /// The differences of two documents. Secrets are compared, but not shown.
 pub fn field_changes(before: &Value, after: &Value, secrets: &[Redactor]) -> Vec<FieldChange> {

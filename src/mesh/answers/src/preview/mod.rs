@@ -5,13 +5,11 @@
 
 mod calls;
 mod differences;
-mod effect;
 mod fields;
 mod proxies;
 mod routes;
 mod wording;
 
 pub use calls::denies_calls;
-pub use effect::{CallChange, ConfigDifference, Excerpt, MeshEffect, ProxyGroup};
-pub use fields::{FieldChange, field_changes};
+pub use fields::field_changes;
 pub use proxies::{MeshComparison, compare};

@@ -12,8 +12,8 @@ use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, WorkloadIdentity, generate};
 
-use super::differences::Differences;
 use super::calls;
+use super::differences::Differences;
 
 /// A mesh before and after changes.
 #[derive(Debug)]

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use api_types::FieldChange;
 use model::Kri;
 use serde_json::Value;
 use xds::Redactor;
 
 use super::fields::{redacted, shortened_value};
-use super::{FieldChange, wording};
+use super::wording;
 use crate::json::list;
 
 /// Moves those that only one of two listeners has into `found`, each with the name of its setting.

@@ -1,9 +1,8 @@
 //! Plain words for the resources and fields of Envoy.
 
+use api_types::FieldChange;
 use model::Kri;
 use xds::{ResourceType, names};
-
-use super::FieldChange;
 
 /// Settings whose values say nothing to a reader, by a part of their path.
 const WITHOUT_VALUES: &[(&str, &str)] = &[("rbac", "permissions"), ("directResponse.body", "content")];

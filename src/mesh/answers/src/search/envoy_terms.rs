@@ -1,8 +1,7 @@
 //! The meanings of Envoy's response flags and error messages, and of the Envoy resources that no service owns.
 
+use api_types::SearchHit;
 use xds::names;
-
-use super::lookup::SearchHit;
 
 /// `%RESPONSE_FLAGS%` of an access log.
 const FLAGS: &[(&str, &str)] = &[

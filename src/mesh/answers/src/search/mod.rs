@@ -6,5 +6,5 @@ mod terms;
 #[cfg(test)]
 mod tests;
 
-pub use lookup::{SearchHit, SearchedResource, look_up};
+pub use lookup::look_up;
 pub use terms::{SearchTerms, TERMS_MAX};

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use api_types::SearchHit;
 use model::Kri;
 
 use super::envoy_terms;
-use super::lookup::SearchHit;
 
 /// Each term is compared with all resources. A log line has about 20; further ones are left out, and the answer says so.
 pub const TERMS_MAX: usize = 64;

@@ -7,7 +7,6 @@
 
 mod denials;
 mod measurement;
-mod report;
 mod sample;
 mod selection;
 mod statistics;
@@ -18,7 +17,7 @@ mod tests;
 
 pub use denials::RefusedCall;
 pub use measurement::ZoneTraffic;
-pub use report::TrafficSummary;
 pub use sample::ProxySample;
 pub use selection::{TrafficFilter, TrafficSelection};
 pub use statistics::{ProxyActivity, StatsError, StatsReading};
+pub use summary::summarize;

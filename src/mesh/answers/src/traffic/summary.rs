@@ -3,7 +3,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use api_types::{MeasuredAt, ProxyCoverage, ServiceTraffic, SilentProxy, TrafficEdge, TrafficRates, TrafficService, TrafficSummary};
+use api_types::{
+    MeasuredAt, ProxyCoverage, ServiceTraffic, SilentProxy, TrafficEdge, TrafficRates, TrafficService, TrafficSummary,
+};
 use model::{Kri, printable};
 use xds::MeshView;
 use xds::view::Destination;
@@ -13,52 +15,52 @@ use super::selection::TrafficSelection;
 use super::tally::CallTally;
 use crate::explain::{full_name, service_name};
 
-    /// The answer from the measurements of these zones. The view needs to have only services.
-    pub fn summarize(
-        view: &MeshView,
-        selection: &TrafficSelection,
-        zones: &BTreeMap<String, ZoneTraffic>,
-        is_global: bool,
-    ) -> TrafficSummary {
-        let all = Zones { view, zones, is_global };
-        let mut summary = TrafficSummary { services: all.services(selection), ..TrafficSummary::default() };
-        if selection.has_edges {
-            (summary.callers, summary.outgoing) = (all.edges(|it| &it.callers), all.edges(|it| &it.outgoing));
-        }
-        for (zone, traffic) in zones {
-            summary.proxies.add(traffic.proxies);
-            let silent = traffic.silent.iter().take(SILENT_MAX);
-            summary.silent_proxies.extend(silent.map(|it| SilentProxy { zone: zone.clone(), ..it.clone() }));
-        }
-        note_limits(&mut summary, zones.values().map(|it| it.skipped_workloads).fold(0, usize::saturating_add));
-        summary
+/// The answer from the measurements of these zones. The view needs to have only services.
+pub fn summarize(
+    view: &MeshView,
+    selection: &TrafficSelection,
+    zones: &BTreeMap<String, ZoneTraffic>,
+    is_global: bool,
+) -> TrafficSummary {
+    let all = Zones { view, zones, is_global };
+    let mut summary = TrafficSummary { services: all.services(selection), ..TrafficSummary::default() };
+    if selection.has_edges {
+        (summary.callers, summary.outgoing) = (all.edges(|it| &it.callers), all.edges(|it| &it.outgoing));
     }
+    for (zone, traffic) in zones {
+        summary.proxies.add(traffic.proxies);
+        let silent = traffic.silent.iter().take(SILENT_MAX);
+        summary.silent_proxies.extend(silent.map(|it| SilentProxy { zone: zone.clone(), ..it.clone() }));
+    }
+    note_limits(&mut summary, zones.values().map(|it| it.skipped_workloads).fold(0, usize::saturating_add));
+    summary
+}
 
-    fn note_limits(summary: &mut TrafficSummary, skipped_workloads: usize) {
-        let ProxyCoverage { total, asked, answered, offline } = summary.proxies;
-        summary.sampled = asked < total;
-        if summary.sampled {
-            summary.notes.push(format!("This is a sample of {asked} of {total} proxies. Rates are estimates, and can miss a single failing instance."));
-        }
-        let skipped = summary.services.iter().filter(|it| it.instances.total > 0 && it.instances.asked == 0).count();
-        if skipped > 0 {
-            summary.add_gap(format!(
-                "The sample has no instance of {skipped} of the services. Filter them by name or namespace."
-            ));
-        }
-        if skipped_workloads > 0 {
-            summary.add_gap(format!(
-                "The sample lacks {skipped_workloads} of the workloads that could be callers. The next one has others."
-            ));
-        }
-        if answered < asked {
-            summary.add_gap(format!("{} of {asked} proxies did not answer. Their traffic is missing.", asked - answered));
-        }
-        if offline > 0 {
-            summary.partial |= summary.services.iter().any(|it| it.instances.offline > 0);
-            summary.notes.push(format!("Offline proxies were not asked: {offline}."));
-        }
+fn note_limits(summary: &mut TrafficSummary, skipped_workloads: usize) {
+    let ProxyCoverage { total, asked, answered, offline } = summary.proxies;
+    summary.sampled = asked < total;
+    if summary.sampled {
+        summary.notes.push(format!("This is a sample of {asked} of {total} proxies. Rates are estimates, and can miss a single failing instance."));
     }
+    let skipped = summary.services.iter().filter(|it| it.instances.total > 0 && it.instances.asked == 0).count();
+    if skipped > 0 {
+        summary.add_gap(format!(
+            "The sample has no instance of {skipped} of the services. Filter them by name or namespace."
+        ));
+    }
+    if skipped_workloads > 0 {
+        summary.add_gap(format!(
+            "The sample lacks {skipped_workloads} of the workloads that could be callers. The next one has others."
+        ));
+    }
+    if answered < asked {
+        summary.add_gap(format!("{} of {asked} proxies did not answer. Their traffic is missing.", asked - answered));
+    }
+    if offline > 0 {
+        summary.partial |= summary.services.iter().any(|it| it.instances.offline > 0);
+        summary.notes.push(format!("Offline proxies were not asked: {offline}."));
+    }
+}
 
 struct Zones<'a> {
     view: &'a MeshView,

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use api_types::{LatencyPercentiles, TrafficRates};
 use serde::{Deserialize, Serialize};
-
-use super::report::{LatencyPercentiles, TrafficRates};
 
 /// No mesh has a higher rate. Higher claims count as this, so that sums stay finite.
 const RATE_MAX: f64 = 1e12;

@@ -6,7 +6,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use xds::MeshView;
 
-use super::{ProxyActivity, ProxySample, RefusedCall, StatsError, StatsReading, TrafficFilter, TrafficSelection, ZoneTraffic};
+use super::{
+    ProxyActivity, ProxySample, RefusedCall, StatsError, StatsReading, TrafficFilter, TrafficSelection, ZoneTraffic,
+};
 use crate::explain::tests::{ask, permission, proxy, service, with, zone_proxy};
 
 const API: &str = "kri_msvc_m_east__api_80";

@@ -3,29 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::FieldChange;
-use crate::access::AccessDecision;
-
-/// Lists are nested, and a change for a whole mesh would give millions of names. Further items are only counted.
-const ITEMS_MAX: usize = 100;
-
-/// The first 100 items of a list.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ExcerptOf{T}")]
-pub struct Excerpt<T> {
-    /// The length of the whole list.
-    pub total: usize,
-    /// Its first items.
-    pub items: Vec<T>,
-}
-
-impl<T> Excerpt<T> {
-    /// Computes only the items that it keeps.
-    pub fn new(all: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>) -> Self {
-        let all = all.into_iter();
-        Self { total: all.len(), items: all.take(ITEMS_MAX).collect() }
-    }
-}
+use crate::{AccessDecision, Excerpt, FieldChange};
 
 /// What would change for the proxies of a mesh in one zone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

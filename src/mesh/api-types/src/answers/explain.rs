@@ -1,13 +1,13 @@
-//! The explanations, as the REST API returns them.
+//! `_explain` of a Dataplane: its values, and the way of a request.
 
 use std::collections::BTreeSet;
 
+use model::Kind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::PolicyField;
-use crate::access::AccessDecision;
+use crate::{AccessDecision, PolicyField};
 
 /// The effective values of a proxy.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -79,6 +79,19 @@ pub struct EffectiveValue {
     pub overridden: Vec<OverriddenValue>,
 }
 
+impl EffectiveValue {
+    /// A default of the control plane or of Envoy.
+    pub fn built_in(kind: Kind, field: &str, value: Value) -> Self {
+        let (kind, field, source) = (kind.name.to_owned(), field.to_owned(), ValueSource::BuiltIn);
+        Self { kind, field, matches: None, value, source, policy: None, overridden: Vec::new() }
+    }
+
+    /// Whether it is this field, for all callers and requests.
+    pub fn is(&self, kind: Kind, field: &str) -> bool {
+        self.kind == kind.name && self.field == field && self.matches.is_none()
+    }
+}
+
 /// What set a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ValueSource {
@@ -145,6 +158,10 @@ pub enum CaveatReason {
     Patched,
     /// A MeshFaultInjection applies to the request.
     FaultInjection,
+    /// A reason of a newer release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
 }
 
 /// What happens to a request.
@@ -164,6 +181,7 @@ pub enum RequestVerdict {
     Mixed,
     /// It is decided in a zone that could not be asked, or by configuration that cannot be evaluated.
     #[default]
+    #[serde(other)]
     Unknown,
 }
 

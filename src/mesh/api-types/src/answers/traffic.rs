@@ -1,10 +1,26 @@
-//! The answer about live traffic, as the REST API returns it.
+//! `GET /meshes/{mesh}/_traffic`: the live traffic of services.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::UnreachablePeer;
+
+/// Live traffic of services.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficReport {
+    /// The time between the two readings of each proxy.
+    pub window_seconds: u8,
+    /// The number of services on all pages.
+    pub total: usize,
+    #[serde(flatten)]
+    pub summary: TrafficSummary,
+    /// The zones that did not answer.
+    pub unknown: Vec<UnreachablePeer>,
+}
+
 /// The traffic of services. Lists begin with the most errors and denials, and then the most calls.
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficSummary {
     /// Whether only some proxies were asked. Rates are then estimates for all of them.
@@ -25,6 +41,14 @@ pub struct TrafficSummary {
     pub outgoing: Vec<TrafficEdge>,
 }
 
+impl TrafficSummary {
+    /// Marks the answer as partial, for the reason in this sentence.
+    pub fn add_gap(&mut self, note: String) {
+        self.partial = true;
+        self.notes.push(note);
+    }
+}
+
 /// How many proxies a figure is based on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProxyCoverage {
@@ -39,7 +63,8 @@ pub struct ProxyCoverage {
 }
 
 impl ProxyCoverage {
-    pub(super) fn add(&mut self, other: Self) {
+    /// Adds the proxies of another zone or service.
+    pub fn add(&mut self, other: Self) {
         self.total = self.total.saturating_add(other.total);
         self.asked = self.asked.saturating_add(other.asked);
         self.answered = self.answered.saturating_add(other.answered);
@@ -47,7 +72,7 @@ impl ProxyCoverage {
     }
 
     /// For how many proxies each asked one stands. Nothing is assumed for a silent one, which may be down.
-    pub(super) fn weight(self) -> f64 {
+    pub fn weight(self) -> f64 {
         self.total as f64 / self.asked.max(1) as f64
     }
 }
@@ -62,7 +87,7 @@ pub struct SilentProxy {
 }
 
 /// A MeshService, MeshMultiZoneService or MeshExternalService.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficService {
     pub kri: String,
@@ -77,7 +102,7 @@ pub struct TrafficService {
 }
 
 /// All calls to a service.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceTraffic {
     pub service: TrafficService,
@@ -91,7 +116,7 @@ pub struct ServiceTraffic {
 }
 
 /// Which proxies have counted the calls to a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum MeasuredAt {
     /// Its instances. Each retry counts as a call.
@@ -103,7 +128,7 @@ pub enum MeasuredAt {
 }
 
 /// The calls of one workload to one service, as the proxies of the workload count them: a call with retries counts once.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficEdge {
     /// `workload[.namespace]`.
@@ -127,7 +152,7 @@ pub struct TrafficEdge {
 }
 
 /// Calls per second.
-#[derive(Debug, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficRates {
     /// Requests to HTTP and gRPC ports, including those that failed.
@@ -152,7 +177,7 @@ pub struct TrafficRates {
 }
 
 /// Durations of requests in milliseconds, rounded down to two digits. 0 means under 1 ms.
-#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LatencyPercentiles {
     pub p50_ms: u32,

@@ -34,7 +34,7 @@ pub struct ResourceTypes {
     pub resources: Vec<ServedResourceType>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "ResourceType")]
 pub struct ServedResourceType {

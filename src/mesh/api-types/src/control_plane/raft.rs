@@ -103,15 +103,9 @@ pub struct ReplicaVitals {
 }
 
 impl ReplicaVitals {
-    /// What the replica has reported.
-    ///
-    /// # Errors
-    /// Why there is no report.
-    pub fn report(&self) -> Result<&VitalsAnswer, &str> {
-        match (&self.unreachable, &self.answer) {
-            (Some(why), _) => Err(why),
-            (None, answer) => answer.as_ref().ok_or("its report is not understood"),
-        }
+    /// What the replica has reported. `None` if it is unreachable, or its report is not understood.
+    pub fn report(&self) -> Option<&VitalsAnswer> {
+        self.answer.as_ref().filter(|_| self.unreachable.is_none())
     }
 }
 

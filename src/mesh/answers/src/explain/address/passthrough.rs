@@ -16,10 +16,10 @@ use crate::explain::endpoints::client_tls;
 use crate::explain::generated::{Configured, host_port, is_http, terminal_filter};
 use crate::explain::matching::SampleRequest;
 use crate::explain::names::ExplainError;
-use api_types::RequestVerdict::{Allowed, Denied, Unknown};
 use crate::explain::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group};
 use crate::explain::values;
 use crate::json::text;
+use api_types::RequestVerdict::{Allowed, Denied, Unknown};
 
 const PATCHED: &str = "unknown: a patched filter chain cannot be evaluated";
 const BYPASSED: &str =

@@ -9,7 +9,7 @@ use xds::view::{Destination, Details, Port};
 
 use super::chains::ClientProtocol;
 use crate::explain::generated::{Configured, host_port};
-use crate::explain::names::{ExplainError, ambiguous, cluster_names, find_service, describe_port};
+use crate::explain::names::{ExplainError, ambiguous, cluster_names, describe_port, find_service};
 
 /// What a request is sent to.
 pub(in crate::explain) enum Target<'a> {
@@ -80,9 +80,7 @@ impl<'a> Target<'a> {
     fn service(proxy: &Configured<'a>, name: &str) -> Result<Self, ExplainError> {
         match find_service(proxy.facts.view, proxy.entry, name)? {
             (service, [port]) => Ok(Self::Service(service, port)),
-            (service, ports) => {
-                Err(ambiguous(name, ports.iter().map(|port| describe_port(service, port).name)))
-            }
+            (service, ports) => Err(ambiguous(name, ports.iter().map(|port| describe_port(service, port).name))),
         }
     }
 }

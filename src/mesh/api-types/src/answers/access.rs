@@ -1,0 +1,80 @@
+//! Whether a call is allowed, and which field of a policy decides that.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A field of a policy.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct PolicyField {
+    /// The kind of the policy.
+    pub kind: String,
+    /// The name that its author gave it; `name.namespace` on Kubernetes.
+    pub name: String,
+    /// Its identifier. `/_kri/{kri}` returns the policy, on the global control plane and in the zone.
+    pub kri: String,
+    /// The path of the field, such as `spec.rules[0].default.allow[1]`.
+    pub field: String,
+}
+
+impl fmt::Display for PolicyField {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} ({})", self.kind, self.name, self.field)
+    }
+}
+
+/// Why a call is allowed or denied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum AccessReason {
+    /// An item of `allow` matches.
+    Allowed,
+    /// An item of `allowWithShadowDeny` matches.
+    AllowedWithShadowDeny,
+    /// The server has no identity, so it checks no permissions.
+    NotEnforced,
+    /// The call is in plaintext and the inbound is permissive.
+    Permissive,
+    /// An item of `deny` matches.
+    Denied,
+    /// No permission matches.
+    NoPermission,
+    /// An invalid permission denies all callers.
+    InvalidPermission,
+    /// The call is in plaintext and the inbound is strict.
+    MtlsRequired,
+}
+
+impl AccessReason {
+    /// Whether the call is accepted.
+    pub fn allows(self) -> bool {
+        matches!(self, Self::Allowed | Self::AllowedWithShadowDeny | Self::NotEnforced | Self::Permissive)
+    }
+}
+
+/// Whether a call is allowed, and why.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct AccessDecision {
+    /// Whether the server accepts the call.
+    pub allowed: bool,
+    /// The cause, for programs.
+    pub reason: AccessReason,
+    /// The rule that decides; absent if a default does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<PolicyField>,
+}
+
+impl fmt::Display for AccessDecision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = self.rule.as_ref().map_or_else(|| "default".to_owned(), PolicyField::to_string);
+        match self.reason {
+            AccessReason::Allowed | AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}"),
+            AccessReason::NotEnforced => f.write_str("allowed: without a MeshIdentity, no permission is checked"),
+            AccessReason::Permissive => write!(f, "allowed in plaintext by {rule}: no permission is checked"),
+            AccessReason::Denied => write!(f, "denied by {rule}"),
+            AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),
+            AccessReason::InvalidPermission => write!(f, "denied: {rule} is invalid and denies all callers"),
+            AccessReason::MtlsRequired => write!(f, "denied: the call is in plaintext, and mTLS is required by {rule}"),
+        }
+    }
+}
