@@ -1,7 +1,7 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
-mod denials;
 mod trust_domains;
+mod workloads;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use model::kinds::mesh_scope::MeshScope;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::kri::display_name;
 use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
-use model::{Kind, Labels, Resource, VIOLATIONS_MAX, registry, shortened};
+use model::{Kind, Labels, Resource, VIOLATIONS_MAX, input, registry, shortened};
 
 use crate::backend::{self, Referrer};
 use crate::destinations::PolicyTargets;
@@ -20,6 +20,7 @@ use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
 pub use trust_domains::KnownTrustDomains;
+pub use workloads::{KnownWorkloads, UnknownWorkload};
 
 /// The warnings for a policy that is being written. `in_mesh` lists the resources of a kind in its mesh.
 pub fn for_write<'a, I>(policy: Resource, in_mesh: impl Fn(Kind) -> I) -> Vec<String>
@@ -33,10 +34,14 @@ where
         warnings.extend(missing_identity(&policy, &identities, in_mesh(registry::DATAPLANE)));
     }
     // A global control plane does not know the trust domains of all zones.
-    if policy.resource.label(ORIGIN) != Some(ORIGIN_GLOBAL) {
+    let is_global = policy.resource.label(ORIGIN) == Some(ORIGIN_GLOBAL);
+    if !is_global {
         warnings.extend(KnownTrustDomains::read(&in_mesh).iter().flat_map(|domains| domains.warnings(&policy)));
     }
-    warnings.extend(denials::warnings(&policy.resource, &in_mesh));
+    if trust_domains::spiffe_ids(&policy).next().is_some() {
+        let known = if is_global { KnownWorkloads::in_all_zones(&in_mesh) } else { KnownWorkloads::in_zone(&in_mesh) };
+        warnings.extend(known.find_unknown(&policy).iter().map(ToString::to_string));
+    }
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
     if (target.kind != RefKind::Mesh || namespace.is_some())
@@ -44,7 +49,8 @@ where
     {
         let place = namespace.map(|name| format!(" and namespace {name:?}")).unwrap_or_default();
         let mesh = &policy.resource.key.mesh;
-        warnings.push(format!("spec.targetRef selects no proxy in mesh {mesh:?}{place}: {}", describe(target)));
+        let hint = typo_hint(target, in_mesh(registry::DATAPLANE));
+        warnings.push(format!("spec.targetRef selects no proxy in mesh {mesh:?}{place}: {}{hint}", describe(target)));
     }
     let scope = policy.resource.spec::<MeshScope>().and_then(|scope| scope.default.refs.as_ref());
     for (i, reference) in scope.into_iter().flatten().enumerate() {
@@ -63,6 +69,16 @@ pub fn label_hint(labels: &Labels) -> String {
     wrong.map(|key| format!(" (select a service by {DISPLAY_NAME}, not by {key})")).unwrap_or_default()
 }
 
+/// The end of a message about a target that selects none of these resources: the nearest value of a label that none has.
+pub fn typo_hint<'a>(target: &TargetRef, resources: impl Iterator<Item = &'a Arc<Resource>>) -> String {
+    let resources: Vec<_> = resources.collect();
+    let nearest = target.labels.iter().flatten().find_map(|(key, value)| {
+        let known: BTreeSet<_> = resources.iter().filter_map(|resource| label_value(resource, key)).collect();
+        if known.contains(value.as_str()) { None } else { input::nearest(value, known) }
+    });
+    input::did_you_mean(nearest)
+}
+
 /// The namespace to whose proxies a policy is restricted.
 fn own_namespace(policy: &Policy) -> Option<&str> {
     policy.resource.label(NAMESPACE).filter(|_| matches!(policy.role, PolicyRole::Consumer | PolicyRole::WorkloadOwner))
@@ -76,8 +92,11 @@ fn selects(policy: &Policy, dataplane: &Resource) -> bool {
 }
 
 fn has_labels(resource: &Resource, wanted: &Labels) -> bool {
-    let label = |key: &str| if key == DISPLAY_NAME { Some(display_name(resource)) } else { resource.label(key) };
-    wanted.iter().all(|(key, value)| label(key) == Some(value.as_str()))
+    wanted.iter().all(|(key, value)| label_value(resource, key) == Some(value.as_str()))
+}
+
+fn label_value<'a>(resource: &'a Resource, key: &str) -> Option<&'a str> {
+    if key == DISPLAY_NAME { Some(display_name(resource)) } else { resource.label(key) }
 }
 
 fn missing_identity<'a>(
@@ -108,7 +127,7 @@ fn destinations<'a, I>(policy: &Policy, in_mesh: impl Fn(Kind) -> I) -> PolicyTa
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
-    let backends: Vec<_> = policy.spec.to.iter().flat_map(|item| backend::of_route(&item.conf)).collect();
+    let backends: Vec<_> = policy.spec.to.iter().flat_map(|item| backend::list_in_route(&item.conf)).collect();
     let targets = policy.spec.to.iter().map(|item| &item.target_ref).chain(backends.iter().map(|one| &one.target));
     let wanted: BTreeSet<_> = targets.map(|target| (target.kind.as_str(), target.label(DISPLAY_NAME))).collect();
     let kinds: BTreeSet<_> = wanted.iter().filter_map(|(kind, _)| registry::by_name(kind)).collect();
@@ -122,7 +141,7 @@ fn missing_destinations(policy: &Policy, destinations: &PolicyTargets) -> impl I
     policy.spec.to.iter().enumerate().flat_map(move |(i, item)| {
         let target = selects_nothing(policy, &item.target_ref, destinations)
             .then(|| format!("spec.to[{i}].targetRef selects no destination: {}", describe(&item.target_ref)));
-        let backends = backend::of_route(&item.conf).filter_map(move |backend| {
+        let backends = backend::list_in_route(&item.conf).filter_map(move |backend| {
             let section = section_of(&backend);
             let problem = match referrer.resolve(&backend, destinations) {
                 Ok(found) if section.is_empty() || found.destination.port_of_backend(&section).is_some() => {

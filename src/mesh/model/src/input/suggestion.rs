@@ -12,7 +12,7 @@ pub struct Successors(pub &'static [(&'static str, &'static str)]);
 
 impl Successors {
     /// The advice for a name, if it was removed.
-    pub fn of(self, name: &str) -> Option<&'static str> {
+    pub fn find(self, name: &str) -> Option<&'static str> {
         let name = normalized(name)?;
         let matches = |pattern: &str| {
             normalized(pattern).is_some_and(|fixed| {
@@ -29,11 +29,17 @@ impl Successors {
 pub fn hint<'a>(name: &str, successor: Option<&str>, known: impl IntoIterator<Item = &'a str>) -> String {
     match successor {
         Some(advice) => format!(" (removed in Kuma 3.0: {advice})"),
-        None => nearest(name, known).map(|nearest| format!(" (did you mean {nearest:?}?)")).unwrap_or_default(),
+        None => did_you_mean(nearest(name, known)),
     }
 }
 
-fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+/// The end of a message that suggests a name; empty without one.
+pub fn did_you_mean(name: Option<&str>) -> String {
+    name.map(|name| format!(" (did you mean {name:?}?)")).unwrap_or_default()
+}
+
+/// The known name that `name` is most likely a typo of. Case and punctuation are ignored.
+pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let name = normalized(name)?;
     let close = known.into_iter().filter_map(|candidate| {
         let other = normalized(candidate)?;

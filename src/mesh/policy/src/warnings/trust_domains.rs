@@ -35,25 +35,13 @@ impl<'a> KnownTrustDomains<'a> {
 
     /// A warning for each SPIFFE ID of the policy that is in none of these domains.
     pub fn warnings(&self, policy: &Policy) -> Vec<String> {
-        let rules = policy.spec.rules.iter().enumerate().map(|(i, rule)| (i, "matches", rule.matches.as_slice()));
-        let permissions = policy.resource.spec::<MeshTrafficPermission>().into_iter().flat_map(|spec| &spec.rules);
-        let permissions = permissions.map(|rule| &rule.default).enumerate().flat_map(|(i, conf)| {
-            [
-                ("default.deny", &conf.deny),
-                ("default.allowWithShadowDeny", &conf.allow_with_shadow_deny),
-                ("default.allow", &conf.allow),
-            ]
-            .map(|(field, list)| (i, field, list.as_deref().unwrap_or_default()))
-        });
-        let warnings = rules.chain(permissions).flat_map(|(i, field, list)| {
-            list.iter().enumerate().filter_map(move |(j, matched)| {
-                let id = &matched.spiffe_id.as_ref().filter(|id| !self.can_match(id))?.value;
-                let known = self.0.iter().copied().collect::<Vec<_>>().join(", ");
-                Some(shortened(format!(
-                    "spec.rules[{i}].{field}[{j}].spiffeID {id:?} matches no client: let its zone be trusted (Mesh label \
-                     {TRUST_ZONES}), or use a trust domain of the mesh: {known}"
-                )))
-            })
+        let warnings = spiffe_ids(policy).filter(|it| !self.can_match(it.id)).map(|NamedId { field, id, .. }| {
+            let known = self.0.iter().copied().collect::<Vec<_>>().join(", ");
+            shortened(format!(
+                "{field} {:?} matches no client: let its zone be trusted (Mesh label {TRUST_ZONES}), or use a trust domain \
+                 of the mesh: {known}",
+                id.value
+            ))
         });
         warnings.take(VIOLATIONS_MAX).collect()
     }
@@ -66,4 +54,35 @@ impl<'a> KnownTrustDomains<'a> {
             None => self.0.contains(rest),
         }
     }
+}
+
+/// A SPIFFE ID or prefix in a policy.
+pub(super) struct NamedId<'a> {
+    /// The path of its field.
+    pub(super) field: String,
+    pub(super) id: &'a SpiffeIdMatch,
+    pub(super) is_denied: bool,
+}
+
+const DENY: &str = "default.deny";
+
+pub(super) fn spiffe_ids(policy: &Policy) -> impl Iterator<Item = NamedId<'_>> {
+    let rules = policy.spec.rules.iter().enumerate().map(|(i, rule)| (i, "matches", rule.matches.as_slice()));
+    let permissions = policy.resource.spec::<MeshTrafficPermission>().into_iter().flat_map(|spec| &spec.rules);
+    let permissions = permissions.map(|rule| &rule.default).enumerate().flat_map(|(i, conf)| {
+        [
+            (DENY, &conf.deny),
+            ("default.allowWithShadowDeny", &conf.allow_with_shadow_deny),
+            ("default.allow", &conf.allow),
+        ]
+        .map(|(field, list)| (i, field, list.as_deref().unwrap_or_default()))
+    });
+    rules.chain(permissions).flat_map(|(i, field, list)| {
+        let ids = list.iter().enumerate().filter_map(|(j, matched)| Some((j, matched.spiffe_id.as_ref()?)));
+        ids.map(move |(j, id)| NamedId {
+            field: format!("spec.rules[{i}].{field}[{j}].spiffeID"),
+            id,
+            is_denied: field == DENY,
+        })
+    })
 }

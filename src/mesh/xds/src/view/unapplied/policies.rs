@@ -5,13 +5,13 @@ use std::sync::Arc;
 use model::UnappliedReason::{ConfinedToNamespace, InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
 use model::kinds::conditions::{ConditionStatus, ConditionsStatus};
 use model::kinds::target_ref::{BackendRef, RefKind};
-use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::registry::{DATAPLANE, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::{Kri, Resource, Unapplied};
 use policy::Policy;
 use policy::backend::{self, Unresolved};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
-use policy::warnings::{KnownTrustDomains, label_hint};
+use policy::warnings::{KnownTrustDomains, KnownWorkloads, label_hint, typo_hint};
 
 use crate::view::identities::has_provider;
 use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
@@ -23,10 +23,14 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
     };
     let plaintext: Vec<_> = view.dataplanes().filter(lacks_identity).collect();
-    let domains = KnownTrustDomains::read(|kind| view.of_kind(kind)).filter(|_| view.settings().mode == Mode::Zone);
-    let policies = all.kinds().filter_map(|kind| all.of_kind(kind)).flat_map(|set| set.policies());
+    let domains = KnownTrustDomains::read(|kind| view.list_kind(kind)).filter(|_| view.settings().mode == Mode::Zone);
+    let workloads = KnownWorkloads::in_zone(|kind| view.list_kind(kind));
+    let policies = all.kinds().filter_map(|kind| all.for_kind(kind)).flat_map(|set| set.policies());
     for policy in policies.filter(|policy| !policy.shadow) {
         let key = &policy.resource.key;
+        // Only likely typos are reported: a workload may be scaled to zero, or not be deployed yet.
+        let typos = workloads.find_unknown(policy).into_iter().filter(|unknown| unknown.nearest_path.is_some());
+        found.extend(typos.map(|typo| Unapplied::new(key, NoMatch, typo.to_string())));
         let mut selected = Touched::None;
         view.dataplanes.touch_selected(policy, &mut selected);
         if selected == Touched::None {
@@ -35,7 +39,8 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
                 continue;
             }
             if policy.spec.target_ref.kind != RefKind::Mesh {
-                found.push(Unapplied::new(key, NoMatch, "spec.targetRef selects no Dataplane"));
+                let hint = typo_hint(&policy.spec.target_ref, view.list_kind(DATAPLANE));
+                found.push(Unapplied::new(key, NoMatch, format!("spec.targetRef selects no Dataplane{hint}")));
             }
         }
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
@@ -90,7 +95,7 @@ fn check_targets(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
         } else if [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind) {
             let called = targets.iter().flatten().next().map(|target| &target.kri);
             // A backend without traffic need not exist yet, as at the start of a canary release.
-            let used = backend::of_route(&item.conf).filter(|backend| backend.weight > 0);
+            let used = backend::list_in_route(&item.conf).filter(|backend| backend.weight > 0);
             for why in used.filter_map(|backend| unresolved(view, policy, called, &backend)) {
                 found.push(Unapplied::new(
                     key,

@@ -8,7 +8,7 @@ use model::UnappliedReason::{
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::{MeshIdentityStatus, ROTATION_FAILED, WAITING_FOR_TRUST};
 use model::labels::{NAMESPACE, WORKLOAD};
-use model::{Key, Resource, Unapplied, names, registry, shortened};
+use model::{Key, Resource, Unapplied, input, names, registry, shortened};
 use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
@@ -54,7 +54,7 @@ fn waiting_identity(identity: &Resource) -> Option<Unapplied> {
 fn unresolved_outbounds<'a>(view: &'a MeshView, entry: &'a DataplaneEntry) -> impl Iterator<Item = Unapplied> + 'a {
     let referrer = view.settings().referrer(entry.resource.label(NAMESPACE).unwrap_or_default(), None);
     entry.spec.outbounds().iter().enumerate().filter_map(move |(index, outbound)| {
-        let reference = reachable_backends::of_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
+        let reference = reachable_backends::select_for_outbound(outbound.backend_ref.as_ref()?, &entry.labels)?;
         let section = reference.section.as_deref().unwrap_or_default();
         let why = match referrer.choose(reference.kind, &reference.labels, view.policies().destinations()) {
             Ok(found) if view.destination(&found.kri)?.port(section).is_some() => return None,
@@ -86,8 +86,9 @@ fn unmatched_direct_access(entry: &DataplaneEntry, peers: &BTreeSet<&str>) -> Op
     let names = &entry.spec.networking.as_ref()?.transparent_proxying.as_ref()?.direct_access_services;
     let unknown: Vec<_> = names.iter().filter(|name| !peers.contains(name.as_str())).collect();
     (!unknown.is_empty()).then(|| {
+        let hint = input::did_you_mean(unknown.iter().find_map(|name| input::nearest(name, peers.iter().copied())));
         let message =
-            format!("directAccessServices: no Dataplane has the label {WORKLOAD} with a value in {unknown:?}");
+            format!("directAccessServices: no Dataplane has the label {WORKLOAD} with a value in {unknown:?}{hint}");
         Unapplied::new(&entry.resource.key, NoMatch, shortened(message))
     })
 }
