@@ -2,7 +2,7 @@
 
 use clap::{Command, Parser};
 
-use crate::tree;
+use crate::{groups, tree};
 
 const HEADING: &str = "Examples:\n";
 
@@ -14,9 +14,12 @@ pub trait Documented: Parser {
     /// Paragraphs of a `# comment` and lines of shell. Each belongs to the command in its last call of the program.
     const EXAMPLES: &'static str;
 
+    /// Headings for the help of the program, each with the names of its commands. Without any, commands are in one list.
+    const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[];
+
     /// The definition of the command line, with the examples in its help.
     fn documented() -> Command {
-        let program = Self::command();
+        let program = groups::apply(Self::command(), Self::GROUPS);
         let paragraphs = Self::EXAMPLES.split("\n\n").map(str::trim);
         let examples: Vec<_> = paragraphs
             .filter_map(|text| Some(Example { text, call: calls(program.get_name(), text).pop()? }))
@@ -40,7 +43,8 @@ struct Example {
 }
 
 fn attach(command: Command, candidates: &[&Example], depth: usize) -> Command {
-    let is_own = |example: &&Example| example.call.get(depth).is_some_and(|word| word == command.get_name());
+    let is_name = |word: &String| word == command.get_name() || command.get_all_aliases().any(|alias| alias == word);
+    let is_own = |example: &&Example| example.call.get(depth).is_some_and(is_name);
     let own: Vec<_> = candidates.iter().copied().filter(is_own).collect();
     let mut shown = own.clone();
     if command.has_subcommands() {
@@ -73,7 +77,7 @@ fn calls(program: &str, script: &str) -> Vec<Vec<String>> {
     found
 }
 
-/// For tests: examples that the program would refuse, commands without an example, and missing descriptions.
+/// For tests: examples that the program would refuse, commands without an example, missing descriptions and wrong groups.
 pub fn problems<C: Documented>() -> Vec<String> {
     let (mut program, mut found) = (C::command(), Vec::new());
     for example in C::EXAMPLES.split("\n\n") {
@@ -84,6 +88,7 @@ pub fn problems<C: Documented>() -> Vec<String> {
         let errors = calls.iter().filter_map(|call| program.try_get_matches_from_mut(call).err());
         found.extend(errors.map(|error| format!("{example}: {error}")));
     }
+    found.extend(groups::problems(&C::command(), C::GROUPS));
     for command in tree::commands(C::documented()) {
         let name = tree::full_name(&command);
         if command.get_about().is_none() || notes_and_examples(&command).1.is_empty() {

@@ -3,6 +3,7 @@
 
 mod commands;
 mod examples;
+mod groups;
 mod markdown;
 mod tree;
 

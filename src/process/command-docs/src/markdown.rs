@@ -4,27 +4,31 @@ use clap::builder::{PossibleValue, StyledStr};
 use clap::{Arg, Command};
 
 use crate::examples::{Documented, notes_and_examples};
+use crate::groups::Groups;
 use crate::tree;
 
 /// All commands of a program with their flags and examples, as Markdown.
 pub fn reference_page<C: Documented>() -> String {
     let commands = tree::commands(C::documented()).into_iter().enumerate();
-    let sections: Vec<_> = commands.map(|(index, command)| section(command, index == 0)).collect();
+    let sections: Vec<_> =
+        commands.map(|(index, command)| section(command, (index == 0).then_some(C::GROUPS))).collect();
     format!("<!-- Generated from the definition of the command line. Do not edit. -->\n\n{}", sections.join("\n"))
 }
 
-fn section(mut command: Command, is_program: bool) -> String {
+/// `groups` is set only for the program itself.
+fn section(mut command: Command, groups: Option<Groups>) -> String {
+    let is_program = groups.is_some();
     let usage = command.render_usage().to_string().replace("Usage: ", "");
     let about = sentence(command.get_long_about().or(command.get_about()));
     let level = if is_program { "#" } else { "##" };
     let mut text = format!("{level} {}\n\n{about}\n\n```text\n{usage}\n```\n", tree::full_name(&command));
     let (notes, examples) = notes_and_examples(&command);
-    if command.has_subcommands() {
-        text += "\n| Command | Description |\n|---|---|\n";
-        for inner in tree::subcommands(&command) {
-            let anchor = tree::full_name(inner).replace(' ', "-");
-            text += &format!("| [`{}`](#{anchor}) | {} |\n", inner.get_name(), sentence(inner.get_about()));
+    if let Some(groups @ [_, ..]) = groups {
+        for (heading, names) in groups {
+            text += &command_table(heading, names.iter().filter_map(|name| command.find_subcommand(name)));
         }
+    } else if command.has_subcommands() {
+        text += &command_table("Command", tree::subcommands(&command).into_iter());
     } else {
         text += &format!("\n```sh\n{examples}\n```\n");
     }
@@ -36,6 +40,14 @@ fn section(mut command: Command, is_program: bool) -> String {
         text += &format!("\n```text\n{notes}\n```\n");
     }
     text
+}
+
+fn command_table<'a>(heading: &str, commands: impl Iterator<Item = &'a Command>) -> String {
+    let rows = commands.map(|command| {
+        let anchor = tree::full_name(command).replace(' ', "-");
+        format!("| [`{}`](#{anchor}) | {} |\n", command.get_name(), sentence(command.get_about()))
+    });
+    format!("\n| {heading} | Description |\n|---|---|\n{}", rows.collect::<String>())
 }
 
 fn row(argument: &Arg) -> String {
