@@ -25,13 +25,13 @@ impl CniPods {
     /// Whether the plugin works on any node. If not, it is misconfigured or being uninstalled: taints would stop the whole
     /// cluster, and might outlast the control plane.
     pub fn are_in_use(&self, pods: &[PodView]) -> bool {
-        pods.iter().any(|pod| self.contain(pod) && is_ready(pod) && pod.metadata.deletion_timestamp.is_none())
+        pods.iter().any(|pod| self.contain(pod) && pod.is_reported_ready() && pod.metadata.deletion_timestamp.is_none())
     }
 
     /// The taints that a Node should have; `None` when it has them. `pods` are those of the namespace.
     pub fn taints(&self, node: &NodeView, pods: &[PodView]) -> Option<Vec<Value>> {
         let mut there = pods.iter().filter(|pod| self.contain(pod) && pod.spec.node_name == node.metadata.name);
-        let takes_pods = there.any(is_ready) || !self.are_in_use(pods);
+        let takes_pods = there.any(PodView::is_reported_ready) || !self.are_in_use(pods);
         let is_own = |taint: &Value| taint["key"] == KEY && taint["effect"] == "NoSchedule";
         if takes_pods != node.spec.taints.iter().any(is_own) {
             return None;
@@ -40,9 +40,4 @@ impl CniPods {
         taints.extend((!takes_pods).then(|| json!({"key": KEY, "effect": "NoSchedule"})));
         Some(taints)
     }
-}
-
-fn is_ready(pod: &PodView) -> bool {
-    pod.status.phase == "Running"
-        && pod.status.conditions.iter().any(|condition| condition.kind == "Ready" && condition.status == "True")
 }

@@ -239,7 +239,15 @@ impl PodView {
 
     /// False if it is being deleted, or its condition `Ready` is not true. The kubelet reports that together with the address.
     pub fn is_ready(&self) -> bool {
-        self.metadata.deletion_timestamp.is_none()
-            && self.status.conditions.iter().all(|condition| condition.kind != "Ready" || condition.status == "True")
+        self.metadata.deletion_timestamp.is_none() && self.ready_condition() != Some(false)
+    }
+
+    /// Whether the kubelet has reported that it runs and is ready. That stays so for a while during its deletion.
+    pub fn is_reported_ready(&self) -> bool {
+        self.status.phase == "Running" && self.ready_condition() == Some(true)
+    }
+
+    fn ready_condition(&self) -> Option<bool> {
+        self.status.conditions.iter().find(|condition| condition.kind == "Ready").map(|ready| ready.status == "True")
     }
 }
