@@ -85,7 +85,7 @@ codes! {
         "operate/replicas.md";
     NOT_CHECKED = Warning "NotChecked":
         "a control plane of Kuma cannot be asked: its proxies, services and resources are not checked",
-        "use `kumactl inspect dataplanes`, and read its log";
+        "use `kumactl get proxies`, and read its log";
     OPEN_WRITES = Warning "OpenWrites":
         "everybody who can connect to the API may write resources",
         "remove `mesh-system:unauthenticated` from `access.static.writeResources.groups`; with Kuma, use a firewall",

@@ -2,6 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// A kind of problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +37,10 @@ pub struct CheckReport<Item> {
     pub complete: bool,
     /// The proxies of those that were checked.
     pub connected_proxies: usize,
+    /// Fields of a newer release, which `kumactl check -o json` passes on.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub other_fields: Map<String, Value>,
 }
 
 /// All problems with one code.
@@ -57,6 +62,10 @@ pub struct CheckFinding<Item> {
     pub manual: String,
     /// Where it occurs.
     pub items: Vec<Item>,
+    /// Fields of a newer release, which `kumactl check -o json` passes on.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub other_fields: Map<String, Value>,
 }
 
 impl<Item> CheckReport<Item> {
@@ -74,6 +83,7 @@ impl<Item> CheckReport<Item> {
             remedy: code.remedy.to_owned(),
             manual: format!("docs/reference/reasons.md#{}", code.name.to_lowercase()),
             items: vec![item],
+            other_fields: Map::new(),
         });
         self.findings.sort_by_key(|finding| finding.severity);
     }

@@ -8,4 +8,4 @@ mod reference;
 mod settings;
 
 pub use finding::{CheckCode, CheckFinding, CheckReport, CheckSeverity};
-pub use settings::{UNAUTHENTICATED, unsafe_settings, writes_are_open};
+pub use settings::{UNAUTHENTICATED, localhost_is_admin, unsafe_settings, writes_are_open};

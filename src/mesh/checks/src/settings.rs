@@ -15,6 +15,11 @@ pub fn writes_are_open(config: &Value) -> Option<bool> {
     Some(!config["apiServer"]["readOnly"].as_bool()? && is_open)
 }
 
+/// Whether requests from the machine of the control plane get the rights of an administrator.
+pub fn localhost_is_admin(config: &Value) -> bool {
+    config["apiServer"]["authn"]["localhostIsAdmin"] == true
+}
+
 /// The settings that are unsafe in production.
 pub fn unsafe_settings(config: &Value) -> Vec<CheckCode> {
     let checks = [

@@ -29,7 +29,7 @@ pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, GetFlags, InspectFlags, WaitFlags,
 };
 pub(crate) use rotate::{RotateCommand, RotateFlags};
-pub(crate) use top::TopCommand;
+pub(crate) use top::{TopCommand, TopFlags};
 pub(crate) use values::Format;
 
 use crate::install::{InstallCommand, UninstallCommand};
@@ -46,6 +46,14 @@ pub(crate) struct Cli {
 
 impl Documented for Cli {
     const EXAMPLES: &'static str = include_str!("../examples.txt");
+    const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
+        ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "history", "rollback"]),
+        ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
+        ("Manage access and certificates", &["generate", "revoke", "rotate"]),
+        ("Operate the control plane", &["raft", "backup"]),
+        ("Install and migrate", &["install", "uninstall", "export", "convert"]),
+        ("Set up kumactl", &["connect", "config", "version", "completion", "man-pages"]),
+    ];
 }
 
 /// Flags of all commands.
@@ -113,14 +121,14 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: GenerateCommand,
     },
-    /// Show Kuma resources
-    #[command(arg_required_else_help = true, after_help = types())]
+    /// Show resources, and the state of proxies, services and zones
+    #[command(arg_required_else_help = true, after_help = crate::names::help())]
     Get(GetFlags),
     /// Show who changed which resources, and how
     History(HistoryFlags),
-    /// Bring a former version of a resource back, by default that before its last change
+    /// Restore a previous version of a resource, by default the one before its last change
     Rollback(RollbackFlags),
-    /// Show the state of proxies, zones and meshes, and where policies apply
+    /// Show the details of a proxy, service or policy, or the state of all
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),
     /// Install parts of Kuma on this machine, or print manifests for Kubernetes
@@ -166,7 +174,11 @@ pub(crate) enum Command {
         command: BackupCommand,
     },
     /// Show the state of the control plane
-    Status,
+    Status {
+        /// output format
+        #[arg(short = 'o', long, default_value = "table", value_parser = values::text_format())]
+        output: Format,
+    },
     /// Show the live requests, errors, denials and latency of services
     Top {
         #[command(subcommand)]
@@ -178,20 +190,10 @@ pub(crate) enum Command {
         #[arg(short = 'a', long)]
         detailed: bool,
     },
-    /// Wait until all connected proxies that a change affects run it (exit code 2: a proxy rejected it; 3:
-    /// timeout)
+    /// Wait until the affected proxies run a change (exit code 2: a proxy rejected it; 3: timeout)
     Wait(WaitFlags),
     #[command(flatten)]
     Docs(DocsCommand),
-}
-
-/// The resource types, for the help of `get`.
-fn types() -> String {
-    let mut text = "Types (with a name | without):\n".to_owned();
-    for kind in crate::resources::named() {
-        text.push_str(&format!("  {} | {}\n", kind.kumactl_arg, kind.kumactl_list_arg));
-    }
-    text
 }
 
 #[cfg(test)]
@@ -202,6 +204,11 @@ mod tests {
     fn cli_reference_is_current() {
         let page = expect_test::expect_file!["../../../../docs/reference/cli/kumactl.md"];
         page.assert_eq(&command_docs::reference_page::<Cli>());
+    }
+
+    #[test]
+    fn help_groups_the_commands_by_task() {
+        crate::testing::check_text("help", &Cli::documented().render_help().to_string());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod encoding;
 mod events;
+mod json;
 mod tunnel;
 
 use std::fmt;
@@ -16,9 +17,10 @@ use model::version::VERSION;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde::Deserialize;
-use serde_json::Value;
+use tokio::sync::OnceCell;
 
 pub(crate) use self::encoding::{escaped, query_string};
+pub(crate) use self::json::{DecodeError, Json, is_unknown_path};
 use self::tunnel::Tunnel;
 pub(crate) use self::tunnel::{ADMIN_TOKEN, ClusterAddress};
 use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};
@@ -86,11 +88,20 @@ impl fmt::Display for ApiError {
 
 impl std::error::Error for ApiError {}
 
+/// An error response whose body is not an [`ApiError`].
+#[derive(Debug, thiserror::Error)]
+#[error("({}): {body}", status.as_u16())]
+struct UnexpectedResponse {
+    status: StatusCode,
+    body: String,
+}
+
 /// A client of one control plane.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     transport: Transport,
     timeout: Duration,
+    index: OnceCell<api_types::ControlPlaneIndex>,
 }
 
 #[derive(Clone, Debug)]
@@ -109,6 +120,8 @@ enum Transport {
 /// A response and its status.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
+    /// The path of the request.
+    path: String,
     pub(crate) status: StatusCode,
     pub(crate) body: String,
 }
@@ -127,7 +140,7 @@ impl Client {
                 is_default: server.url == LOCAL_URL,
             },
         };
-        Ok(Self { transport, timeout })
+        Ok(Self { transport, timeout, index: OnceCell::new() })
     }
 
     /// `head` has the method and the headers.
@@ -194,10 +207,8 @@ impl Client {
             head = head.header("Content-Type", "application/json");
         }
         let response = self.request(head, path, body.map(Bytes::from), self.timeout).await?;
-        let status = response.status();
         let revision = response.headers().get("Kuma-Revision").and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = response.text().await.map_err(explain)?;
-        Ok((Answer { status, body }, revision))
+        Ok((Answer::read(path, response).await?, revision))
     }
 
     /// Requests a path, and returns the response before its body is read.
@@ -209,22 +220,18 @@ impl Client {
         if response.status().as_u16() < 400 {
             return Ok(response);
         }
-        let status = response.status();
-        let body = response.text().await.map_err(explain)?;
-        Err(Answer { status, body }.error())
+        Err(Answer::read(path, response).await?.error())
     }
 
     /// Sends a body that is not JSON. It has its own timeout, because it may take long.
     ///
     /// # Errors
     /// If the control plane cannot be reached or returns an error.
-    pub(crate) async fn upload(&self, path: &str, body: Vec<u8>) -> Result<String> {
+    pub(crate) async fn upload(&self, path: &str, body: Vec<u8>) -> Result<Json> {
         let head = http::Request::builder().method(Method::POST).header("Accept", "application/json");
         let head = head.header("Content-Type", "application/octet-stream");
         let response = self.request(head, path, Some(body.into()), UPLOAD_TIMEOUT).await?;
-        let status = response.status();
-        let body = response.text().await.map_err(explain)?;
-        Answer { status, body }.success()
+        Answer::read(path, response).await?.json()
     }
 
     /// The body at a path.
@@ -234,17 +241,13 @@ impl Client {
     pub(crate) async fn get(&self, path: &str) -> Result<String> {
         self.send(Method::GET, path, None).await?.success()
     }
-
-    /// The JSON at a path.
-    ///
-    /// # Errors
-    /// As [`Client::get`], and if the body is not JSON.
-    pub(crate) async fn get_json(&self, path: &str) -> Result<Value> {
-        serde_json::from_str(&self.get(path).await?).with_context(|| format!("the answer to {path} is not JSON"))
-    }
 }
 
 impl Answer {
+    async fn read(path: &str, response: Response) -> Result<Self> {
+        Ok(Self { path: path.to_owned(), status: response.status(), body: response.text().await.map_err(explain)? })
+    }
+
     /// The body of a successful response.
     ///
     /// # Errors
@@ -260,7 +263,7 @@ impl Answer {
     pub(crate) fn error(&self) -> anyhow::Error {
         match serde_json::from_str::<ApiError>(&self.body) {
             Ok(error) if !error.title.is_empty() => error.into(),
-            _ => anyhow!("({}): {}", self.status.as_u16(), self.body),
+            _ => UnexpectedResponse { status: self.status, body: self.body.clone() }.into(),
         }
     }
 }
@@ -335,7 +338,8 @@ mod tests {
     fn errors_of_the_control_plane_are_shown_with_their_fields() {
         let body = r#"{"status":400,"title":"Could not process a resource","detail":"Resource is not valid",
                        "invalid_parameters":[{"field":"name","reason":"cannot be empty"}]}"#;
-        let answer = |body: &str| Answer { status: StatusCode::BAD_REQUEST, body: body.to_owned() };
+        let answer =
+            |body: &str| Answer { path: String::new(), status: StatusCode::BAD_REQUEST, body: body.to_owned() };
         assert_eq!(
             answer(body).error().to_string(),
             "Could not process a resource (Resource is not valid)\n* name: cannot be empty"

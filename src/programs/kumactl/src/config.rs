@@ -1,7 +1,5 @@
 //! The configuration of kumactl: the known control planes, and which one is active.
 
-pub(crate) mod commands;
-pub(crate) mod connect;
 mod file;
 
 use anyhow::{Result, bail};

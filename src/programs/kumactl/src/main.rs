@@ -1,4 +1,17 @@
 //! `kumactl`: the command line of a control plane.
+//!
+//! | directory or file | what it contains |
+//! |---|---|
+//! | `cli` | the commands and their flags |
+//! | `names.rs` | the one table of the names of types, such as `proxy` and `dataplanes` |
+//! | `commands` | what each command does and prints |
+//! | `commands/lists` | the tables that `get` and `inspect` share |
+//! | `client` | requests to a control plane, directly or through Kubernetes; responses are decoded to `api_types` |
+//! | `output` | tables that fit a terminal, JSON and YAML, and the lines for faults |
+//! | `config` | the configuration file |
+//! | `manifests` | reads the resources in files |
+//! | `chart` | renders the Helm chart for `install` |
+//! | `transparent_proxy` | installs and removes the redirection of traffic |
 
 #[macro_use]
 mod print;
@@ -12,9 +25,12 @@ mod demo;
 mod install;
 mod key_values;
 mod manifests;
+mod names;
 mod output;
 mod pages;
 mod resources;
+#[cfg(test)]
+mod testing;
 mod transparent_proxy;
 mod usage;
 mod version;
@@ -26,7 +42,7 @@ use command_docs::Documented;
 use jiff::Timestamp;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::{BackupCommand, Cli, Command, GlobalFlags};
+use crate::cli::{BackupCommand, Cli, Command, GlobalFlags, TopCommand};
 use crate::client::Client;
 use crate::config::ConfigFile;
 
@@ -89,8 +105,8 @@ async fn execute(cli: Cli) -> Result<()> {
         | Command::Pause
         | Command::Install { .. }
         | Command::Uninstall { .. } => Ok(()),
-        Command::Config { command } => config::commands::run(command, file, global.api_timeout).await,
-        Command::Connect { namespace } => config::connect::run(&namespace, file, &global).await,
+        Command::Config { command } => commands::config::run(command, file, global.api_timeout).await,
+        Command::Connect { namespace } => commands::config::connect::run(&namespace, file, &global).await,
         Command::Version { detailed } => {
             version::print(client(), detailed).await;
             Ok(())
@@ -115,7 +131,7 @@ async fn execute(cli: Cli) -> Result<()> {
         Command::Backup { command: BackupCommand::Restore { file, with_secrets } } => {
             commands::backup::restore(&file, with_secrets, &client()?).await
         }
-        Command::Status => commands::raft::status(&client()?, now).await,
+        Command::Status { output } => commands::raft::status::run(output, &client()?, now).await,
         Command::Generate { command } => {
             let client = client();
             if let Ok(client) = &client {
@@ -125,8 +141,8 @@ async fn execute(cli: Cli) -> Result<()> {
         }
         Command::Revoke { command } => commands::joining::revoke(command, &client()?).await,
         Command::Explain { command } => commands::explain::run(&command, &client()?).await,
-        Command::Search { text, output } => commands::inspect::inventory::search(&text, output, &client()?).await,
-        Command::Top { command } => commands::top::run(&command, &client()?).await,
+        Command::Search { text, output } => commands::inspect::search::run(&text, output, &client()?).await,
+        Command::Top { command: TopCommand::Services(flags) } => commands::top::run(&flags, &client()?).await,
         Command::Export(flags) => commands::export::run(&flags, &client()?).await,
         Command::Delete(flags) => commands::write::delete::run(&flags, &checked(client()?).await).await,
         Command::Get(flags) => commands::get::run(&flags, &checked(client()?).await, now).await,

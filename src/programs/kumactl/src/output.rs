@@ -1,34 +1,29 @@
-//! Output formats: columns, JSON, YAML, ages.
+//! Output formats: tables, JSON, YAML, ages.
 
-use std::fmt::Write as _;
+pub(crate) mod faults;
+pub(crate) mod table;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::cli::Format;
+use crate::client::Json;
 
-/// Columns for people, in Kuma's format, which scripts parse: each cell is padded to the widest one in its
-/// column plus three spaces, except in the last column.
-pub(crate) fn table(headers: &[&str], rows: &[Vec<String>]) -> String {
-    let width = |column: usize| {
-        let cells = rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
-        cells.chain(headers.get(column).map(|header| header.len())).max().unwrap_or(0)
-    };
-    let widths: Vec<_> = (0..headers.len()).map(width).collect();
-    let mut out = String::new();
-    let header_row: Vec<String> = headers.iter().map(|header| (*header).to_owned()).collect();
-    for row in std::iter::once(&header_row).chain(rows) {
-        for (column, cell) in row.iter().enumerate() {
-            if column + 1 == row.len() {
-                out.push_str(cell);
-            } else {
-                let _ = write!(out, "{cell:<width$}   ", width = widths[column]);
-            }
-        }
-        out.push('\n');
-    }
-    out
+/// Shortens a text that a proxy or zone may have written, and replaces its control characters.
+pub(crate) fn clean(text: &str) -> String {
+    model::printable(&format!("{text:.500}"))
+}
+
+/// The text of a value; empty without one.
+pub(crate) fn optional(value: Option<impl ToString>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// The name of a variant in JSON, such as `inEffect`.
+pub(crate) fn variant_name(variant: impl serde::Serialize) -> String {
+    serde_json::to_string(&variant).unwrap_or_default().trim_matches('"').to_owned()
 }
 
 /// Go's longest duration, in years. It is the age of the zero time.
@@ -47,11 +42,6 @@ pub(crate) fn ago(time: Option<Timestamp>, now: Timestamp) -> String {
         86_400..31_536_000 => format!("{}d", seconds / 86_400),
         _ => format!("{}y", (seconds / 31_536_000).min(AGE_MAX_YEARS)),
     }
-}
-
-/// The time in a field of a document.
-pub(crate) fn time(value: Option<&Value>) -> Option<Timestamp> {
-    value?.as_str()?.parse().ok()
 }
 
 /// Date and time in the local time zone, or `-`.
@@ -136,14 +126,22 @@ pub(crate) fn resource_yaml(document: &Value, is_proto: bool) -> String {
     out
 }
 
-/// The body in the requested format, or as columns.
-pub(crate) fn formatted(format: Format, body: &str, columns: impl FnOnce(&Value) -> String) -> Result<String> {
-    let value: Value = serde_json::from_str(body).context("the response is not JSON")?;
+/// The body as JSON or YAML, with all its fields; `None` if the format is for people.
+pub(crate) fn format_data(format: Format, body: &Json) -> Result<Option<String>> {
     Ok(match format {
-        Format::Json => indent(body),
-        Format::Yaml => model::yaml::to_string(&value),
-        Format::Table => columns(&value),
+        Format::Json => body.decode::<serde::de::IgnoredAny>().map(|_| Some(indent(&body.text)))?,
+        Format::Yaml => Some(model::yaml::to_string(&body.decode()?)),
+        Format::Table | Format::Wide => None,
     })
+}
+
+/// The body in the requested format. `render` makes the text for people.
+pub(crate) fn format_body<T: DeserializeOwned>(
+    format: Format,
+    body: &Json,
+    render: impl FnOnce(&T) -> String,
+) -> Result<String> {
+    format_data(format, body)?.map_or_else(|| Ok(render(&body.decode()?)), Ok)
 }
 
 #[cfg(test)]
@@ -153,10 +151,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_as_wide_as_their_widest_cell() {
-        let rows = vec![vec!["default".to_owned(), "x".to_owned()], vec!["m".to_owned(), "long".to_owned()]];
-        assert_eq!(table(&["MESH", "NAME"], &rows), "MESH      NAME\ndefault   x\nm         long\n");
-        assert_eq!(table(&["NAME", "AGE"], &[]), "NAME   AGE\n");
+    fn json_and_yaml_keep_fields_that_this_release_does_not_know() {
+        let body = Json { path: "/who-am-i".to_owned(), text: r#"{"name":"a","groups":[],"roles":1}"#.to_owned() };
+        let shown = |format| format_body(format, &body, |user: &api_types::CurrentUser| user.name.clone()).unwrap();
+        assert_eq!(shown(Format::Json), "{\n  \"name\": \"a\",\n  \"groups\": [],\n  \"roles\": 1\n}\n");
+        assert_eq!(shown(Format::Yaml), "groups: []\nname: a\nroles: 1\n");
+        assert_eq!(shown(Format::Table), "a");
     }
 
     #[test]

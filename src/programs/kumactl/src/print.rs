@@ -18,6 +18,11 @@ macro_rules! eprintln {
     ($($text:tt)*) => { $crate::print::to_stderr(&format!($($text)*)) };
 }
 
+/// A row of a table, from values that can be displayed.
+macro_rules! row {
+    ($($cell:expr),* $(,)?) => { vec![$($cell.to_string()),*] };
+}
+
 pub(crate) fn to_stdout(text: &str) {
     std::print!("{}", if std::io::stdout().is_terminal() { visible(text) } else { text.into() });
 }

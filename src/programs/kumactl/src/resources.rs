@@ -1,31 +1,40 @@
-//! The resource types on the command line, and their paths in the API.
+//! The paths of resources in the API, and the lookup of a resource by the name that a user gave.
 
-use model::registry::KINDS;
-use model::{Kind, Scope};
+use anyhow::{Result, bail};
+use jiff::Timestamp;
+use model::input::{did_you_mean, nearest};
+use model::labels::{DISPLAY_NAME, WORKLOAD};
+use model::{Key, Kind, Labels, Scope};
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
 
-/// The kind for a singular name or its alias.
-pub(crate) fn by_argument(argument: &str) -> Option<Kind> {
-    let argument = if argument == "global-secret" { "globalsecret" } else { argument };
-    named().find(|kind| kind.kumactl_arg == argument)
+use crate::client::{Client, escaped, is_unknown_path};
+use crate::names::Subject;
+use crate::pages::{self, List};
+
+/// The fields that resources of all kinds have.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ResourceHeader {
+    #[serde(rename = "type")]
+    pub(crate) kind: String,
+    /// Empty for kinds of global scope.
+    #[serde(default)]
+    pub(crate) mesh: String,
+    pub(crate) name: String,
+    pub(crate) labels: Option<Labels>,
+    pub(crate) modification_time: Option<Timestamp>,
 }
 
-/// The kind for a plural name or its alias.
-pub(crate) fn by_list_argument(argument: &str) -> Option<Kind> {
-    let argument = if argument == "global-secrets" { "globalsecrets" } else { argument };
-    named().find(|kind| kind.kumactl_list_arg == argument)
-}
+impl ResourceHeader {
+    pub(crate) fn label(&self, key: &str) -> Option<&str> {
+        self.labels.as_ref()?.get(key).map(String::as_str)
+    }
 
-/// The end of the error for an unknown type: its successor, if Kuma 2.x had it, or else the nearest other name.
-pub(crate) fn successor(argument: &str) -> String {
-    let names = named().flat_map(|kind| [kind.kumactl_arg, kind.kumactl_list_arg]).filter(|name| *name != argument);
-    let singular = by_list_argument(argument).map(|kind| kind.kumactl_arg);
-    let names = names.filter(|name| singular.is_none_or(|singular| singular == *name));
-    model::input::hint(argument, model::input::kind_successor(argument), names)
-}
-
-/// The kinds that have a name on the command line.
-pub(crate) fn named() -> impl Iterator<Item = Kind> {
-    KINDS.iter().copied().filter(|kind| !kind.kumactl_arg.is_empty())
+    /// The labels as `key=value`, sorted.
+    pub(crate) fn format_labels(&self) -> String {
+        self.labels.iter().flatten().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+    }
 }
 
 /// The path of the list of a kind in a mesh.
@@ -39,4 +48,91 @@ pub(crate) fn list_path(kind: Kind, mesh: &str) -> String {
 /// The path of a resource.
 pub(crate) fn item_path(kind: Kind, mesh: &str, name: &str) -> String {
     format!("{}/{name}", list_path(kind, mesh))
+}
+
+/// The resource of a subject that has exactly this name.
+///
+/// # Errors
+/// If several kinds have one, or the control plane returns an error.
+pub(crate) async fn find(subject: Subject, mesh: &str, name: &str, client: &Client) -> Result<Option<Key>> {
+    let mut found = Vec::new();
+    for kind in subject.kinds() {
+        let response = client.send(Method::GET, &item_path(kind, mesh, &escaped(name)), None).await?;
+        if response.status != StatusCode::NOT_FOUND {
+            response.success()?;
+            found.push(kind);
+        }
+    }
+    Ok(choose_kind(name, &found)?.map(|kind| Key::new(kind, mesh, name)))
+}
+
+/// The same, with an error that suggests a name if there is none.
+pub(crate) async fn require(subject: Subject, mesh: &str, name: &str, client: &Client) -> Result<Key> {
+    match find(subject, mesh, name, client).await? {
+        Some(key) => Ok(key),
+        None => bail!("there is no {subject} with name {name:?}{}", suggest(subject, mesh, name, client).await),
+    }
+}
+
+/// The only one of the kinds that have a resource with this name.
+///
+/// # Errors
+/// If there are several.
+pub(crate) fn choose_kind(name: &str, kinds: &[Kind]) -> Result<Option<Kind>> {
+    if kinds.len() > 1 {
+        let types: Vec<_> = kinds.iter().map(|kind| kind.kumactl_arg).collect();
+        bail!("{name:?} is ambiguous: use one of the types {}", types.join(", "));
+    }
+    Ok(kinds.first().copied())
+}
+
+/// The resources of all kinds of a subject, as one list. Kinds that the control plane does not know have none.
+pub(crate) async fn list_all(subject: Subject, mesh: &str, client: &Client) -> Result<crate::client::Json> {
+    let mut lists = Vec::new();
+    for kind in subject.kinds() {
+        match pages::all(client, &list_path(kind, mesh)).await {
+            Err(error) if subject.single_kind().is_none() && is_unknown_path(&error) => {}
+            list => lists.push(list?),
+        }
+    }
+    pages::concatenate(&lists)
+}
+
+/// The end of a message about an unknown name: the name that was probably meant. Empty if that cannot be found out.
+pub(crate) async fn suggest(subject: Subject, mesh: &str, name: &str, client: &Client) -> String {
+    let list = list_all(subject, mesh, client).await.and_then(|list| list.decode::<List<ResourceHeader>>());
+    list.map(|list| did_you_mean(nearest_resource(name, &list.items))).unwrap_or_default()
+}
+
+/// The stored name of the resource whose name, or else whose display name or workload, is nearest to `name`.
+fn nearest_resource<'a>(name: &str, all: &'a [ResourceHeader]) -> Option<&'a str> {
+    let names = |it: &'a ResourceHeader| [Some(it.name.as_str()), it.label(DISPLAY_NAME), it.label(WORKLOAD)];
+    let found = nearest(name, all.iter().flat_map(names).flatten())?;
+    let resource =
+        all.iter().find(|it| it.name == found).or_else(|| all.iter().find(|it| names(it).contains(&Some(found))));
+    resource.map(|it| it.name.as_str()).filter(|stored| *stored != name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suggestion_is_a_name_that_all_commands_accept() {
+        let proxy = |name: &str, workload: &str| ResourceHeader {
+            name: name.to_owned(),
+            labels: Some([(WORKLOAD.to_owned(), workload.to_owned())].into()),
+            ..ResourceHeader::default()
+        };
+        let all = [proxy("web-7d9f8b6c5d-x2k9p.shop", "web"), proxy("orders-1", "orders")];
+        for (name, expected) in [
+            ("wbe", Some("web-7d9f8b6c5d-x2k9p.shop")),
+            ("web", Some("web-7d9f8b6c5d-x2k9p.shop")),
+            ("oders-1", Some("orders-1")),
+            ("orders-1", None),
+            ("payments", None),
+        ] {
+            assert_eq!(nearest_resource(name, &all), expected, "{name}");
+        }
+    }
 }

@@ -38,7 +38,11 @@ pub(crate) fn describe(error: &Error) -> Option<String> {
         ErrorKind::MissingRequiredArgument => missing(&context(error, ContextKind::InvalidArg)),
         ErrorKind::InvalidSubcommand => {
             let given = context(error, ContextKind::InvalidSubcommand).join(" ");
-            format!("unknown command {given:?} for {:?}{}", command_path(error), hint(&given, error))
+            let advice = match crate::names::find(&given) {
+                Some(_) => format!(" (see `kumactl inspect {given}`)"),
+                None => hint(&given, error),
+            };
+            format!("unknown command {given:?} for {:?}{advice}", command_path(error))
         }
         ErrorKind::UnknownArgument => unknown(&context(error, ContextKind::InvalidArg).join(" "), error),
         ErrorKind::InvalidValue if first(error, ContextKind::InvalidArg).starts_with("--output") => {
@@ -116,6 +120,7 @@ mod tests {
             ("kumactl config control-planes add", "required flag(s) \"name\", \"address\" not set"),
             ("kumactl nothing", "unknown command \"nothing\" for \"kumactl\""),
             ("kumactl config nothing", "unknown command \"nothing\" for \"kumactl config\""),
+            ("kumactl top proxies", "unknown command \"proxies\" for \"kumactl top\" (see `kumactl inspect proxies`)"),
             ("kumactl version --nothing", "unknown flag: --nothing"),
             ("kumactl version -x", "unknown shorthand flag: 'x' in -x"),
             ("kumactl delete mesh", "accepts 2 arg(s), received 1"),
@@ -128,8 +133,8 @@ mod tests {
 
     #[test]
     fn removed_flags_and_commands_name_their_successor() {
-        assert!(said("kumactl install control-plane --ingress-enabled").unwrap().contains("meshes[0].ingress"));
-        assert!(said("kumactl install observability").unwrap().contains("MeshMetric"));
+        let lines = ["kumactl install control-plane --ingress-enabled", "kumactl install observability"];
+        crate::testing::check_text("removed_flags", &lines.map(|line| said(line).unwrap() + "\n").concat());
     }
 
     #[test]

@@ -101,3 +101,34 @@ async fn a_write_without_a_precondition_survives_a_concurrent_one() -> Result<()
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn every_verb_accepts_every_name_and_suggests_misspelled_ones() -> Result<()> {
+    let sandbox = Sandbox::for_control_planes()?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let resources = "{type: Dataplane, mesh: default, name: web-1, labels: {kuma.io/workload: web}, networking: \
+        {address: 192.0.2.1, inbound: [{port: 80}]}}\n---\n{type: MeshService, mesh: default, name: db, spec: {ports: [{port: 80}]}}\n\
+        ---\n{type: MeshTLS, mesh: default, name: strict, spec: {rules: [{default: {mode: Strict}}]}}";
+    assert_eq!(kumactl.run(&["apply", "-f", "-"], resources).await?.0, Some(0));
+    for (verbs, types, name, code, text) in [
+        ("get inspect", "proxy proxies Dataplane dataplanes dp", "", 0, "web-1   Offline"),
+        ("get inspect", "service services meshservice meshservices", "", 0, " db "),
+        ("get inspect history", "policy policies meshtls", "", 0, " strict"),
+        ("inspect", "proxy dataplane", "web", 0, "kri_mtls_default_default__strict_"),
+        ("explain", "proxy dataplanes", "web", 0, "Dataplane web-1"),
+        ("history", "proxy", "wbe", 0, r#"did you mean "web-1"?"#),
+        ("get delete wait rollback", "proxy", "wbe", 1, r#"did you mean "web-1"?"#),
+        ("inspect explain", "proxy dataplane", "wbe", 1, r#"did you mean "web"?"#),
+        ("get inspect delete", "policy", "stirct", 1, r#"did you mean "strict"?"#),
+        ("delete", "services", "db", 0, r#"deleted MeshService "db""#),
+    ] {
+        for (verb, kind) in verbs.split(' ').flat_map(|verb| types.split(' ').map(move |kind| (verb, kind))) {
+            let arguments: Vec<_> = [verb, kind, name].into_iter().filter(|word| !word.is_empty()).collect();
+            let (exit, out, err) = kumactl.run(&arguments, "").await?;
+            let shown = out + &err;
+            anyhow::ensure!(exit == Some(code) && shown.contains(text), "{arguments:?}: {shown}");
+        }
+    }
+    Ok(())
+}

@@ -83,9 +83,9 @@ async fn zones_are_shown(sandbox: &Sandbox, global: &ControlPlaneProcess) -> Res
         ensure!(behind.parse::<u64>().is_ok(), "{status}");
         ensure!(since.ends_with(['s', 'm']), "{status}");
         let shown = kumactl.ok(&["get", "zones"], "").await?;
-        ensure!(cells(&shown, zone)[2] == "Online", "{shown}");
-        let shown = kumactl.ok(&["inspect", "zones"], "").await?;
-        ensure!(cells(&shown, zone)[1] == "Online" && cells(&shown, zone).len() == 12, "{shown}");
+        ensure!(cells(&shown, zone)[1] == "Online" && cells(&shown, zone).len() == 8, "{shown}");
+        let shown = kumactl.ok(&["inspect", "zones", "-o", "wide"], "").await?;
+        ensure!(cells(&shown, zone)[1] == "Online" && cells(&shown, zone).len() == 14, "{shown}");
     }
     Ok(())
 }

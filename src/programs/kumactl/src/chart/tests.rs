@@ -150,22 +150,25 @@ fn the_control_plane_knows_the_allowed_namespaces() {
 
 #[test]
 fn values_that_cannot_work_are_refused() {
-    for (args, reason) in [
-        ("--mode sideways", "controlPlane.mode: expected zone or global, got \"sideways\""),
-        ("--mode standalone", "use zone"),
-        ("--set ingress.enabled=true", "meshes[].ingress.enabled"),
-        ("--mode global", "set controlPlane.environment to universal"),
-        ("--kds-global-address x:1 --zone a", "expected grpcs://HOST:PORT"),
-        ("--kds-global-address grpcs://x:1", "controlPlane.zone: "),
-        ("--tls-general-secret a", "secretName and caBundle belong together"),
-        ("--set meshes[0].ingress.enabled=true", "meshes: each entry must have a name"),
-        ("--set a", "--set a: expected KEY=VALUE"),
-        ("--env-var A", "--env-var A: expected NAME=value"),
-        ("--values /nothing", "could not read /nothing"),
-    ] {
-        let error = render(&args.split(' ').collect::<Vec<_>>()).unwrap_err();
-        assert!(error.contains(reason), "{args}: {error}");
-    }
+    let lines = [
+        "--mode sideways",
+        "--mode standalone",
+        "--set ingress.enabled=true",
+        "--mode global",
+        "--kds-global-address x:1 --zone a",
+        "--kds-global-address grpcs://x:1",
+        "--tls-general-secret a",
+        "--set meshes[0].ingress.enabled=true",
+        "--set a",
+        "--env-var A",
+        "--values /nothing",
+    ];
+    crate::testing::check_text(
+        "chart_errors",
+        &lines
+            .map(|args| format!("{args}\n  {}\n", render(&args.split(' ').collect::<Vec<_>>()).unwrap_err()))
+            .concat(),
+    );
 }
 
 #[test]
@@ -178,16 +181,18 @@ fn values_without_effect_get_a_warning() {
         json!({"global": {"image": {}}, "transparentProxy": {"configMap": {"config": transparent_proxy::defaults()}}});
     assert_eq!(manifests::warnings(&all).unwrap().concat(), "");
     all["global"]["image"]["registry"] = "docker.io/kumahq".into();
-    assert!(manifests::warnings(&all).unwrap().concat().contains("Kuma's images"));
-    for (setting, expected) in [
-        ("controlPlane.replica=3", "controlPlane.replica has no effect (did you mean replicas?)"),
-        ("meshes[0].ingress.enable=true", "meshes[0].ingress.enable has no effect (did you mean enabled?)"),
-        ("egress.replicas=2", "meshes[].egress"),
-        ("cni.enabled=true", "set cni.chained=true"),
-        ("postgres.host=a", "KUMA_STORE_POSTGRES_HOST"),
-    ] {
-        assert!(warnings(setting).contains(expected), "{setting}: {}", warnings(setting));
-    }
+    crate::testing::check_text("chart_registry_warning", &manifests::warnings(&all).unwrap().concat());
+    let settings = [
+        "controlPlane.replica=3",
+        "meshes[0].ingress.enable=true",
+        "egress.replicas=2",
+        "cni.enabled=true",
+        "postgres.host=a",
+    ];
+    crate::testing::check_text(
+        "chart_warnings",
+        &settings.map(|setting| format!("{setting}\n  {}\n", warnings(setting))).concat(),
+    );
 }
 
 /// The repositories of all containers, also of those that the control plane injects.

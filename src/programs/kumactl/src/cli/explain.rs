@@ -1,13 +1,16 @@
 //! The arguments of `explain`.
 
 use clap::{Args, Subcommand};
+use model::registry::DATAPLANE;
 
 use super::values::Format;
+use crate::names::{Subject, aliases};
 
 /// `explain`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExplainCommand {
     /// Show which policy or default set each value of a proxy, and which policies lost
+    #[command(aliases = aliases("dataplane", &[Subject::Kind(DATAPLANE)]))]
     Dataplane {
         /// a Dataplane or a workload: `name[.namespace][@zone]`
         name: String,

@@ -4,8 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
+use model::registry::{DATAPLANE, ZONE};
 
 use super::values::duration;
+use crate::names::{Subject, aliases};
 
 /// `generate join-token`.
 #[derive(Debug, Args)]
@@ -47,11 +49,13 @@ pub(crate) struct JoinTokenFlags {
 #[derive(Debug, Subcommand)]
 pub(crate) enum RevokeCommand {
     /// Disconnect a zone that has joined, and revoke all its tokens; ask the global control plane
+    #[command(aliases = aliases("zone", &[Subject::Kind(ZONE)]))]
     Zone {
         /// name of the zone
         name: String,
     },
     /// Disconnect a machine that has joined, revoke all its tokens and delete its Dataplane; ask its zone
+    #[command(aliases = aliases("machine", &[Subject::Kind(DATAPLANE)]))]
     Machine {
         /// name of its Dataplane
         name: String,

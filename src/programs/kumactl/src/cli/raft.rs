@@ -4,11 +4,17 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
+use super::values::{Format, text_format};
+
 /// `raft`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum RaftCommand {
     /// Show all replicas
-    Status,
+    Status {
+        /// output format
+        #[arg(short = 'o', long, default_value = "table", value_parser = text_format())]
+        output: Format,
+    },
     /// Show the settings that all replicas take from the group, such as the mode and the zone name
     Settings,
     /// Change settings of the group, for example to rename or federate a zone

@@ -96,10 +96,10 @@ pub(crate) struct ExportFlags {
 /// `get`.
 #[derive(Debug, Args)]
 pub(crate) struct GetFlags {
-    /// type of the resource: singular with a name, plural for a list
+    /// type of the resources, by any of its names
     #[arg(value_name = "TYPE")]
     pub(crate) kind: String,
-    /// name of the resource
+    /// name of the resource; without it, all are listed
     pub(crate) name: Option<String>,
     /// output format
     #[arg(short = 'o', long, default_value = "table")]
@@ -121,9 +121,10 @@ pub(crate) struct GetFlags {
 /// `inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct InspectFlags {
-    /// services, service, proxies, proxy, dataplanes, dataplane, zones, meshes, replicas, identity, policies, or the type of a policy
+    /// proxy, service, policy, zone, mesh, replicas, identity, or any other type of `kumactl get`
+    #[arg(value_name = "TYPE")]
     pub(crate) what: String,
-    /// name of the service, proxy or policy; for a list, a part of the names
+    /// name of the service, proxy or policy; after a plural, a part of the names
     pub(crate) name: Option<String>,
     /// output format
     #[arg(short = 'o', long, default_value = "table")]
@@ -161,12 +162,12 @@ pub(crate) struct InspectFlags {
     #[arg(long, action = ArgAction::Append)]
     pub(crate) tag: Vec<String>,
     /// has no effect: zone ingresses are listed with the other dataplanes
-    #[arg(long)]
-    pub(crate) ingress: bool,
+    #[arg(long = "ingress")]
+    pub(crate) _ingress: bool,
     /// has no effect
     #[arg(long = "new-api", hide = true)]
     pub(crate) _new_api: bool,
-    /// maximum number of items to return; 0 means all dataplanes of a policy, or 1000 services or proxies
+    /// maximum number of items to return; 0 means all
     #[arg(long, default_value_t = 0)]
     pub(crate) size: usize,
     /// the offset of the first item to return
@@ -176,8 +177,16 @@ pub(crate) struct InspectFlags {
 
 /// `wait`.
 #[derive(Debug, Args)]
-#[command(group = clap::ArgGroup::new("what").required(true).args(["revision", "file"]))]
+#[command(group = clap::ArgGroup::new("what").required(true).args(["revision", "file", "kind"]))]
 pub(crate) struct WaitFlags {
+    /// type of a resource, to wait for its newest revision
+    #[arg(value_name = "TYPE", requires = "name")]
+    pub(crate) kind: Option<String>,
+    /// name of that resource
+    pub(crate) name: Option<String>,
+    /// mesh of that resource
+    #[arg(short = 'm', long, default_value = "default")]
+    pub(crate) mesh: String,
     /// the revision of the write, from the header Kuma-Revision
     #[arg(long)]
     pub(crate) revision: Option<u64>,

@@ -3,39 +3,34 @@
 use clap::{Args, Subcommand};
 
 use super::values::Format;
+use crate::names::{Subject, aliases};
 
 /// `top`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopCommand {
-    /// Show the traffic of all services, those with the most errors and denials first
-    Services {
-        /// only services whose name contains this text
-        #[arg(long, value_name = "TEXT")]
-        name: Option<String>,
-        /// only services of this Kubernetes namespace
-        #[arg(long)]
-        namespace: Option<String>,
-        /// only services of this zone
-        #[arg(long)]
-        zone: Option<String>,
-        /// how many services to show, up to 1000
-        #[arg(long, default_value_t = 30)]
-        size: u32,
-        #[command(flatten)]
-        flags: TopFlags,
-    },
-    /// Show the traffic of a service by caller, and its own calls
-    Service {
-        /// the service: `name[.namespace][@zone|@any|@external]`, or a hostname
-        name: String,
-        #[command(flatten)]
-        flags: TopFlags,
-    },
+    /// Show the traffic of all services, the most errors and denials first, or that of one service by caller
+    #[command(aliases = aliases("services", &Subject::SERVICE_NAMES))]
+    Services(TopFlags),
 }
 
-/// Flags of both commands.
+/// `top services`.
 #[derive(Debug, Args)]
 pub(crate) struct TopFlags {
+    /// show the callers and the calls of this service: `name[.namespace][@zone|@any|@external]`, or a hostname
+    #[arg(conflicts_with_all = ["name", "namespace", "zone", "size"])]
+    pub(crate) service: Option<String>,
+    /// only services whose name contains this text
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) name: Option<String>,
+    /// only services of this Kubernetes namespace
+    #[arg(long)]
+    pub(crate) namespace: Option<String>,
+    /// only services of this zone
+    #[arg(long)]
+    pub(crate) zone: Option<String>,
+    /// how many services to show, up to 1000
+    #[arg(long, default_value_t = 30)]
+    pub(crate) size: u32,
     /// mesh to use
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,

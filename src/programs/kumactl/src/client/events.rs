@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow};
 use failover::ConnectFailure;
 use tokio::time::timeout;
 
-use super::{Answer, Client, Transport, explain};
+use super::{Answer, Client, Transport};
 
 /// The control plane sends an event every two seconds. After this time without one, the connection counts as lost.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,9 +34,8 @@ impl Client {
         }
         let open = async {
             let response = client.request(http::Request::builder(), path, None, Duration::ZERO).await?;
-            let status = response.status();
-            if !status.is_success() {
-                return Err(Answer { status, body: response.text().await.map_err(explain)? }.error());
+            if !response.status().is_success() {
+                return Err(Answer::read(path, response).await?.error());
             }
             Ok(is_event_stream(response.headers()).then(|| EventReader { response, unread: VecDeque::new() }))
         };

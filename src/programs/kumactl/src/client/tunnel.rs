@@ -16,6 +16,7 @@ use hyper::body::Bytes;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use kubernetes_client::{ApiError, Collection, PortForwarder, is_object_name};
+use kubernetes_convert::objects::PodView;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -151,9 +152,9 @@ impl Tunnel {
     async fn connect(&self, forwarder: &PortForwarder) -> Result<Connection, Failure> {
         let namespace = &self.address.namespace;
         let pods =
-            forwarder.api().list::<Value>(&Collection::new(format!("/api/v1/namespaces/{namespace}/pods"))).await;
+            forwarder.api().list::<PodView>(&Collection::new(format!("/api/v1/namespaces/{namespace}/pods"))).await;
         let mut pods = pods.map_err(|error| Failure::Final(self.explain(&error)))?.items;
-        pods.retain(|pod| items(&pod["spec"]["containers"]).any(|container| container["name"] == CONTAINER));
+        pods.retain(|pod| pod.container(CONTAINER).is_some());
         // After a first connection the namespace is known to be right, and the Pod is being replaced.
         if pods.is_empty() && !self.authorization.initialized() {
             let context = &self.address.context;
@@ -164,7 +165,7 @@ impl Tunnel {
             )));
         }
         let mut failure = anyhow!("no control plane Pod is ready; see `kubectl -n {namespace} get pods`");
-        for name in pods.iter().filter(|pod| is_serving(pod)).filter_map(|pod| pod["metadata"]["name"].as_str()) {
+        for name in pods.iter().filter(|pod| pod.is_ready() && pod.is_reported_ready()).map(|pod| &pod.metadata.name) {
             let opened = tokio::time::timeout(OPEN_TIMEOUT, forwarder.open(namespace, name, API_PORT)).await;
             match opened.unwrap_or_else(|_| Err(ApiError::NoAnswer("timeout".to_owned()))) {
                 Ok(stream) => {
@@ -205,15 +206,6 @@ impl Tunnel {
 
 fn is_forbidden(error: &ApiError) -> bool {
     error.status().is_some_and(|status| status.code == 403)
-}
-
-fn is_serving(pod: &Value) -> bool {
-    pod["metadata"]["deletionTimestamp"].is_null()
-        && items(&pod["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use serde_json::Value;
+use api_types::RestoreSummary;
 use tokio::io::AsyncWriteExt;
 
 use crate::client::Client;
@@ -36,28 +36,19 @@ pub(crate) async fn create(path: &Path, client: &Client) -> Result<()> {
 /// If the file cannot be read, or the control plane refuses it. Then nothing is changed.
 pub(crate) async fn restore(path: &Path, with_secrets: bool, client: &Client) -> Result<()> {
     let backup = tokio::fs::read(path).await.with_context(|| format!("could not read {}", path.display()))?;
-    let answer = client.upload(&format!("/raft/restore?secrets={with_secrets}"), backup).await?;
-    let restored: Value = serde_json::from_str(&answer).context("the response is not JSON")?;
-    let [revision, created, updated, deleted] =
-        ["revision", "created", "updated", "deleted"].map(|field| restored.get(field).and_then(Value::as_u64));
-    let count = |count: Option<u64>| count.unwrap_or_default();
+    let body = client.upload(&format!("/raft/restore?secrets={with_secrets}"), backup).await?;
+    let RestoreSummary { revision, created, updated, deleted, kept_secrets, changed_authorities } = body.decode()?;
     println!(
-        "restored {} at revision {}: {} created, {} updated, {} deleted",
-        path.display(),
-        count(revision),
-        count(created),
-        count(updated),
-        count(deleted)
+        "restored {} at revision {revision}: {created} created, {updated} updated, {deleted} deleted",
+        path.display()
     );
-    let names = |field: &str| restored[field].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let kept: Vec<_> = names("keptSecrets").collect();
-    if !kept.is_empty() {
+    if !kept_secrets.is_empty() {
         println!(
             "These secrets, trusts and identities differ from the backup and were left as they are (see --with-secrets):"
         );
-        kept.iter().for_each(|secret| println!("  {secret}"));
+        kept_secrets.iter().for_each(|secret| println!("  {secret}"));
     }
-    for mesh in names("changedAuthorities") {
+    for mesh in changed_authorities {
         eprintln!(
             "Warning: the certificate authorities of mesh {mesh:?}, or their MeshIdentities, were changed since the backup. Check \
              its MeshTrusts and MeshIdentities now. If one has an authority that is stolen or not yours, see docs/operate/incidents.md."

@@ -1,28 +1,44 @@
 //! `kumactl check`: prints `GET /check`, and adds what only the client knows: its connection, user and version.
 
 use anyhow::{Result, ensure};
+use api_types::{CheckItem, ControlPlaneIndex, CurrentUser};
 use checks::{CheckFinding, CheckReport, CheckSeverity, UNAUTHENTICATED, codes};
 use model::version::RELEASE;
 use reqwest::Url;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
+use super::wait::SETTLE_TIME;
 use crate::cli::Format;
 use crate::client::{ApiError, Client, ClusterAddress};
-use crate::commands::unapplied::{SETTLE_TIME, list, summary, text};
 use crate::config::ApiServer;
+use crate::output::faults::format_problems;
 
-type Report = CheckReport<Value>;
+type Report = CheckReport<Item>;
+
+/// An item of a finding, with the fields of newer releases.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Item {
+    #[serde(flatten)]
+    known: CheckItem,
+    #[serde(flatten)]
+    other_fields: Map<String, Value>,
+}
+
+impl Item {
+    fn new(message: impl Into<String>) -> Self {
+        Self { known: CheckItem::new("", message), other_fields: Map::new() }
+    }
+}
 
 /// The input of the checks of the client.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 struct Facts {
     /// The connection settings of kumactl.
     server: ApiServer,
-    /// `GET /`.
-    index: Value,
-    /// `GET /who-am-i`.
-    user: Value,
-    /// `GET /config`; null if the user may not read it.
+    index: ControlPlaneIndex,
+    user: CurrentUser,
+    /// The settings of the control plane, for the crate `checks`; null if the user may not read them.
     config: Value,
 }
 
@@ -35,13 +51,13 @@ pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> 
         let is_refused = error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 401);
         let code = if is_refused { codes::TOKEN_REFUSED } else { codes::CONTROL_PLANE_UNREACHABLE };
         let mut report = Report::default();
-        report.add(code, json!({"message": format!("{error:#}")}));
+        report.add(code, Item::new(format!("{error:#}")));
         (report, Vec::new())
     });
     match output {
         Format::Json => println!("{}", serde_json::to_string_pretty(&report)?),
         Format::Yaml => print!("{}", model::yaml::to_string(&serde_json::to_value(&report)?)),
-        Format::Table => {
+        Format::Table | Format::Wide => {
             for line in passed.iter().map(|what| format!("ok       {what}")).chain(report.findings.iter().map(render)) {
                 println!("{line}");
             }
@@ -53,18 +69,20 @@ pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> 
 
 /// The report, and what is known to work.
 async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>)> {
-    let (index, user) = (client.get_json("/").await?, client.get_json("/who-am-i").await?);
+    let (index, user) = (client.index().await?.clone(), client.fetch("/who-am-i").await?);
     // The other checks work without this permission.
     let facts =
-        Facts { server: server.clone(), index, user, config: client.get_json("/config").await.unwrap_or_default() };
+        Facts { server: server.clone(), index, user, config: client.fetch("/config").await.unwrap_or_default() };
     let mut report = read(client, &facts).await?;
     if report.has_errors() {
         tokio::time::sleep(SETTLE_TIME).await;
         report = read(client, &facts).await?;
     }
     check_client(&mut report, &facts);
-    let mut passed =
-        vec![format!("the control plane answers at {}", server.url), format!("you are {}", text(&facts.user, "name"))];
+    let mut passed = vec![
+        format!("the control plane answers at {}", server.url),
+        format!("you are {}", model::printable(&facts.user.name)),
+    ];
     if report.complete && !report.has_errors() {
         passed.extend([
             format!("connected proxies: {}", report.connected_proxies),
@@ -76,33 +94,33 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
 
 async fn read(client: &Client, facts: &Facts) -> Result<Report> {
     // Kuma has neither a release nor this path.
-    if !facts.index["release"].is_null() {
-        return Ok(serde_json::from_value(client.get_json("/check").await?)?);
+    if !facts.index.release.is_empty() {
+        return client.fetch("/check").await;
     }
     let mut report = Report::default();
     for code in [codes::NOT_CHECKED].into_iter().chain(checks::unsafe_settings(&facts.config)) {
-        report.add(code, json!({"message": code.meaning}));
+        report.add(code, Item::new(code.meaning));
     }
     Ok(report)
 }
 
 fn check_client(report: &mut Report, Facts { server, index, user, config }: &Facts) {
-    if index["release"] != RELEASE {
+    if index.release != RELEASE {
         let message =
-            format!("the control plane has version {}, this kumactl {RELEASE}", crate::version::of_server(index));
-        report.add(codes::VERSION_MISMATCH, json!({"message": message}));
+            format!("the control plane has version {}, this kumactl {RELEASE}", crate::version::describe_server(index));
+        report.add(codes::VERSION_MISMATCH, Item::new(message));
     }
-    let is_anonymous = list(user, "groups").iter().any(|group| group == UNAUTHENTICATED);
+    let is_anonymous = user.groups.iter().any(|group| group == UNAUTHENTICATED);
     let is_unencrypted = server.url.starts_with("http:") && server.url.split(',').any(is_remote);
     let is_in_cluster = ClusterAddress::parse(&server.url).is_some();
     for (code, is_found) in [
         (codes::NOT_AUTHENTICATED, is_anonymous && checks::writes_are_open(config) == Some(false)),
         (codes::TOKEN_NOT_ENCRYPTED, is_unencrypted && !server.auth_type.is_empty()),
         (codes::SERVER_NOT_VERIFIED, server.skip_verify),
-        (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && config["apiServer"]["authn"]["localhostIsAdmin"] == true),
+        (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && checks::localhost_is_admin(config)),
     ] {
         if is_found {
-            report.add(code, json!({"message": code.meaning}));
+            report.add(code, Item::new(code.meaning));
         }
     }
 }
@@ -114,30 +132,34 @@ fn is_remote(url: &str) -> bool {
     host != "localhost" && !is_loopback
 }
 
-fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFinding<Value>) -> String {
-    let mut items = items.clone();
-    for item in items.iter_mut().filter_map(Value::as_object_mut) {
-        item.insert("reason".to_owned(), code.as_str().into());
-    }
+fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFinding<Item>) -> String {
+    let problems = format_problems(items.iter().map(|item| (code.as_str(), item.known.clone())));
     let severity = match severity {
         CheckSeverity::Error => "error  ",
         CheckSeverity::Warning => "warning",
     };
     let advice = model::printable(&format!("Remedy: {remedy} ({manual})"));
-    format!("{severity}{}\n  {advice}", summary(&items)).replace('\n', "\n       ")
+    format!("{severity}{problems}\n  {advice}").replace('\n', "\n       ")
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn the_client_checks_its_own_side() {
+        let index = |release: &str| {
+            let [cluster_id, gui, hostname, instance_id, product, version]: [String; 6] = Default::default();
+            ControlPlaneIndex { cluster_id, gui, hostname, instance_id, product, release: release.to_owned(), version }
+        };
+        let user = |group: &str| CurrentUser { name: "alice".to_owned(), groups: vec![group.to_owned()] };
         let at = |url: &str| Facts {
             server: ApiServer { url: url.to_owned(), auth_type: "tokens".to_owned(), ..ApiServer::default() },
-            index: json!({"release": RELEASE}),
+            index: index(RELEASE),
             config: json!({"apiServer": {"readOnly": true, "authn": {"localhostIsAdmin": true}}}),
-            user: Value::Null,
+            user: user("team"),
         };
         for (facts, expected) in [
             (at("https://cp.example:5682"), ""),
@@ -145,8 +167,8 @@ mod tests {
             (at("http://[::1]:5681"), ""),
             (at("http://10.0.0.1:5681"), "TokenNotEncrypted"),
             (at("kubernetes://kuma-system/prod"), "PortForwardIsAdmin"),
-            (Facts { index: json!({"release": "0.0.1"}), ..at("") }, "VersionMismatch"),
-            (Facts { user: json!({"groups": [UNAUTHENTICATED]}), ..at("") }, "NotAuthenticated"),
+            (Facts { index: index("0.0.1"), ..at("") }, "VersionMismatch"),
+            (Facts { user: user(UNAUTHENTICATED), ..at("") }, "NotAuthenticated"),
             (Facts { server: ApiServer { skip_verify: true, ..ApiServer::default() }, ..at("") }, "ServerNotVerified"),
         ] {
             let mut report = Report::default();
@@ -157,18 +179,34 @@ mod tests {
 
     #[test]
     fn texts_of_proxies_and_zones_are_grouped_shortened_and_harmless() {
-        let shown = |items: Vec<Value>| {
+        let shown = |items: Vec<CheckItem>| {
             let mut report = Report::default();
-            for item in items {
-                report.add(codes::PROXY_STUCK, item);
+            for known in items {
+                report.add(codes::PROXY_STUCK, Item { known, ..Item::default() });
             }
             render(&report.findings[0])
         };
-        let same = shown(vec![json!({"mesh": "default", "dataplane": "web", "message": "no\u{1b}[2J"}); 7]);
-        assert!(same.starts_with("error    ProxyStuck") && !same.contains('\u{1b}'), "{same}");
-        assert_eq!(same.matches("default/web").count(), 1);
-        assert!(shown(vec![json!({"message": "replica 1"}), json!({"message": "replica 2"})]).contains("replica 2"));
-        let many = shown((0..70).map(|n| json!({"zone": n.to_string(), "dataplane": "x".repeat(100_000)})).collect());
-        assert!(many.contains("and 50 more") && many.len() < 20_000, "{many}");
+        let on_proxy = |zone: &str, dataplane: String| CheckItem {
+            mesh: "default".to_owned(),
+            dataplane,
+            ..CheckItem::new(zone, "no\u{1b}[2J")
+        };
+        let same = shown(vec![on_proxy("", "web".to_owned()); 7]);
+        let different = shown(vec![CheckItem::new("", "replica 1"), CheckItem::new("", "replica 2")]);
+        crate::testing::check_text("check", &format!("{same}\n{different}\n"));
+        let many = shown((0..70).map(|zone| on_proxy(&zone.to_string(), "x".repeat(100_000))).collect());
+        assert_eq!(many.lines().nth(20).map(str::trim), Some("and 50 more"));
+        assert!(many.len() < 20_000, "{many}");
+    }
+
+    #[test]
+    fn fields_of_a_newer_release_are_passed_on() {
+        let mut report = Report::default();
+        report.add(codes::PROXY_STUCK, Item::new("stuck"));
+        let mut sent = json!(report);
+        for object in ["", "/findings/0", "/findings/0/items/0"] {
+            sent.pointer_mut(object).unwrap()["newField"] = true.into();
+        }
+        assert_eq!(json!(serde_json::from_value::<Report>(sent.clone()).unwrap()), sent);
     }
 }

@@ -1,146 +1,215 @@
 //! `explain`: prints the explanations of the control plane.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
+use api_types::{
+    Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, PolicyField, RequestExplanation,
+    ValueSource,
+};
+use model::printable;
 use serde_json::Value;
 
-use super::unapplied::list;
 use crate::cli::ExplainCommand;
 use crate::client::{Client, escaped, query_string};
-use crate::output;
+use crate::output::{format_body, optional, variant_name};
 
 /// A longer value would make the whole table too wide. It gets a line of its own.
 const VALUE_WIDTH_MAX: usize = 16;
 
 pub(crate) async fn run(command: &ExplainCommand, client: &Client) -> Result<()> {
-    let (name, suffix, flags, query, render): (_, _, _, Vec<_>, fn(&Value) -> String) = match command {
+    let base = |mesh: &str, name: &str| format!("/meshes/{}/dataplanes/{}/_explain", escaped(mesh), escaped(name));
+    let text = match command {
         ExplainCommand::Dataplane { name, to, flags } => {
-            (name, "", flags, to.iter().map(|to| ("to", to)).collect(), dataplane)
+            let path = format!("{}?{}", base(&flags.mesh, name), query_string(&[("to", to.as_deref())]));
+            format_body(flags.output, &client.get_json(&path).await?, format_dataplane)?
         }
         ExplainCommand::Request { from, to, method, path, header, flags } => {
-            let query = [("to", to), ("method", method), ("path", path)].into_iter();
-            (from, "/request", flags, query.chain(header.iter().map(|it| ("header", it))).collect(), request)
+            let query = [("to", to), ("method", method), ("path", path)]
+                .into_iter()
+                .chain(header.iter().map(|it| ("header", it)));
+            let query: Vec<_> = query.map(|(name, value)| (name, Some(value.as_str()))).collect();
+            let path = format!("{}/request?{}", base(&flags.mesh, from), query_string(&query));
+            format_body(flags.output, &client.get_json(&path).await?, format_request)?
         }
     };
-    let query: Vec<_> = query.into_iter().map(|(name, value)| (name, Some(value.as_str()))).collect();
-    let path = format!(
-        "/meshes/{}/dataplanes/{}/_explain{suffix}?{}",
-        escaped(&flags.mesh),
-        escaped(name),
-        query_string(&query)
-    );
-    print!("{}", output::formatted(flags.output, &client.get(&path).await?, render)?);
+    print!("{text}");
     Ok(())
 }
 
-fn dataplane(answer: &Value) -> String {
-    let mut out = format!("Dataplane {}\n{}", proxy(&answer["dataplane"]), warnings(answer));
-    for section in list(answer, "sections") {
-        let scope = section["scope"]["message"].as_str().map(|message| format!(" {message}")).unwrap_or_default();
-        out += &format!("\n{}:{scope}\n{}", plain(&section["title"]), values(section, "  "));
+fn format_dataplane(answer: &DataplaneExplanation) -> String {
+    let mut lines = vec![format!("Dataplane {}", format_proxy(&answer.dataplane))];
+    lines.extend(warnings(&answer.caveats));
+    for section in &answer.sections {
+        let scope = optional(section.scope.as_ref().map(|scope| format!(" {}", scope.message)));
+        lines.extend([String::new(), format!("{}:{scope}", section.title)]);
+        lines.extend(value_lines(&section.values, "  "));
     }
-    for (at, ignored) in list(answer, "ignored").iter().enumerate() {
-        let title = if at == 0 { "\nWithout effect:\n" } else { "" };
-        out += &format!("{title}  {}: {}\n", policy(&ignored["policy"], &Value::Null), plain(&ignored["reason"]));
+    if !answer.ignored.is_empty() {
+        lines.extend([String::new(), "Without effect:".to_owned()]);
     }
-    out
+    lines.extend(answer.ignored.iter().map(|it| format!("  {}: {}", format_policy(&it.policy, ""), it.reason)));
+    join(&lines)
 }
 
-fn request(answer: &Value) -> String {
-    let limit = match (answer["partial"] == true, list(answer, "caveats")) {
+fn format_request(answer: &RequestExplanation) -> String {
+    let limit = match (answer.partial, answer.caveats.is_empty()) {
         (true, _) => " (partial answer)",
-        (false, [_, ..]) => " as configured, but see the warnings",
-        (false, []) => "",
+        (false, false) => " as configured, but see the warnings",
+        (false, true) => "",
     };
-    let mut out = format!("Result:  {}{limit}\n{}", plain(&answer["verdict"]), warnings(answer));
-    out += &format!("From:    {}\n", proxy(&answer["from"]));
-    out += &format!("To:      {}, {}\n", plain(&answer["to"]["name"]), plain(&answer["scope"]["message"]));
-    for route in list(answer, "routes") {
-        out += &format!("\nRoute:   {}{}\n{}", share(route), plain(&route["message"]), values(route, "  "));
-        for backend in list(route, "backends") {
-            out += &format!(
-                "\nBackend: {}{}\n{}",
-                share(backend),
-                plain(&backend["service"]["name"]),
-                values(backend, "  ")
-            );
-            out.extend(list(backend, "endpoints").iter().map(endpoints));
+    let mut lines = vec![format!("Result:  {}{limit}", variant_name(answer.verdict))];
+    lines.extend(warnings(&answer.caveats));
+    lines.push(format!("From:    {}", format_proxy(&answer.from)));
+    lines.push(format!("To:      {}, {}", answer.to.name, answer.scope.message));
+    for route in &answer.routes {
+        lines.extend([String::new(), format!("Route:   {}{}", format_share(route.percent), route.message)]);
+        lines.extend(value_lines(&route.values, "  "));
+        for backend in &route.backends {
+            lines
+                .extend([String::new(), format!("Backend: {}{}", format_share(backend.percent), backend.service.name)]);
+            lines.extend(value_lines(&backend.values, "  "));
+            lines.extend(backend.endpoints.iter().flat_map(endpoint_lines));
         }
     }
-    out
+    join(&lines)
 }
 
-fn endpoints(group: &Value) -> String {
-    let via: Vec<_> = list(group, "via").iter().map(plain).collect();
-    let via = if via.is_empty() { String::new() } else { format!(" through {}", via.join(", ")) };
-    let standby = if group["standby"] == true { ", only for failover" } else { "" };
-    let mut out = format!("  Zone {}{via}{standby}: {}\n", plain(&group["zone"]), plain(&group["message"]));
-    let instances = list(group, "instances");
-    for instance in instances {
-        out += &format!("    {}   {}\n", plain(&instance["address"]), instance["dataplane"].as_str().unwrap_or("-"));
+/// A line break in a name or value must not look like a line of the explanation.
+fn join(lines: &[String]) -> String {
+    lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+fn endpoint_lines(group: &EndpointGroup) -> Vec<String> {
+    let via = if group.via.is_empty() { String::new() } else { format!(" through {}", group.via.join(", ")) };
+    let standby = if group.standby { ", only for failover" } else { "" };
+    let mut lines = vec![format!("  Zone {}{via}{standby}: {}", group.zone, group.message)];
+    lines.extend(
+        group.instances.iter().map(|it| format!("    {}   {}", it.address, it.dataplane.as_deref().unwrap_or("-"))),
+    );
+    if let more @ 1.. = group.total.saturating_sub(group.instances.len()) {
+        lines.push(format!("    and {more} more"));
     }
-    if let more @ 1.. = group["total"].as_u64().unwrap_or_default().saturating_sub(instances.len() as u64) {
-        out += &format!("    and {more} more\n");
-    }
-    out + &values(group, "    ")
+    lines.extend(value_lines(&group.values, "    "));
+    lines
 }
 
 /// A line for each value, by kind, and below it those that lost.
-fn values(owner: &Value, indent: &str) -> String {
-    let field = |value: &Value| plain(&value["field"]);
-    let mut all: Vec<_> = list(owner, "values").iter().collect();
-    all.sort_by_key(|value| plain(&value["kind"]));
-    let width = all.iter().map(|value| field(value).len()).max().unwrap_or_default();
-    let lengths = all.iter().map(|value| plain(&value["value"]).len());
+fn value_lines(values: &[EffectiveValue], indent: &str) -> Vec<String> {
+    let mut values: Vec<_> = values.iter().collect();
+    values.sort_by(|a, b| a.kind.cmp(&b.kind));
+    let width = values.iter().map(|it| it.field.len()).max().unwrap_or_default();
+    let lengths = values.iter().map(|it| format_value(&it.value).len());
     let value_width = lengths.filter(|len| *len <= VALUE_WIDTH_MAX).max().unwrap_or_default();
-    let mut out = String::new();
-    for (at, value) in all.iter().enumerate() {
-        if at == 0 || all[at - 1]["kind"] != value["kind"] {
-            out += &format!("{indent}{}\n", plain(&value["kind"]));
+    let mut lines = Vec::new();
+    for (at, value) in values.iter().enumerate() {
+        if at == 0 || values[at - 1].kind != value.kind {
+            lines.push(format!("{indent}{}", value.kind));
         }
-        let source = match value["source"].as_str() {
-            Some("BuiltIn") => "built-in default".to_owned(),
-            Some("Patch") => "MeshProxyPatch".to_owned(),
-            _ => policy(&value["policy"], &value["kind"]),
+        let source = match value.source {
+            ValueSource::BuiltIn => "built-in default".to_owned(),
+            ValueSource::Patch => "MeshProxyPatch".to_owned(),
+            ValueSource::Policy => optional(value.policy.as_ref().map(|policy| format_policy(policy, &value.kind))),
         };
-        let mut shown = plain(&value["value"]);
+        let mut shown = format_value(&value.value);
         let long = (shown.len() > value_width).then(|| format!("= {}", std::mem::take(&mut shown)));
-        out += &format!("{indent}  {:width$}   {shown:value_width$}   {source}\n", field(value));
-        let matches = value["matches"].is_array().then(|| format!("for {}", value["matches"]));
-        let lost = list(value, "overridden").iter().map(|it| {
-            format!(
-                "not {} of {}: {}",
-                plain(&it["value"]),
-                policy(&it["policy"], &value["kind"]),
-                plain(&it["reason"])
-            )
+        lines.push(format!("{indent}  {:width$}   {shown:value_width$}   {source}", value.field));
+        let matches = value.matches.as_ref().map(|matches| format!("for {matches}"));
+        let lost = value.overridden.iter().map(|it| {
+            format!("not {} of {}: {}", format_value(&it.value), format_policy(&it.policy, &value.kind), it.reason)
         });
-        out.extend(long.into_iter().chain(matches).chain(lost).map(|line| format!("{indent}    {line}\n")));
+        lines.extend(long.into_iter().chain(matches).chain(lost).map(|line| format!("{indent}    {line}")));
     }
-    out
+    lines
 }
 
-/// Its kind is left out if it is the `known` one.
-fn policy(policy: &Value, known: &Value) -> String {
-    let kind = if policy["kind"] == *known { String::new() } else { plain(&policy["kind"]) + " " };
-    let field = if policy["field"] == "spec" { String::new() } else { format!(" ({})", plain(&policy["field"])) };
-    format!("{kind}{}{field}", plain(&policy["name"]))
+/// Its kind is left out if it is the known one.
+fn format_policy(PolicyField { kind, name, field, .. }: &PolicyField, known_kind: &str) -> String {
+    let kind = if kind == known_kind { String::new() } else { format!("{kind} ") };
+    let field = if field == "spec" { String::new() } else { format!(" ({field})") };
+    format!("{kind}{name}{field}")
 }
 
-fn proxy(proxy: &Value) -> String {
-    let identity = proxy["spiffeId"].as_str().unwrap_or("no identity");
-    format!("{} in zone {}, {identity}", plain(&proxy["name"]), plain(&proxy["zone"]))
+fn format_proxy(proxy: &ExplainedProxy) -> String {
+    format!("{} in zone {}, {}", proxy.name, proxy.zone, proxy.spiffe_id.as_deref().unwrap_or("no identity"))
 }
 
-fn warnings(answer: &Value) -> String {
-    list(answer, "caveats").iter().map(|caveat| format!("Warning: {}\n", plain(&caveat["message"]))).collect()
+fn warnings(caveats: &BTreeSet<Caveat>) -> impl Iterator<Item = String> {
+    caveats.iter().map(|caveat| format!("Warning: {}", caveat.message))
 }
 
-fn share(part: &Value) -> String {
-    let percent = part["percent"].as_f64().filter(|percent| *percent < 100.0);
-    percent.map(|percent| format!("{}% ", (percent * 100.0).round() / 100.0)).unwrap_or_default()
+fn format_share(percent: f64) -> String {
+    if percent < 100.0 { format!("{}% ", (percent * 100.0).round() / 100.0) } else { String::new() }
 }
 
-/// A string without quotes and line breaks, or else JSON.
-pub(super) fn plain(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), model::printable)
+/// A string without quotes, or else JSON.
+fn format_value(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::{
+        CaveatReason, ExplainedBackend, ExplainedEndpoint, ExplainedRoute, ExplainedService, OverriddenValue,
+        RequestVerdict, ScopeDecision,
+    };
+    use model::registry::{MESH_RETRY, MESH_TIMEOUT};
+
+    use super::*;
+
+    #[test]
+    fn a_request_is_followed_to_its_endpoints() {
+        let policy = |name: &str| {
+            let [kind, name, kri, field] = ["MeshTimeout", name, "", "spec.to[0].default"].map(str::to_owned);
+            PolicyField { kind, name, kri, field }
+        };
+        let lost =
+            OverriddenValue { value: "9s".into(), policy: policy("all"), reason: "it is less specific".to_owned() };
+        let timeout = EffectiveValue {
+            source: ValueSource::Policy,
+            policy: Some(policy("orders")),
+            overridden: vec![lost],
+            ..EffectiveValue::built_in(MESH_TIMEOUT, "http.requestTimeout", "3s".into())
+        };
+        let values =
+            vec![timeout, EffectiveValue::built_in(MESH_RETRY, "http.retryOn", ["ConnectFailure", "Reset"].into())];
+        let instances =
+            vec![ExplainedEndpoint { address: "10.0.0.2:8080".to_owned(), dataplane: Some("orders-1".to_owned()) }];
+        let group = EndpointGroup {
+            zone: "east".to_owned(),
+            message: "denied".to_owned(),
+            total: 3,
+            instances,
+            ..Default::default()
+        };
+        let service = ExplainedService { name: "orders:8080".to_owned(), kri: String::new() };
+        let backend = ExplainedBackend {
+            service: service.clone(),
+            percent: 100.0 / 3.0,
+            values: Vec::new(),
+            endpoints: vec![group],
+        };
+        let message = "default route".to_owned();
+        let answer = RequestExplanation {
+            verdict: RequestVerdict::Denied,
+            partial: false,
+            from: ExplainedProxy {
+                name: "web-1".to_owned(),
+                kri: String::new(),
+                zone: "east".to_owned(),
+                spiffe_id: None,
+            },
+            to: service,
+            scope: ScopeDecision { address: None, message: "in scope".to_owned(), policy: None },
+            routes: vec![ExplainedRoute {
+                percent: 100.0,
+                message,
+                values,
+                backends: vec![backend],
+                ..Default::default()
+            }],
+            caveats: [Caveat { reason: CaveatReason::Offline, message: "web-1 is\noffline".to_owned() }].into(),
+        };
+        crate::testing::check_text("explain_request", &format_request(&answer));
+    }
 }

@@ -3,10 +3,10 @@
 mod federation;
 
 use anyhow::{Context, Result, bail};
+use api_types::{ControlPlaneIndex, ResourceTypes, ServedResourceType};
 use model::registry::by_name;
 use model::{Form, Kind, Scope};
 use reqwest::Method;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::cli::ExportFlags;
@@ -50,7 +50,7 @@ impl Profile {
         matches!(self, Self::Federation | Self::FederationWithPolicies | Self::FromGlobal)
     }
 
-    fn takes(self, ty: &ResourceType) -> bool {
+    fn takes(self, ty: &ServedResourceType) -> bool {
         match self {
             Self::All => true,
             Self::NoDataplanes => !matches!(ty.name.as_str(), "Dataplane" | "DataplaneInsight"),
@@ -60,32 +60,16 @@ impl Profile {
     }
 }
 
-/// A resource type in `/_resources`.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ResourceType {
-    name: String,
-    #[serde(default)]
-    include_in_federation: bool,
-    #[serde(default)]
-    policy: Option<Value>,
-}
-
-#[derive(Deserialize)]
-struct ResourceTypes {
-    resources: Vec<ResourceType>,
-}
-
 /// Prints the resources of a control plane.
 ///
 /// # Errors
 /// If the profile or format is unknown, or the control plane returns an error.
 pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     crate::version::check(client).await;
-    if let Ok(index) = client.get_json("/").await {
-        let field = |name: &str| index.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let (cluster, instance) = (field("clusterId"), field("instanceId"));
-        let (product, version, host) = (field("product"), field("version"), field("hostname"));
+    if let Ok(ControlPlaneIndex {
+        cluster_id: cluster, instance_id: instance, product, version, hostname: host, ..
+    }) = client.index().await
+    {
         println!(
             "# Product: {product}, Version: {version}, Hostname: {host}, ClusterId: {cluster}, InstanceId: {instance}"
         );
@@ -94,8 +78,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     if !matches!(flags.format.as_str(), "universal" | "kubernetes") {
         bail!("invalid format: {:?}", flags.format);
     }
-    let types: ResourceTypes =
-        serde_json::from_str(&client.get("/_resources").await?).context("unexpected response to /_resources")?;
+    let types: ResourceTypes = client.fetch("/_resources").await?;
     for omission in omissions(profile, flags.include_admin, &types.resources) {
         eprintln!("WARNING: {omission}");
     }
@@ -108,7 +91,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
             Scope::Mesh => {
                 let mut all = Vec::new();
                 for mesh in &meshes {
-                    all.append(&mut items(client, &list_path(kind, name_of(mesh))).await?);
+                    all.append(&mut items(client, &list_path(kind, resource_name(mesh))).await?);
                 }
                 all
             }
@@ -142,7 +125,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
 }
 
 /// The kinds that users can write but the export leaves out, with the flags that include them.
-fn omissions(profile: Profile, include_admin: bool, types: &[ResourceType]) -> Vec<String> {
+fn omissions(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -> Vec<String> {
     if profile == Profile::FromGlobal {
         return vec!["Signing keys, and Secrets that were not sent to this zone, are not exported.".to_owned()];
     }
@@ -164,12 +147,12 @@ fn omissions(profile: Profile, include_admin: bool, types: &[ResourceType]) -> V
     omissions
 }
 
-fn name_of(document: &Value) -> &str {
+fn resource_name(document: &Value) -> &str {
     document.get("name").and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The kinds of a profile: meshes and their secrets first, global secrets last.
-fn chosen(profile: Profile, include_admin: bool, types: &[ResourceType]) -> Vec<Kind> {
+fn chosen(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -> Vec<Kind> {
     let (mut kinds, mut unknown) = (Vec::new(), Vec::new());
     for ty in types.iter().filter(|ty| profile.takes(ty)) {
         match by_name(&ty.name) {
@@ -197,16 +180,16 @@ fn chosen(profile: Profile, include_admin: bool, types: &[ResourceType]) -> Vec<
 
 /// All items of a list.
 async fn items(client: &Client, path: &str) -> Result<Vec<Value>> {
-    let mut list: Value = serde_json::from_str(&pages::all(client, path).await?)?;
-    Ok(serde_json::from_value(list["items"].take())?)
+    Ok(pages::all(client, path).await?.decode::<pages::List<Value>>()?.items)
 }
 
 /// Drops secrets that are never exported, and moves signing keys of user tokens to the end.
 fn ordered(mut resources: Vec<(Kind, Value)>) -> Vec<(Kind, Value)> {
     let is_global_secret = |kind: Kind| kind.name == "GlobalSecret";
-    resources.retain(|(kind, document)| !is_global_secret(*kind) || !OWN_SECRETS.contains(&name_of(document)));
-    let is_key =
-        |kind: Kind, document: &Value| is_global_secret(kind) && name_of(document).starts_with(USER_TOKEN_KEY_PREFIX);
+    resources.retain(|(kind, document)| !is_global_secret(*kind) || !OWN_SECRETS.contains(&resource_name(document)));
+    let is_key = |kind: Kind, document: &Value| {
+        is_global_secret(kind) && resource_name(document).starts_with(USER_TOKEN_KEY_PREFIX)
+    };
     resources.sort_by_key(|(kind, document)| is_key(*kind, document));
     resources
 }
@@ -236,7 +219,7 @@ async fn kubernetes(
     client: &Client,
 ) -> Result<Option<Value>> {
     let mesh = document.get("mesh").and_then(Value::as_str).unwrap_or_default();
-    let path = format!("{}?format=k8s", item_path(kind, mesh, name_of(document)));
+    let path = format!("{}?format=k8s", item_path(kind, mesh, resource_name(document)));
     let answer = client.send(Method::GET, &path, None).await?;
     if answer.status.as_u16() != 200 {
         bail!("unexpected status code: {} {}", answer.status.as_u16(), answer.body);
@@ -244,7 +227,7 @@ async fn kubernetes(
     let mut object: Value = serde_json::from_str(&answer.body).context("the response is not JSON")?;
     let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
     if profile != Profile::All && !namespace.is_empty() && namespace != flags.system_namespace {
-        let name = name_of(document);
+        let name = resource_name(document);
         eprintln!("WARNING: {kind} {name} is not exported without --profile all: it is outside the system namespace.");
         return Ok(None);
     }
@@ -273,9 +256,10 @@ mod tests {
 
     #[test]
     fn omitted_types_are_named_with_the_flag_that_exports_them() {
-        let types = [("Secret", true), ("Dataplane", false), ("DataplaneInsight", false)].map(
-            |(name, include_in_federation)| ResourceType { name: name.to_owned(), include_in_federation, policy: None },
-        );
+        let types =
+            [("Secret", true), ("Dataplane", false), ("DataplaneInsight", false)].map(|(name, is_federated)| {
+                ServedResourceType { name: name.to_owned(), include_in_federation: is_federated, ..Default::default() }
+            });
         let warnings = |profile, include_admin| omissions(profile, include_admin, &types).concat();
         assert!(warnings(Profile::Federation, false).starts_with("Policies are not exported: use --profile"));
         assert_eq!(

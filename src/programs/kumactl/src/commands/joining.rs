@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use join::messages::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
+use api_types::{JoinTokenRequest, JoinTokenResponse, RevokeRequest, RevokeResponse};
 use join::{JoinGrant, JoinToken};
-use reqwest::{Method, StatusCode};
+use model::registry::DATAPLANE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::cli::{JoinTokenFlags, RevokeCommand};
-use crate::client::{ApiError, Client};
+use crate::client::{ApiError, Client, is_unknown_path};
+use crate::names::Subject;
+use crate::resources;
 
 /// Prints the command that joins. All other output goes to standard error.
 ///
@@ -64,7 +66,13 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
             RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)
         }
     };
-    let RevokeResponse { revoked, warnings } = post(client, "/tokens/revoke", &request).await?;
+    let response = post(client, "/tokens/revoke", &request).await;
+    if let (Err(error), RevokeRequest::Machine { mesh, name }) = (&response, &request)
+        && error.is::<ApiError>()
+    {
+        bail!("{error}{}", resources::suggest(Subject::Kind(DATAPLANE), mesh, name, client).await);
+    }
+    let RevokeResponse { revoked, warnings } = response?;
     println!("revoked {revoked}");
     warn(&warnings);
     Ok(())
@@ -77,9 +85,10 @@ fn warn(warnings: &[String]) {
 }
 
 async fn post<A: DeserializeOwned>(client: &Client, path: &str, request: &impl Serialize) -> Result<A> {
-    let answer = client.send(Method::POST, path, Some(serde_json::to_string(request)?)).await?;
-    if answer.status == StatusCode::NOT_FOUND && !answer.error().is::<ApiError>() {
-        bail!("the control plane does not support this command: it is Kuma's, or an older version");
+    match client.post(path, request).await {
+        Err(error) if is_unknown_path(&error) => {
+            bail!("the control plane does not support this command: it is Kuma's, or an older version")
+        }
+        response => response?.decode(),
     }
-    serde_json::from_str(&answer.success()?).context("could not read the response of the control plane")
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod check;
+pub(crate) mod config;
 pub(crate) mod convert;
 pub(crate) mod explain;
 pub(crate) mod export;
@@ -9,10 +10,9 @@ pub(crate) mod generate;
 pub(crate) mod get;
 pub(crate) mod inspect;
 pub(crate) mod joining;
+mod lists;
 pub(crate) mod raft;
 pub(crate) mod rotate;
 pub(crate) mod top;
-mod unapplied;
 pub(crate) mod wait;
 pub(crate) mod write;
-pub(crate) mod zones;

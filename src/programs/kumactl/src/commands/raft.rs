@@ -1,17 +1,49 @@
-//! `kumactl raft` and `kumactl status`: the replicas of the control plane.
+//! `kumactl raft`: the replicas of the control plane.
 
+pub(crate) mod status;
+
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use jiff::Timestamp;
-use reqwest::Method;
-use serde_json::{Value, json};
+use api_types::{GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ServerNames, ServerNamesChange};
+use serde::Deserialize;
 
-use crate::cli::RaftCommand;
+use crate::cli::{Format, RaftCommand};
 use crate::client::Client;
-use crate::commands::unapplied;
-use crate::commands::zones::ZoneStates;
-use crate::output::table;
+use crate::output::optional;
+use crate::output::table::{Fit, table};
+
+/// The part of `GET /config` that a new replica needs, because the group does not store it.
+#[derive(Deserialize)]
+struct Settings {
+    multizone: MultizoneSettings,
+}
+
+#[derive(Deserialize)]
+struct MultizoneSettings {
+    zone: ZoneSettings,
+}
+
+#[derive(Deserialize)]
+struct ZoneSettings {
+    kds: KdsSettings,
+}
+
+/// The credentials for the global control plane. Each is empty if it is not set.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct KdsSettings {
+    auth: KdsAuthSettings,
+    root_ca_file: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct KdsAuthSettings {
+    token_path: String,
+    token_inline: String,
+}
 
 /// Runs a command on the Raft group.
 ///
@@ -19,15 +51,11 @@ use crate::output::table;
 /// If the control plane refuses.
 pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     match command {
-        RaftCommand::Status => print!("{}", replicas(&client.get_json("/raft").await?)),
-        RaftCommand::Settings => print!("{}", settings(&client.get_json("/raft").await?)),
+        RaftCommand::Status { output } => print!("{}", replica_table(&client.fetch("/raft").await?, *output)),
+        RaftCommand::Settings => print!("{}", settings_table(&client.fetch::<RaftStatus>("/raft").await?.group)),
         RaftCommand::Set { settings, .. } => set(client, settings).await?,
         RaftCommand::Names { add, remove } => names(client, add, remove).await?,
-        RaftCommand::JoinToken => {
-            let answer = client.get_json("/raft/join-token").await?;
-            let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
-            println!("{token}");
-        }
+        RaftCommand::JoinToken => println!("{}", join_token(client).await?),
         RaftCommand::Add { address, token_file, non_voting } => add(client, address, token_file, *non_voting).await?,
         RaftCommand::RotateJoinToken => {
             change(client, "rotate-join-token", None).await?;
@@ -60,62 +88,69 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// One row per setting of the group.
-fn settings(group: &Value) -> String {
-    let all = group["settings"].as_object().into_iter().flatten();
-    table(&["KEY", "VALUE"], &all.map(|(key, value)| vec![key.clone(), cell(Some(value))]).collect::<Vec<_>>())
+fn settings_table(group: &GroupStatus) -> String {
+    let rows = group.settings.iter().map(|(key, value)| match value.as_str() {
+        Some("") => row![key, "-"],
+        Some(text) => row![key, text],
+        None => row![key, value],
+    });
+    table(Format::Table, &[("KEY", Fit::Always), ("VALUE", Fit::Below)], rows)
 }
 
 async fn names(client: &Client, add: &[String], remove: &[String]) -> Result<()> {
     if !add.is_empty() || !remove.is_empty() {
-        let body = json!({"add": add, "remove": remove}).to_string();
-        client.send(Method::POST, "/raft/names", Some(body)).await?.success()?;
+        client.post("/raft/names", &ServerNamesChange { add: add.to_vec(), remove: remove.to_vec() }).await?;
     }
-    for name in client.get_json("/raft/names").await?["names"].as_array().into_iter().flatten() {
-        println!("{}", cell(Some(name)));
+    for name in client.fetch::<ServerNames>("/raft/names").await?.names {
+        println!("{name}");
     }
     Ok(())
 }
 
+async fn join_token(client: &Client) -> Result<String> {
+    Ok(client.fetch::<ReplicaJoinToken>("/raft/join-token").await?.token)
+}
+
 async fn set(client: &Client, settings: &[String]) -> Result<()> {
-    let mut body = json!({});
-    for setting in settings {
-        let (key, value) = setting.split_once('=').with_context(|| format!("expected KEY=VALUE, got {setting:?}"))?;
-        body[key] = value.into();
-    }
-    client.send(Method::POST, "/raft/settings", Some(body.to_string())).await?.success()?;
+    let pairs = settings.iter().map(|it| it.split_once('=').with_context(|| format!("expected KEY=VALUE, got {it:?}")));
+    let body = pairs.collect::<Result<BTreeMap<_, _>>>()?;
+    client.post("/raft/settings", &body).await?;
     println!("stored. Replicas that run with other values restart in a few seconds: check them with `kumactl status`");
     Ok(())
 }
 
 /// Writes the token for a new replica and prints how to start it.
 async fn add(client: &Client, address: &str, token_file: &Path, non_voting: bool) -> Result<()> {
-    let answer = client.get_json("/raft/join-token").await?;
-    let token = answer.get("token").and_then(Value::as_str).context("the response contains no token")?;
+    let token = join_token(client).await?;
     let failed = || format!("could not write {}", token_file.display());
     private_files::write(token_file, token.as_bytes()).with_context(failed)?;
-    let (group, config) = (client.get_json("/raft").await?, client.get_json("/config").await?);
-    println!("{}", joining(&group, address, token_file, non_voting, &config["multizone"]["zone"]["kds"])?);
+    let (raft, settings): (RaftStatus, Settings) = (client.fetch("/raft").await?, client.fetch("/config").await?);
+    println!("{}", join_instructions(&raft.group, address, token_file, non_voting, &settings.multizone.zone.kds)?);
     Ok(())
 }
 
-/// The instructions for starting a new replica. `kds` has the credentials for the global control plane, which the group does
-/// not store.
-fn joining(group: &Value, address: &str, token_file: &Path, non_voting: bool, kds: &Value) -> Result<String> {
+/// How to start a new replica.
+fn join_instructions(
+    group: &GroupStatus,
+    address: &str,
+    token_file: &Path,
+    non_voting: bool,
+    kds: &KdsSettings,
+) -> Result<String> {
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
     let port = port.with_context(|| format!("expected HOST:PORT, got {address:?}"))?;
-    let known = group.get("replicas").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let addresses = known.iter().filter_map(|replica| replica.get("address").and_then(Value::as_str));
+    let addresses = group.replicas.iter().map(|replica| &replica.address);
     let joins: Vec<_> = addresses.filter(|known| !known.is_empty()).map(|known| format!("--join {known}")).collect();
     if joins.is_empty() {
         bail!("the control plane does not listen for other replicas (store.raft.listen)");
     }
     let (mut notes, mut variables) = (String::new(), String::new());
-    let text = |pointer: &str| kds.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty());
-    let zone_token = text("/auth/tokenPath").or(text("/auth/tokenInline").and(Some("zone.token")));
+    let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let zone_token =
+        non_empty(&kds.auth.token_path).or(non_empty(&kds.auth.token_inline).and(Some("zone.token".to_owned())));
     for (what, variable, path) in [
         ("the zone token", "AUTH_TOKEN_PATH", zone_token),
-        ("the certificate of the global control plane", "ROOT_CA_FILE", text("/rootCaFile")),
+        ("the certificate of the global control plane", "ROOT_CA_FILE", non_empty(&kds.root_ca_file)),
     ] {
         let Some(path) = path else { continue };
         notes += &format!("The new replica needs {what} in {path}.\n");
@@ -133,195 +168,56 @@ fn joining(group: &Value, address: &str, token_file: &Path, non_voting: bool, kd
     ))
 }
 
-/// Prints the state of the control plane: its replicas, its latencies, its proxies, and its zones.
-///
-/// # Errors
-/// If the control plane refuses.
-pub(crate) async fn status(client: &Client, now: Timestamp) -> Result<()> {
-    let group = client.get_json("/raft").await?;
-    let vitals = client.get_json("/raft/vitals").await?;
-    let zones = ZoneStates::fetch(client).await;
-    print!("{}\n{}", summary(&group, &vitals, zones.as_ref()), pulses(&vitals) + &ingress_replicas(&group));
-    if let Some(zones) = zones {
-        print!("\n{}", zones.summary(now));
-    }
-    match client.get_json("/faults").await {
-        Ok(report) => print!("{}", faults(&report)),
-        Err(error) => println!("\ncould not read the errors of proxies and zones: {error}"),
-    }
-    Ok(())
-}
-
-/// All errors, and the warnings about connections and credentials.
-fn faults(report: &Value) -> String {
-    let (of_connections, of_resources) = unapplied::split_connections(unapplied::list(report, "items"));
-    let (warnings, _) = unapplied::split_connections(unapplied::list(report, "warnings"));
-    let sections = [("errors", of_connections), ("not applied", of_resources), ("warnings", warnings)];
-    let sections = sections.iter().filter(|(_, items)| !items.is_empty());
-    sections.map(|(title, items)| format!("\n{title}:\n{}\n", unapplied::summary(items))).collect()
-}
-
 async fn change(client: &Client, what: &str, id: Option<u64>) -> Result<()> {
-    let body = id.map_or_else(|| json!({}), |id| json!({ "id": id }));
-    client.send(Method::POST, &format!("/raft/{what}"), Some(body.to_string())).await?.success()?;
-    Ok(())
+    let body = id.map_or_else(|| serde_json::json!({}), |id| serde_json::json!(ReplicaChoice { id }));
+    client.post(&format!("/raft/{what}"), &body).await.map(drop)
 }
 
-/// A value in a column; `-` if it is unknown.
-fn cell(value: Option<&Value>) -> String {
-    match value {
-        None | Some(Value::Null) => "-".to_owned(),
-        Some(Value::String(text)) if text.is_empty() => "-".to_owned(),
-        Some(Value::String(text)) => text.clone(),
-        Some(other) => other.to_string(),
-    }
-}
-
-/// One row per replica.
-fn replicas(group: &Value) -> String {
-    let all = group.get("replicas").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let row = |replica: &Value| {
-        let here = if replica.get("id") == group.get("id") { "*" } else { "" };
-        let fields = ["id", "address", "role", "replicatedIndex"].map(|field| cell(replica.get(field)));
-        std::iter::once(here.to_owned()).chain(fields).collect()
-    };
-    table(&["ANSWERS", "ID", "ADDRESS", "ROLE", "REPLICATED"], &all.iter().map(row).collect::<Vec<_>>())
-        + &ingress_replicas(group)
-}
-
-/// One row per zone ingress with a replica, after an empty line; nothing if there is none.
-fn ingress_replicas(group: &Value) -> String {
-    let Some(all) = group["ingressReplicas"].as_array() else { return String::new() };
-    let row = |replica: &Value| {
-        let state = replica["follows"]
-            .as_str()
-            .map_or_else(|| "disconnected".to_owned(), |instance| format!("follows {instance}"));
-        ["name", "mesh", "address"].map(|field| cell(replica.get(field))).into_iter().chain([state]).collect()
-    };
-    format!("\n{}", table(&["INGRESS REPLICA", "MESH", "ADDRESS", "STATE"], &all.iter().map(row).collect::<Vec<_>>()))
-}
-
-fn items(vitals: &Value) -> &[Value] {
-    vitals.get("items").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
-}
-
-/// Percentiles; `-` without samples.
-fn latency(of: &Value, what: &str) -> String {
-    let micros = |percentile: &str| of.get(what).and_then(|l| l.get(percentile)).and_then(Value::as_u64).unwrap_or(0);
-    let millis = |micros: u64| format!("{}.{:03}", micros / 1000, micros % 1000);
-    match (micros("p50Us"), micros("p99Us")) {
-        (0, 0) => "-".to_owned(),
-        (p50, p99) => format!("{}/{}", millis(p50), millis(p99)),
-    }
-}
-
-/// The columns of `kumactl status`.
-const PULSE_COLUMNS: [&str; 9] =
-    ["ID", "ADDRESS", "ROLE", "REVISION", "PROXIES", "VERSION", "COMMIT MS", "FSYNC MS", "PROPAGATION MS"];
-
-/// One row per replica with its state. If a replica does not answer, the last column says why.
-fn pulses(vitals: &Value) -> String {
-    let row = |replica: &Value| {
-        let mut row: Vec<_> = ["id", "address", "role"].map(|field| cell(replica.get(field))).into();
-        if let Some(why) = replica.get("unreachable").and_then(Value::as_str) {
-            row.resize(PULSE_COLUMNS.len() - 1, "-".to_owned());
-            row.push(format!("unreachable: {why}"));
-        } else {
-            row.extend(["revision", "proxies", "version"].map(|field| cell(replica.get(field))));
-            row.extend(["commit", "fsync", "propagation"].map(|what| latency(replica, what)));
-        }
-        row
-    };
-    table(&PULSE_COLUMNS, &items(vitals).iter().map(row).collect::<Vec<_>>())
-}
-
-/// One row per fact.
-fn summary(group: &Value, vitals: &Value, zones: Option<&ZoneStates>) -> String {
-    let answering = items(vitals).iter().filter(|replica| replica.get("unreachable").is_none());
-    let own: u64 = answering.clone().filter_map(|replica| replica.get("proxies").and_then(Value::as_u64)).sum();
-    let proxies = zones.map_or(own, ZoneStates::proxies);
-    let leader = items(vitals).iter().find(|replica| replica.get("id") == group.get("leader"));
-    let of_leader = |what: &str| leader.map_or_else(|| "-".to_owned(), |leader| latency(leader, what));
-    let rows = [
-        ("leader", cell(group.get("leader"))),
-        ("term", cell(group.get("term"))),
-        ("revision", cell(group.get("revision"))),
-        ("replicas", format!("{} of {} answer", answering.count(), items(vitals).len())),
-        ("proxies", proxies.to_string()),
-        ("zones", zones.map_or_else(String::new, ZoneStates::online)),
-        ("commit of the leader, p50/p99 ms", of_leader("commit")),
-        ("fsync of the leader, p50/p99 ms", of_leader("fsync")),
-    ];
-    let is_unfinished = items(vitals).iter().any(|replica| replica.get("isBetweenAuthorities") == Some(&json!(true)));
-    let unfinished = ("authority", "half replaced, continue with `kumactl raft rotate-authority`".to_owned());
-    let rows = rows.into_iter().chain(is_unfinished.then_some(unfinished));
-    let rows = rows.filter(|(_, value)| !value.is_empty());
-    let rows: Vec<_> = rows.map(|(what, value)| vec![what.to_owned(), value]).collect();
-    table(&["WHAT", "VALUE"], &rows)
+fn replica_table(RaftStatus { group, ingress_replicas }: &RaftStatus, format: Format) -> String {
+    let headers = ["ANSWERS", "ID", "ADDRESS", "ROLE", "REPLICATED"].map(|header| (header, Fit::Always));
+    let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
+    let rows = group.replicas.iter().map(|it| {
+        let mark = if it.id == group.id { "*" } else { "" };
+        row![mark, it.id, or_dash(it.address.clone()), it.role, or_dash(optional(it.replicated_index))]
+    });
+    table(format, &headers, rows) + &status::ingress_table(ingress_replicas, format)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use api_types::{ReplicaRole, ReplicaStatus};
 
-    fn group() -> Value {
-        json!({
-            "id": 2, "leader": 1, "term": 3, "revision": 9, "commit": {"p50Us": 1500, "p99Us": 20_001},
-            "fsync": {"p50Us": 0, "p99Us": 7},
-            "replicas": [
-                {"id": 1, "address": "a:1", "role": "leader"},
-                {"id": 2, "address": "", "role": "learner", "replicatedIndex": 12},
-            ],
-        })
+    use super::*;
+    use crate::testing::{ADDRESS, check_tables, check_text};
+
+    fn group() -> GroupStatus {
+        let replica = |id, address: &str, role, replicated_index| ReplicaStatus {
+            id,
+            address: address.to_owned(),
+            role,
+            replicated_index,
+        };
+        let replicas = vec![
+            replica(1, ADDRESS, ReplicaRole::Leader, None),
+            replica(2, "", ReplicaRole::Learner, Some(12)),
+            replica(3, "c:1", ReplicaRole::NonVoting, Some(12)),
+        ];
+        let settings = [("mode".to_owned(), "zone".into()), ("multizone.zone.globalAddress".to_owned(), "".into())];
+        GroupStatus { id: 2, replicas, settings: settings.into(), ..GroupStatus::default() }
     }
 
     #[test]
     fn replicas_are_rows_and_the_one_that_answers_is_marked() {
-        let expected = "ANSWERS   ID   ADDRESS   ROLE      REPLICATED\n          1    a:1       leader    -\n*         \
-                        2    -         learner   12\n";
-        assert_eq!(replicas(&group()), expected);
-    }
-
-    #[test]
-    fn the_status_tells_the_pace_and_who_does_not_answer() {
-        let vitals = json!({"items": [
-            {"id": 1, "address": "a:1", "role": "leader", "version": "3.0.0", "revision": 9, "proxies": 4,
-             "commit": {"p50Us": 1500, "p99Us": 20_001}, "fsync": {"p50Us": 0, "p99Us": 7}},
-            {"id": 2, "address": "b:1", "role": "voter", "unreachable": "b:1: connection refused"},
-        ]});
-        let shown = summary(&group(), &vitals, None);
-        for row in
-            ["commit of the leader, p50/p99 ms   1.500/20.001\n", "replicas                           1 of 2 answer\n"]
-        {
-            assert!(shown.contains(row), "{shown}");
-        }
-        assert!(!shown.contains("authority"), "{shown}");
-        let unfinished = json!({"items": [{"id": 1}, {"id": 2, "isBetweenAuthorities": true}]});
-        assert!(summary(&group(), &unfinished, None).contains("half replaced"));
-        let shown = pulses(&vitals);
-        let [_, first, second] = &shown.lines().collect::<Vec<_>>()[..] else { panic!("{shown}") };
-        assert_eq!(
-            first.split_whitespace().collect::<Vec<_>>(),
-            ["1", "a:1", "leader", "9", "4", "3.0.0", "1.500/20.001", "0.000/0.007", "-"]
-        );
-        assert!(second.ends_with("unreachable: b:1: connection refused"), "{second}");
-        let columns: Vec<_> = second.split_whitespace().take(5).collect();
-        assert_eq!(columns, ["2", "b:1", "voter", "-", "-"]);
+        let raft = RaftStatus { group: group(), ingress_replicas: Vec::new() };
+        check_tables("raft", |format| format!("{}\n{}", replica_table(&raft, format), settings_table(&raft.group)));
     }
 
     #[test]
     fn the_command_for_a_new_replica_names_all_that_are_known() {
-        let group =
-            json!({"replicas": [{"id": 1, "address": "a:1"}, {"id": 2, "address": ""}, {"id": 3, "address": "c:1"}]});
-        let shown = joining(&group, "d:5684", Path::new("token"), false, &Value::Null).unwrap();
-        assert!(shown.contains("KUMA_STORE_RAFT_LISTEN=0.0.0.0:5684 KUMA_STORE_RAFT_ADVERTISE=d:5684"), "{shown}");
-        assert!(shown.contains("KUMA_STORE_RAFT_JOIN_TOKEN_FILE=token kuma-cp run --join a:1 --join c:1\n"), "{shown}");
-        assert!(joining(&group, "d", Path::new("token"), false, &Value::Null).is_err());
-        assert!(
-            joining(&json!({}), "d:1", Path::new("token"), false, &Value::Null)
-                .unwrap_err()
-                .to_string()
-                .contains("store.raft.listen")
-        );
+        let shown = [(group(), "d:5684"), (group(), "d"), (GroupStatus::default(), "d:1")].map(|(group, address)| {
+            let text = join_instructions(&group, address, Path::new("token"), false, &KdsSettings::default());
+            text.unwrap_or_else(|error| format!("Error: {error}\n"))
+        });
+        check_text("raft_add", &shown.join("\n"));
     }
 }

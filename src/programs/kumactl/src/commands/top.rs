@@ -3,139 +3,183 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use api_types::{MeasuredAt, ProxyCoverage, TrafficEdge, TrafficRates, TrafficReport};
 use jiff::Timestamp;
-use serde_json::Value;
+use model::printable;
+use model::registry::MESH_EXTERNAL_SERVICE;
 use tokio::time::MissedTickBehavior;
 
-use super::explain::plain;
-use super::unapplied::list;
-use crate::cli::{Format, TopCommand};
-use crate::client::{Client, escaped, query_string};
-use crate::output;
+use crate::cli::{Format, TopFlags};
+use crate::client::{Client, Json, escaped, query_string};
+use crate::output::table::Fit::{self, Always, Optional};
+use crate::output::table::table;
+use crate::output::{self, format_body};
 
-const RATES: [&str; 9] = ["REQ/S", "CONN/S", "ERRORS/S", "DENIED/S", "4XX/S", "RETRIES/S", "P50", "P95", "P99"];
+/// The columns after the names. Those that apply to no row are left out.
+const RATE_HEADERS: [(&str, Fit); 10] = [
+    ("REQ/S", Optional(9)),
+    ("CONN/S", Optional(8)),
+    ("ERRORS/S", Always),
+    ("DENIED/S", Always),
+    ("4XX/S", Optional(4)),
+    ("RETRIES/S", Optional(3)),
+    ("P50", Optional(2)),
+    ("P95", Optional(1)),
+    ("P99", Optional(6)),
+    ("READ", Optional(5)),
+];
 
-pub(crate) async fn run(command: &TopCommand, client: &Client) -> Result<()> {
-    let (TopCommand::Service { flags, .. } | TopCommand::Services { flags, .. }) = command;
+pub(crate) async fn run(flags: &TopFlags, client: &Client) -> Result<()> {
     let (base, window) = (format!("/meshes/{}/_traffic", escaped(&flags.mesh)), flags.window);
-    let path = &match command {
-        TopCommand::Service { name, .. } => format!("{base}/{}?window={window}", escaped(name)),
-        TopCommand::Services { name, namespace, zone, size, .. } => {
-            let filters = [("name", name.as_deref()), ("namespace", namespace.as_deref()), ("zone", zone.as_deref())];
-            format!("{base}?window={window}&size={size}&{}", query_string(&filters))
-        }
+    let filters =
+        [("name", flags.name.as_deref()), ("namespace", flags.namespace.as_deref()), ("zone", flags.zone.as_deref())];
+    let path = &match &flags.service {
+        Some(name) => format!("{base}/{}?window={window}", escaped(name)),
+        None => format!("{base}?window={window}&size={}&{}", flags.size, query_string(&filters)),
     };
-    let show = |body: String| {
-        let text =
-            output::formatted(flags.output, &body, |it| render(it, matches!(command, TopCommand::Service { .. })))?;
+    let show = |body: Json| {
+        let text = format_body(flags.output, &body, |report| render(report, flags.service.is_some(), flags.output))?;
         match flags.output {
             Format::Yaml if flags.watch => print!("---\n{text}"),
-            Format::Table if flags.watch => println!("{}\n{text}", output::date(Some(Timestamp::now()))),
-            Format::Json | Format::Yaml | Format::Table => print!("{text}"),
+            Format::Table | Format::Wide if flags.watch => println!("{}\n{text}", output::date(Some(Timestamp::now()))),
+            Format::Json | Format::Yaml | Format::Table | Format::Wide => print!("{text}"),
         }
-        anyhow::Ok(serde_json::from_str::<Value>(&body)?)
+        anyhow::Ok(body)
     };
     // An answer comes at once if there is no proxy to read.
     let mut pace = tokio::time::interval(Duration::from_secs(flags.window.max(1).into()));
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
     pace.tick().await;
-    let report = show(client.get(path).await?)?;
+    let body = show(client.get_json(path).await?)?;
     if !flags.watch {
-        ensure!(report["partial"] != true || report["proxies"]["answered"] != 0, "no proxy could be read");
+        let TrafficReport { summary, .. } = body.decode()?;
+        ensure!(!summary.partial || summary.proxies.answered != 0, "no proxy could be read");
         return Ok(());
     }
     loop {
         pace.tick().await;
-        if let Err(error) = client.get(path).await.and_then(show) {
+        if let Err(error) = client.get_json(path).await.and_then(show) {
             eprintln!("Error: {error:#}; trying again");
         }
     }
 }
 
-fn render(report: &Value, has_edges: bool) -> String {
-    let services = list(report, "services");
-    if services.is_empty() && report["partial"] != true {
+fn render(
+    TrafficReport { window_seconds, total, summary, .. }: &TrafficReport,
+    has_edges: bool,
+    format: Format,
+) -> String {
+    if summary.services.is_empty() && !summary.partial {
         return "No service matches.\n".to_owned();
     }
-    let rows = services.iter().map(|it| {
-        let source = match it["measuredAt"].as_str() {
+    let rows = summary.services.iter().map(|it| {
+        let source = match it.measured_at {
             None => "not measured".to_owned(),
-            Some("callers") => "callers only".to_owned(),
-            Some(_) if it["service"]["type"] == "MeshExternalService" => {
-                format!("{} egresses", share(&it["instances"]))
+            Some(MeasuredAt::Callers) => "callers only".to_owned(),
+            Some(_) if it.service.kind == MESH_EXTERNAL_SERVICE.name => {
+                format!("{} egresses", format_coverage(it.instances))
             }
-            Some(_) => format!("{} instances", share(&it["instances"])),
+            Some(MeasuredAt::Instances | MeasuredAt::Both) => format!("{} instances", format_coverage(it.instances)),
         };
-        [vec![plain(&it["service"]["displayName"])], rates(&it["traffic"]), vec![source]].concat()
+        [row![it.service.display_name], rate_cells(it.traffic.as_ref()), row![source]].concat()
     });
-    let mut out = table(&["SERVICE"], rows.collect());
+    let mut out = table(format, &[&[("SERVICE", Always)][..], &RATE_HEADERS].concat(), rows);
     if has_edges {
-        out += &edges("Callers", list(report, "callers"));
-        out += &edges("Outgoing calls", list(report, "outgoing"));
+        out += &edge_table("Callers", &summary.callers, format);
+        out += &edge_table("Outgoing calls", &summary.outgoing, format);
     }
-    let partial = if report["partial"] == true { "Partial answer. " } else { "" };
-    out += &format!("\n{partial}Measured for {}s at {} proxies.\n", report["windowSeconds"], share(&report["proxies"]));
-    if report["total"] != services.len() {
-        out +=
-            &format!("These are the first {} of {} services. Use --size for more.\n", services.len(), report["total"]);
+    let partial = if summary.partial { "Partial answer. " } else { "" };
+    out += &format!("\n{partial}Measured for {window_seconds}s at {} proxies.\n", format_coverage(summary.proxies));
+    if *total != summary.services.len() {
+        out += &format!("These are the first {} of {total} services. Use --size for more.\n", summary.services.len());
     }
-    out.extend(list(report, "notes").iter().map(|note| plain(note) + "\n"));
-    for proxy in list(report, "silentProxies") {
-        out += &format!("  {} in zone {}: {}\n", plain(&proxy["name"]), plain(&proxy["zone"]), plain(&proxy["why"]));
-    }
+    let unanswered = summary.silent_proxies.iter().map(|it| format!("  {} in zone {}: {}", it.name, it.zone, it.why));
+    out.extend(summary.notes.iter().cloned().chain(unanswered).map(|line| printable(&line) + "\n"));
     out
 }
 
-fn edges(title: &str, edges: &[Value]) -> String {
+fn edge_table(title: &str, edges: &[TrafficEdge], format: Format) -> String {
     if edges.is_empty() {
         return format!("\n{title}: none seen\n");
     }
     let rows = edges.iter().map(|it| {
-        let to = plain(&it["service"]["displayName"]) + if it["routed"] == true { " (routed)" } else { "" };
-        [vec![plain(&it["caller"]), plain(&it["zone"]), to], rates(&it["traffic"]), vec![share(&it["proxies"])]]
-            .concat()
+        let to = it.service.display_name.clone() + if it.routed { " (routed)" } else { "" };
+        [row![it.caller, it.zone, to], rate_cells(Some(&it.traffic)), row![format_coverage(it.proxies)]].concat()
     });
-    format!("\n{title}:\n{}", table(&["FROM", "ZONE", "TO"], rows.collect()))
+    let names = [("FROM", Always), ("ZONE", Optional(7)), ("TO", Always)];
+    format!("\n{title}:\n{}", table(format, &[&names[..], &RATE_HEADERS].concat(), rows))
 }
 
-/// Leaves out the columns that apply to no row.
-fn table(first: &[&str], mut rows: Vec<Vec<String>>) -> String {
-    let mut headers = [first, &RATES[..], &["READ"][..]].concat();
-    for column in (first.len()..first.len() + RATES.len()).rev() {
-        if rows.iter().all(|row| row[column] == "-") {
-            headers.remove(column);
-            rows.iter_mut().for_each(|row| drop(row.remove(column)));
-        }
-    }
-    output::table(&headers, &rows)
-}
-
-/// The cells of [`RATES`]: `?` if unknown, `-` if it does not apply.
-fn rates(traffic: &Value) -> Vec<String> {
-    let rate = |field: &str, absent: &str| match traffic[field].as_f64() {
-        None => absent.to_owned(),
+/// The cells from REQ/S to P99: `?` if unknown, empty if it does not apply.
+fn rate_cells(traffic: Option<&TrafficRates>) -> Vec<String> {
+    let Some(traffic) = traffic else { return row!["?", "", "?", "?", "", "", "", "", ""] };
+    let rate = |rate: Option<f64>| match rate {
+        None => String::new(),
         Some(rate) if rate <= 0.0 || rate >= 100.0 => format!("{rate:.0}"),
         Some(rate) => format!("{rate:.1}"),
     };
-    let latency = ["p50Ms", "p95Ms", "p99Ms"].map(|field| match traffic["latency"][field].as_u64() {
-        None => "-".to_owned(),
-        Some(0) => "<1ms".to_owned(),
-        Some(ms @ ..1000) => format!("{ms}ms"),
-        Some(ms) => format!("{}.{}s", ms / 1000, ms % 1000 / 100),
-    });
-    let client_errors = if traffic["requests"].is_null() { "-".to_owned() } else { rate("clientErrors", "?") };
-    let requests = rate("requests", if traffic.is_null() { "?" } else { "-" });
-    let counts = [
-        requests,
-        rate("connections", "-"),
-        rate("errors", "?"),
-        rate("denied", "?"),
-        client_errors,
-        rate("retries", "-"),
-    ];
-    counts.into_iter().chain(latency).collect()
+    let duration = |ms: u32| match ms {
+        0 => "<1ms".to_owned(),
+        1..1000 => format!("{ms}ms"),
+        1000.. => format!("{}.{}s", ms / 1000, ms % 1000 / 100),
+    };
+    let [p50, p95, p99] =
+        traffic.latency.as_ref().map(|it| [it.p50_ms, it.p95_ms, it.p99_ms].map(duration)).unwrap_or_default();
+    let denied = if traffic.denied.is_some() { rate(traffic.denied) } else { "?".to_owned() };
+    let client_errors = rate(traffic.requests.and(Some(traffic.client_errors)));
+    let (requests, connections, retries) = (rate(traffic.requests), rate(traffic.connections), rate(traffic.retries));
+    vec![requests, connections, rate(Some(traffic.errors)), denied, client_errors, retries, p50, p95, p99]
 }
 
-fn share(proxies: &Value) -> String {
-    format!("{}/{}", proxies["answered"], proxies["total"])
+fn format_coverage(proxies: ProxyCoverage) -> String {
+    format!("{}/{}", proxies.answered, proxies.total)
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::{LatencyPercentiles, ServiceTraffic, TrafficService, TrafficSummary};
+
+    use super::*;
+    use crate::testing::{SERVICE, ZONE, check_tables};
+
+    #[test]
+    fn traffic_is_listed_by_service_and_by_caller() {
+        let service = || {
+            let [kri, kind, name, display_name, zone] = ["", "MeshService", "", SERVICE, ZONE].map(str::to_owned);
+            TrafficService { kri, kind, name, display_name, zone }
+        };
+        let rates = || TrafficRates {
+            requests: Some(1234.5),
+            connections: None,
+            errors: 2.5,
+            denied: None,
+            client_errors: 0.0,
+            retries: Some(0.5),
+            latency: Some(LatencyPercentiles { p50_ms: 0, p95_ms: 250, p99_ms: 1200 }),
+        };
+        let proxies = ProxyCoverage { total: 12, asked: 12, answered: 11, offline: 0 };
+        let caller = TrafficEdge {
+            caller: "storefront-backend.shop-production".to_owned(),
+            zone: ZONE.to_owned(),
+            dataplane: None,
+            spiffe_id: None,
+            service: service(),
+            port: String::new(),
+            routed: false,
+            proxies,
+            traffic: rates(),
+        };
+        let services = vec![
+            ServiceTraffic {
+                service: service(),
+                traffic: Some(rates()),
+                measured_at: Some(MeasuredAt::Both),
+                instances: proxies,
+            },
+            ServiceTraffic { service: service(), traffic: None, measured_at: None, instances: proxies },
+        ];
+        let summary = TrafficSummary { services, callers: vec![caller], proxies, ..TrafficSummary::default() };
+        let report = TrafficReport { window_seconds: 5, total: 700, summary, unknown: Vec::new() };
+        check_tables("top", |format| render(&report, true, format));
+    }
 }

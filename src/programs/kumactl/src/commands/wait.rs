@@ -2,15 +2,19 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
+use api_types::{Impact, Outage, PropagationStatus, PropagationTotal, ProxyName};
 use model::{Key, UnappliedReason};
 use reqwest::StatusCode;
-use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::cli::WaitFlags;
 use crate::client::{Client, query_string};
-use crate::commands::unapplied::{SETTLE_TIME, first_lines, list, summary};
+use crate::output::faults::{first_lines, format_faults, format_origins, format_unreachable, in_zone};
+use crate::{manifests, names, resources};
+
+/// How long an error must last before a command fails. A new service, for example, gets its address a moment after the write.
+pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// Maximum wait of one request. Load balancers close connections that are idle for longer.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -48,24 +52,40 @@ impl NotEverywhere {
 /// # Errors
 /// If it is rejected or not applied, or after the timeout. The errors name the proxies.
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
-    let queries = match (&flags.revision, &flags.file) {
-        (Some(revision), _) => vec![format!("revision={revision}")],
-        (None, Some(file)) => queries_of(&crate::manifests::stored_keys(file, client).await?),
-        (None, None) => bail!("either --revision or --file is required"),
+    let keys = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
+        (Some(revision), ..) => return for_revision(revision, flags.timeout, client).await,
+        (None, Some(file), _) => manifests::stored_keys(file, client).await?,
+        (None, None, Some((kind, name))) => {
+            vec![resources::require(names::parse_resource_type(kind)?, &flags.mesh, name, client).await?]
+        }
+        (None, None, None) => bail!("either --revision or --file is required"),
     };
-    for_all(queries, flags, client).await
+    for_resources(&keys, flags.timeout, client).await
+}
+
+/// The same for a revision.
+pub(super) async fn for_revision(revision: u64, timeout: Duration, client: &Client) -> Result<()> {
+    for_all(&[Awaited::Revision(revision)], timeout, client).await
 }
 
 /// The same for the last write of each of these resources.
 pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
-    for_all(queries_of(keys), &WaitFlags { revision: None, file: None, timeout }, client).await
+    for_all(&keys.iter().map(Awaited::Resource).collect::<Vec<_>>(), timeout, client).await
 }
 
-async fn for_all(queries: Vec<String>, flags: &WaitFlags, client: &Client) -> Result<()> {
-    let deadline = Instant::now() + flags.timeout;
+/// A write to wait for.
+#[derive(Clone, Copy)]
+enum Awaited<'a> {
+    Revision(u64),
+    /// The last write of a resource. It has no revision, because on Kubernetes each replica counts its own.
+    Resource(&'a Key),
+}
+
+async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> Result<()> {
+    let deadline = Instant::now() + timeout;
     let mut denies_calls = false;
-    for query in queries {
-        denies_calls |= until_everywhere(&query, deadline, flags, client).await?;
+    for write in writes {
+        denies_calls |= until_everywhere(*write, deadline, timeout, client).await?;
     }
     if denies_calls {
         println!("{OPEN_CONNECTIONS}");
@@ -73,8 +93,14 @@ async fn for_all(queries: Vec<String>, flags: &WaitFlags, client: &Client) -> Re
     Ok(())
 }
 
-/// Waits until the write in `query` is in effect, and says so. Returns whether it denies calls.
-async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, client: &Client) -> Result<bool> {
+/// Waits until a write is in effect, and says so. Returns whether it denies calls.
+async fn until_everywhere(write: Awaited<'_>, deadline: Instant, timeout: Duration, client: &Client) -> Result<bool> {
+    let query = match write {
+        Awaited::Revision(revision) => format!("revision={revision}"),
+        Awaited::Resource(key) => {
+            query_string(&[("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))])
+        }
+    };
     let (started, mut unapplied_since, mut denies_calls) = (Instant::now(), None, false);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -83,14 +109,14 @@ async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, cli
         let path = format!("/propagation?{query}&wait={}ms", wait.as_millis());
         let answer = client.send(reqwest::Method::GET, &path, None).await?;
         // The replica that answers may be behind the one that stored the write.
-        let may_arrive = flags.revision.is_some() || started.elapsed() < SETTLE_TIME && !left.is_zero();
+        let may_arrive = matches!(write, Awaited::Revision(_)) || started.elapsed() < SETTLE_TIME && !left.is_zero();
         let is_busy = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(&answer.status);
         let verdict = if is_busy || answer.status == StatusCode::NOT_FOUND && may_arrive {
             Verdict::NotYet(format!("{:#}", answer.error()))
         } else {
-            let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
-            denies_calls = report["deniesCalls"] == true;
-            verdict(report["revision"].as_u64().context("the response has no revision")?, &report)
+            let report: PropagationTotal = answer.json()?.decode()?;
+            denies_calls = report.impact.denies_calls;
+            judge(&report)
         };
         match verdict {
             Verdict::Everywhere(text) => {
@@ -104,7 +130,7 @@ async fn until_everywhere(query: &str, deadline: Instant, flags: &WaitFlags, cli
                 }
             }
             Verdict::NotYet(text) if left.is_zero() => {
-                return Err(NotEverywhere::Late(format!("after {:?} {text}", flags.timeout)).into());
+                return Err(NotEverywhere::Late(format!("after {timeout:?} {text}")).into());
             }
             Verdict::NotYet(_) => unapplied_since = None,
         }
@@ -122,36 +148,40 @@ enum Verdict {
     NotYet(String),
 }
 
-fn verdict(revision: u64, report: &Value) -> Verdict {
-    let (unapplied, offline, warnings) = (list(report, "unapplied"), list(report, "offline"), list(report, "warnings"));
-    let meshes = list(report, "offlineMeshes");
-    match delivery(revision, report) {
+fn judge(report: &PropagationTotal) -> Verdict {
+    let (revision, Impact { online, offline, outages, unapplied, warnings, .. }) = (report.revision, &report.impact);
+    let offline_lines =
+        || first_lines(offline.iter().map(|ProxyName { zone, mesh, name }| proxy_line(mesh, name, zone)));
+    match judge_delivery(report) {
         refused @ Verdict::Refused(_) => refused,
         // They wait for a new CA, which can take a while.
-        _ if !unapplied.is_empty()
-            && unapplied.iter().all(|it| it["reason"] == UnappliedReason::NoCertificate.name()) =>
-        {
-            Verdict::NotYet(format!("revision {revision} waits for certificates:\n{}", summary(unapplied)))
+        _ if !unapplied.is_empty() && unapplied.iter().all(|it| it.reason == UnappliedReason::NoCertificate) => {
+            Verdict::NotYet(format!("revision {revision} waits for certificates:\n{}", format_faults(unapplied)))
         }
         _ if !unapplied.is_empty() => {
-            Verdict::Unapplied(format!("revision {revision} is not fully applied:\n{}", summary(unapplied)))
+            Verdict::Unapplied(format!("revision {revision} is not fully applied:\n{}", format_faults(unapplied)))
         }
-        Verdict::Everywhere(_) if !offline.is_empty() && report["online"] == 0 => {
-            Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", lines(offline)))
+        Verdict::Everywhere(_) if !offline.is_empty() && *online == 0 => {
+            Verdict::NotYet(format!("all proxies that revision {revision} affects are offline:\n{}", offline_lines()))
         }
-        Verdict::Everywhere(_) if !meshes.is_empty() && report["online"] == 0 => {
-            Verdict::NotYet(format!("revision {revision} has reached no proxy; {}", offline_meshes(meshes)))
+        Verdict::Everywhere(_) if !outages.offline_meshes.is_empty() && *online == 0 => {
+            let meshes =
+                outages.offline_meshes.iter().map(|Outage { mesh, zone, .. }| format!("  {mesh}{}", in_zone(zone)));
+            Verdict::NotYet(format!(
+                "revision {revision} has reached no proxy; these meshes have services, but no connected proxy:\n{}",
+                first_lines(meshes)
+            ))
         }
         Verdict::Everywhere(mut text) => {
             if !offline.is_empty() {
                 text = format!(
                     "revision {revision} has reached the connected proxies that it affects ({}); these are offline:\n{}",
-                    report["concerned"],
-                    lines(offline)
+                    report.propagation.concerned,
+                    offline_lines()
                 );
             }
             if !warnings.is_empty() {
-                text += &format!("\nwarning:\n{}", summary(warnings));
+                text += &format!("\nwarning:\n{}", format_faults(warnings));
             }
             Verdict::Everywhere(text)
         }
@@ -160,40 +190,48 @@ fn verdict(revision: u64, report: &Value) -> Verdict {
 }
 
 /// Whether all zones and connected proxies have accepted the revision.
-fn delivery(revision: u64, report: &Value) -> Verdict {
-    let list = |field: &str| list(report, field);
-    let (pending, rejected, refused) = (list("pending"), list("rejected"), list("refusedByZones"));
-    let concerned = report.get("concerned").and_then(Value::as_u64).unwrap_or(0);
-    if !refused.is_empty() {
-        let line = |refusal: &Value| {
-            let [zone, kind, name, reason] = ["zone", "type", "name", "reason"].map(|field| text(refusal, field));
-            format!("  zone {zone}: {kind} {name}: {reason}")
-        };
-        let lines = refused.iter().map(line).collect::<Vec<_>>().join("\n");
-        return Verdict::Refused(format!("revision {revision} was not taken by all zones:\n{lines}"));
+fn judge_delivery(
+    PropagationTotal { revision, propagation, refused_by_zones, unknown, .. }: &PropagationTotal,
+) -> Verdict {
+    let PropagationStatus { folded, concerned, pending, rejected, .. } = propagation;
+    if !refused_by_zones.is_empty() {
+        let lines = refused_by_zones.iter().map(|it| {
+            let (resource, reason) = (&it.refusal.resource, &it.refusal.reason);
+            format!("\n  zone {}: {} {}: {reason}", it.zone, resource.kind, resource.name)
+        });
+        return Verdict::Refused(format!(
+            "revision {revision} was not taken by all zones:{}",
+            lines.collect::<String>()
+        ));
     }
     if !rejected.is_empty() {
         let waiting = match pending.len() {
             0 => String::new(),
             count => format!("\n{count} more have not answered yet"),
         };
-        let (count, lines) = (rejected.len(), lines(rejected));
+        let lines = first_lines(rejected.iter().map(|it| {
+            let origins =
+                if it.origins.is_empty() { String::new() } else { format!(" (from {})", format_origins(&it.origins)) };
+            format!("{}: {}{origins}", proxy_line(&it.mesh, &it.name, &it.zone), it.message)
+        }));
+        let count = rejected.len();
         return Verdict::Refused(format!(
             "{count} of {concerned} proxies rejected revision {revision}:\n{lines}{waiting}"
         ));
     }
-    if report.get("folded") != Some(&Value::Bool(true)) {
+    if !folded {
         return Verdict::NotYet(format!("the control plane has not processed revision {revision}"));
     }
-    let silent = list("unknown");
-    if !pending.is_empty() || !silent.is_empty() {
-        let missing = (!pending.is_empty()).then(|| {
-            let (count, lines) = (pending.len(), lines(pending));
-            format!("revision {revision} has not reached {count} of {concerned} proxies:\n{lines}")
-        });
-        let named =
-            (!silent.is_empty()).then(|| format!("these did not report on revision {revision}:\n{}", unheard(silent)));
-        return Verdict::NotYet(missing.into_iter().chain(named).collect::<Vec<_>>().join("\n"));
+    let missing = (!pending.is_empty()).then(|| {
+        let lines =
+            pending.iter().map(|it| format!("{} for {} ms", proxy_line(&it.mesh, &it.name, &it.zone), it.for_ms));
+        format!("revision {revision} has not reached {} of {concerned} proxies:\n{}", pending.len(), first_lines(lines))
+    });
+    let unreachable = (!unknown.is_empty())
+        .then(|| format!("these did not report on revision {revision}:\n{}", format_unreachable(unknown)));
+    let reasons: Vec<_> = missing.into_iter().chain(unreachable).collect();
+    if !reasons.is_empty() {
+        return Verdict::NotYet(reasons.join("\n"));
     }
     Verdict::Everywhere(match concerned {
         0 => format!("revision {revision} affects no connected proxy"),
@@ -202,103 +240,74 @@ fn delivery(revision: u64, report: &Value) -> Verdict {
     })
 }
 
-/// Replicas and zones that did not answer, one per line.
-pub(crate) fn unheard(silent: &[Value]) -> String {
-    let line = |who: &Value| {
-        let (zone, why) = (text(who, "zone"), text(who, "why"));
-        match who.get("id").and_then(Value::as_u64) {
-            Some(id) => format!("  replica {id} at {}{}: {why}", text(who, "address"), of_zone(zone)),
-            None => format!("  zone {zone}: {why}"),
-        }
-    };
-    silent.iter().map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// Which zone something is in, if it is told.
-fn of_zone(zone: &str) -> String {
-    if zone.is_empty() { String::new() } else { format!(" in zone {zone}") }
-}
-
-fn text<'a>(value: &'a Value, field: &str) -> &'a str {
-    value.get(field).and_then(Value::as_str).unwrap_or_default()
-}
-
-/// The query for each resource of a file. It names no revision, because on Kubernetes each replica counts its own.
-fn queries_of(keys: &[Key]) -> Vec<String> {
-    let query = |key: &Key| {
-        query_string(&[("type", Some(key.kind.name)), ("mesh", Some(&key.mesh)), ("name", Some(&key.name))])
-    };
-    keys.iter().map(query).collect()
-}
-
-/// Names the meshes that have lost all proxies.
-pub(super) fn offline_meshes(meshes: &[Value]) -> String {
-    let lines = meshes.iter().map(|it| format!("  {}{}", text(it, "mesh"), of_zone(text(it, "zone"))));
-    format!("these meshes have services, but no connected proxy:\n{}", first_lines(lines))
-}
-
-/// Proxies or services, one per line.
-pub(super) fn lines(proxies: &[Value]) -> String {
-    let line = |proxy: &Value| {
-        let waited = proxy.get("forMs").and_then(Value::as_u64).map(|ms| format!(" for {ms} ms")).unwrap_or_default();
-        let message = text(proxy, "message");
-        let message = if message.is_empty() { String::new() } else { format!(": {message}") };
-        let origins = proxy.get("origins").and_then(Value::as_array).into_iter().flatten();
-        let origins: Vec<_> = origins.map(|o| format!("{} {}", text(o, "type"), text(o, "name"))).collect();
-        let origins = if origins.is_empty() { String::new() } else { format!(" (from {})", origins.join(", ")) };
-        let zone = of_zone(text(proxy, "zone"));
-        format!("  {}/{}{zone}{waited}{message}{origins}", text(proxy, "mesh"), text(proxy, "name"))
-    };
-    first_lines(proxies.iter().map(line))
+fn proxy_line(mesh: &str, name: &str, zone: &str) -> String {
+    format!("  {mesh}/{name}{}", in_zone(zone))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use api_types::{PendingProxyStatus, RefusalOfZone, RejectingProxyStatus, UnreachablePeer, ZoneRefusal};
 
     use super::*;
+    use crate::testing::{check_text, fault, offline_zone, resource};
 
-    #[test]
-    fn words_say_how_far_it_is() {
-        let report = |folded: bool, concerned: u64| json!({"folded": folded, "concerned": concerned, "pending": [], "rejected": []});
-        let everywhere = |text: &str| Verdict::Everywhere(text.to_owned());
-        assert_eq!(verdict(7, &report(true, 0)), everywhere("revision 7 affects no connected proxy"));
-        assert_eq!(verdict(7, &report(true, 3)), everywhere("revision 7 has reached all 3 proxies that it affects"));
-        let not_taken_in = Verdict::NotYet("the control plane has not processed revision 7".to_owned());
-        assert_eq!(verdict(7, &report(false, 0)), not_taken_in);
-        let mut pending = report(true, 2);
-        pending["pending"] = json!([{"mesh": "m", "name": "web", "forMs": 12}]);
-        let late = Verdict::NotYet("revision 7 has not reached 1 of 2 proxies:\n  m/web for 12 ms".to_owned());
-        assert_eq!(verdict(7, &pending), late);
-        pending["rejected"] = json!([{"mesh": "m", "name": "api", "message": "added: no", "origins": [
-            {"type": "MeshProxyPatch", "mesh": "m", "name": "p"}]}]);
-        let refused = "1 of 2 proxies rejected revision 7:\n  m/api: added: no (from MeshProxyPatch p)\n\
-                       1 more have not answered yet";
-        assert_eq!(verdict(7, &pending), Verdict::Refused(refused.to_owned()));
+    /// The verdict about revision 7 after this change of a report without proxies.
+    fn verdict(change: impl FnOnce(&mut PropagationTotal)) -> String {
+        let mut report = PropagationTotal::empty(7, 7);
+        change(&mut report);
+        let (name, text) = match judge(&report) {
+            Verdict::Everywhere(text) => ("success", text),
+            Verdict::Refused(text) => ("refused", text),
+            Verdict::Unapplied(text) => ("not applied", text),
+            Verdict::NotYet(text) => ("not yet", text),
+        };
+        format!("[{name}] {text}\n")
+    }
+
+    fn add_pending(report: &mut PropagationTotal, zone: &str) {
+        let [zone, mesh, name] = [zone, "m", "web"].map(str::to_owned);
+        report.propagation.concerned = 2;
+        report.propagation.pending.push(PendingProxyStatus { zone, mesh, name, for_ms: 12 });
+    }
+
+    fn replica(zone: &str) -> UnreachablePeer {
+        let [zone, address, why] = [zone, "b:1", "connection refused"].map(str::to_owned);
+        UnreachablePeer::Replica { zone, id: 8, address, why }
     }
 
     #[test]
-    fn a_replica_that_does_not_tell_is_waited_for_and_named() {
-        let report = json!({"folded": true, "concerned": 2, "pending": [], "rejected": [], "unknown": [
-            {"id": 8, "address": "b:1", "why": "connection refused"}]});
-        let waits = "these did not report on revision 7:\n  replica 8 at b:1: connection refused";
-        assert_eq!(verdict(7, &report), Verdict::NotYet(waits.to_owned()));
+    fn verdicts_say_how_far_a_revision_is() {
+        let [zone, mesh, name, message] = ["", "m", "api", "added: no"].map(str::to_owned);
+        let origins = vec![resource("MeshProxyPatch", "p")];
+        let rejection = RejectingProxyStatus { zone, mesh, name, message, origins, other_cause: false };
+        let verdicts = [
+            verdict(|_| ()),
+            verdict(|it| it.propagation.concerned = 3),
+            verdict(|it| it.propagation.folded = false),
+            verdict(|it| add_pending(it, "")),
+            verdict(|it| {
+                add_pending(it, "");
+                it.propagation.rejected.push(rejection);
+            }),
+            verdict(|it| it.unknown.push(replica(""))),
+            verdict(|it| it.impact.unapplied = [fault(UnappliedReason::InvalidConfiguration)].into()),
+            verdict(|it| it.impact.warnings = [fault(UnappliedReason::NoMatch)].into()),
+            verdict(|it| it.impact.offline = [ProxyName::new("m", "web")].into()),
+        ];
+        check_text("wait", &verdicts.concat());
     }
 
     #[test]
     fn proxies_and_zones_are_named_on_a_global_control_plane() {
-        let mut report = json!({"folded": true, "concerned": 2, "rejected": [], "pending": [
-            {"zone": "east", "mesh": "m", "name": "web", "forMs": 12}], "unknown": [
-            {"zone": "east", "id": 8, "address": "b:1", "why": "connection refused"},
-            {"zone": "west", "why": "it has never been connected"}]});
-        let waits = "revision 7 has not reached 1 of 2 proxies:\n  m/web in zone east for 12 ms\n\
-                     these did not report on revision 7:\n  replica 8 at b:1 in zone east: connection refused\n  \
-                     zone west: it has never been connected";
-        assert_eq!(verdict(7, &report), Verdict::NotYet(waits.to_owned()));
-        report["refusedByZones"] = json!([
-            {"zone": "west", "type": "MeshTimeout", "mesh": "m", "name": "slow", "reason": "unknown field"}]);
-        let refused = "revision 7 was not taken by all zones:\n  zone west: MeshTimeout slow: unknown field";
-        assert_eq!(verdict(7, &report), Verdict::Refused(refused.to_owned()));
+        let refusal = ZoneRefusal { resource: resource("MeshTimeout", "slow"), reason: "unknown field".to_owned() };
+        let verdicts = [None, Some(RefusalOfZone { zone: "west".to_owned(), refusal })].map(|refusal| {
+            verdict(|report| {
+                add_pending(report, "east");
+                report.unknown = vec![replica("east"), offline_zone("west")];
+                report.refused_by_zones.extend(refusal);
+            })
+        });
+        check_text("wait_global", &verdicts.concat());
     }
 
     #[test]

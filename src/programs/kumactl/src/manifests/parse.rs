@@ -149,18 +149,19 @@ mod tests {
 
     #[test]
     fn unknown_types_and_invalid_fields_are_refused() {
-        for (text, expected) in [
-            ("type: Nothing", "invalid meta type: \"Nothing\""),
-            ("{type: Mesh, name: A}", "failed to read meta: name: invalid"),
-            ("{type: Mesh, name: a, mtls: {}}", "mtls: unknown field"),
-            ("type: TrafficRoute", "MeshHTTPRoute"),
-            ("{apiVersion: kuma.io/v1alpha1, kind: Retry}", "MeshRetry"),
-            ("{apiVersion: kuma.io/v1alpha1, kind: Mesh, spec: {mtls: {}}}", "spec.mtls: unknown field"),
-            ("{apiVersion: apps/v1, kind: Deployment}", "apiVersion: expected"),
-        ] {
-            let error = one(text).unwrap_err();
-            assert!(error.contains(expected), "{error}");
-        }
+        let texts = [
+            "type: Nothing",
+            "{type: Mesh, name: A}",
+            "{type: Mesh, name: a, mtls: {}}",
+            "type: TrafficRoute",
+            "{apiVersion: kuma.io/v1alpha1, kind: Retry}",
+            "{apiVersion: kuma.io/v1alpha1, kind: Mesh, spec: {mtls: {}}}",
+            "{apiVersion: apps/v1, kind: Deployment}",
+        ];
+        crate::testing::check_text(
+            "manifest_errors",
+            &texts.map(|text| format!("{text}\n  {}\n", one(text).unwrap_err())).concat(),
+        );
     }
 
     #[test]

@@ -1,56 +1,34 @@
-//! Shows what is not in effect, for `wait` and `check`.
+//! Faults, and replicas and zones that did not answer, as lines of text.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use model::UnappliedReason;
-use serde_json::Value;
+use api_types::{CheckItem, NamedResource, UnappliedStatus, UnreachablePeer};
 
-/// How long an error must last before a command fails. A new service, for example, gets its address a moment after the write.
-pub(super) const SETTLE_TIME: Duration = Duration::from_secs(2);
+use super::clean;
 
 /// Maximum number of lines of a list.
 const LINES_MAX: usize = 20;
 
-/// The array in a field; empty if there is none.
-pub(super) fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-    value[field].as_array().map_or(&[], Vec::as_slice)
-}
-
-/// Splits items into those about connections and credentials, and those about resources.
-pub(super) fn split_connections(items: &[Value]) -> (Vec<Value>, Vec<Value>) {
-    use UnappliedReason::{
-        ClientRefused, CredentialExpired, CredentialExpiring, DatabaseUnavailable, KubernetesUnavailable, LockedOut,
-        ZoneDisconnected,
-    };
-    let reasons = [
-        ClientRefused,
-        CredentialExpired,
-        CredentialExpiring,
-        DatabaseUnavailable,
-        KubernetesUnavailable,
-        LockedOut,
-        ZoneDisconnected,
-    ];
-    items.iter().cloned().partition(|item| reasons.iter().any(|reason| item["reason"] == reason.name()))
-}
-
 /// One line for each resource and reason, with the first message and proxy.
-pub(super) fn summary(items: &[Value]) -> String {
+pub(crate) fn format_faults<'a>(faults: impl IntoIterator<Item = &'a UnappliedStatus>) -> String {
+    format_problems(faults.into_iter().map(|fault| (fault.reason.name(), fault.clone().into())))
+}
+
+/// The same for problems with any code.
+pub(crate) fn format_problems<'a>(problems: impl Iterator<Item = (&'a str, CheckItem)>) -> String {
     let mut groups = BTreeMap::<_, (String, BTreeSet<String>)>::new();
-    for item in items {
-        let name = |it: &Value| format!("{} {}", text(it, "type"), qualified(it, "name"));
-        let origins: Vec<_> = list(item, "origins").iter().map(name).collect();
-        let zone = item.get("zone").map(|_| format!(" in zone {}", text(item, "zone"))).unwrap_or_default();
-        let (reason, message) = (text(item, "reason"), text(item, "message"));
+    for (code, item) in problems {
+        let origins: Vec<_> = item.origins.iter().map(format_resource).collect();
+        let (code, zone, message) = (clean(code), in_zone(&item.zone), clean(&item.message));
+        let proxy = (!item.dataplane.is_empty()).then(|| qualify(&item.mesh, &item.dataplane));
         // Only their messages tell the problems of control planes apart.
-        let cause = match (origins.is_empty(), item.get("dataplane")) {
-            (false, _) => (format!("{reason}: {}{zone}", origins.join(", ")), None),
-            (true, Some(_)) => (format!("{reason}: unknown resource{zone}"), None),
-            (true, None) => (format!("{reason}{zone}"), Some(message.clone())),
+        let cause = match (origins.is_empty(), &proxy) {
+            (false, _) => (format!("{code}: {}{zone}", origins.join(", ")), None),
+            (true, Some(_)) => (format!("{code}: unknown resource{zone}"), None),
+            (true, None) => (format!("{code}{zone}"), Some(message.clone())),
         };
         let (_, proxies) = groups.entry(cause).or_insert_with(|| (message, BTreeSet::new()));
-        proxies.extend(item.get("dataplane").map(|_| qualified(item, "dataplane")));
+        proxies.extend(proxy);
     }
     first_lines(groups.into_iter().map(|((cause, _), (message, proxies))| match (proxies.first(), proxies.len()) {
         (None, _) => format!("  {cause}: {message}"),
@@ -59,17 +37,47 @@ pub(super) fn summary(items: &[Value]) -> String {
     }))
 }
 
+/// One line for each replica or zone.
+pub(crate) fn format_unreachable(peers: &[UnreachablePeer]) -> String {
+    let lines = peers.iter().map(|peer| match peer {
+        UnreachablePeer::Replica { zone, id, address, why } => {
+            format!("  replica {id} at {address}{}: {why}", in_zone(zone))
+        }
+        UnreachablePeer::Zone { zone, why, .. } => format!("  zone {zone}: {why}"),
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The end of an answer that lacks these replicas and zones; empty if all have answered.
+pub(crate) fn partial_note(peers: &[UnreachablePeer]) -> String {
+    match peers {
+        [] => String::new(),
+        peers => format!("\nThe answer is partial. Not included:\n{}\n", format_unreachable(peers)),
+    }
+}
+
 /// The first lines, and how many more there are.
-pub(super) fn first_lines(lines: impl ExactSizeIterator<Item = String>) -> String {
+pub(crate) fn first_lines(lines: impl ExactSizeIterator<Item = String>) -> String {
     let more = (lines.len() > LINES_MAX).then(|| format!("  and {} more", lines.len() - LINES_MAX));
     lines.take(LINES_MAX).chain(more).collect::<Vec<_>>().join("\n")
 }
 
-pub(super) fn qualified(value: &Value, field: &str) -> String {
-    format!("{}/{}", text(value, "mesh"), text(value, field)).trim_start_matches('/').to_owned()
+/// `Kind mesh/name`.
+pub(crate) fn format_resource(resource: &NamedResource) -> String {
+    format!("{} {}", clean(&resource.kind), qualify(&resource.mesh, &resource.name))
 }
 
-/// Proxies and zones write these texts, so they are shortened and lose their control characters.
-pub(super) fn text(value: &Value, field: &str) -> String {
-    model::printable(&format!("{:.500}", value[field].as_str().unwrap_or_default()))
+/// `Kind name` of each resource, for lines that name their mesh elsewhere.
+pub(crate) fn format_origins(origins: &[NamedResource]) -> String {
+    origins.iter().map(|origin| format!("{} {}", origin.kind, origin.name)).collect::<Vec<_>>().join(", ")
+}
+
+/// ` in zone NAME`; empty without a name.
+pub(crate) fn in_zone(zone: &str) -> String {
+    if zone.is_empty() { String::new() } else { format!(" in zone {}", clean(zone)) }
+}
+
+/// `mesh/name`, or only the name for a resource of global scope.
+fn qualify(mesh: &str, name: &str) -> String {
+    if mesh.is_empty() { clean(name) } else { format!("{}/{}", clean(mesh), clean(name)) }
 }

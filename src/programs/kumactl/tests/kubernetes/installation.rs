@@ -5,7 +5,7 @@ use std::process::Command;
 use http::Method;
 use kubernetes_client::KubernetesApi;
 use model::labels::Site;
-use model::{Violations, yaml};
+use model::{yaml};
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 use tokio::task::JoinHandle;
@@ -53,7 +53,7 @@ impl Installation {
     async fn wait_for_webhooks(&self) {
         let too_long = "a".repeat(64);
         let mesh = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "metadata": {"name": too_long}});
-        test_cluster::eventually("the webhooks answer", async || {
+        test_support::eventually("the webhooks answer", async || {
             let path = "/apis/kuma.io/v1alpha1/meshes?dryRun=All";
             let answer = self.request(Method::POST, path, &mesh).await;
             answer.is_err_and(|error| error.contains("cannot be longer than 63 characters"))
@@ -103,6 +103,6 @@ async fn serve_webhooks(api: &KubernetesApi, dir: &std::path::Path, stop: &Cance
     };
     let (tree, _) = settings::load(None, &variable, Ok).unwrap();
     let site = Site::Zone { name: "default".to_owned(), federated: false, kubernetes: true };
-    let webhooks = ControlPlaneWebhooks::bind(api, &tree, site, |_| Violations::new(), dir, None, None).await.unwrap();
+    let webhooks = ControlPlaneWebhooks::bind(api, &tree, site, |kind, document| (kind.codec.validate)(document), dir, None, None).await.unwrap();
     (webhooks.address().unwrap().port(), tokio::spawn(webhooks.run(stop.clone())))
 }

@@ -7,7 +7,7 @@ use crate::installation::Installation;
 
 const MESHES: &str = "/apis/kuma.io/v1alpha1/meshes";
 
-fn of_namespace(namespace: &str, plural: &str) -> String {
+fn namespace_path(namespace: &str, plural: &str) -> String {
     format!("/apis/kuma.io/v1alpha1/namespaces/{namespace}/{plural}")
 }
 
@@ -36,7 +36,7 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let post = async |path: &str, object: Value| installation.request(Method::POST, path, &object).await;
 
     // A mesh must exist before its policies and Pods do.
-    let error = post(&of_namespace("shop", "meshtimeouts"), timeout("1h")).await.unwrap_err();
+    let error = post(&namespace_path("shop", "meshtimeouts"), timeout("1h")).await.unwrap_err();
     assert!(error.contains("meshes.kuma.io \"default\" not found"), "{error}");
     let error = post(&pods_of("shop"), pod("early", json!({}))).await.unwrap_err();
     assert!(error.contains("meshes.kuma.io \"default\" not found"), "{error}");
@@ -44,13 +44,13 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let mesh = post(MESHES, mesh).await.unwrap();
 
     // Defaults and owners, also in a namespace without the label.
-    let policy = post(&of_namespace("bank", "meshtimeouts"), timeout("1h")).await.unwrap();
+    let policy = post(&namespace_path("bank", "meshtimeouts"), timeout("1h")).await.unwrap();
     let (labels, owner) = (&policy["metadata"]["labels"], &policy["metadata"]["ownerReferences"][0]);
     assert_eq!((&labels["kuma.io/origin"], &labels["k8s.kuma.io/namespace"]), (&json!("zone"), &json!("bank")));
     assert_eq!((&owner["kind"], &owner["uid"]), (&json!("Mesh"), &mesh["metadata"]["uid"]));
 
     // Errors name the field and what was expected.
-    let error = post(&of_namespace("shop", "meshtimeouts"), timeout("-1h")).await.unwrap_err();
+    let error = post(&namespace_path("shop", "meshtimeouts"), timeout("-1h")).await.unwrap_err();
     assert!(error.contains("spec.to[0].default.idleTimeout: "), "{error}");
 
     // The API server does not prune unknown fields, and the successor of a removed value is named.
@@ -61,7 +61,7 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     ] {
         let mut policy = timeout("1h");
         policy[field] = value;
-        let error = post(&of_namespace("shop", "meshtimeouts?fieldValidation=Ignore"), policy).await.unwrap_err();
+        let error = post(&namespace_path("shop", "meshtimeouts?fieldValidation=Ignore"), policy).await.unwrap_err();
         assert!(error.contains(expected), "{error}");
     }
 

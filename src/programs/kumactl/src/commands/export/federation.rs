@@ -9,17 +9,25 @@ use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORI
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
 
-use super::name_of;
+use super::resource_name;
 use crate::client::Client;
+
+/// The part of `GET /config` that an export needs.
+#[derive(serde::Deserialize)]
+struct Settings {
+    mode: Option<String>,
+}
 
 /// Leaves out what other zones have sent, and unless `with_keys` is set, the keys that the control plane has generated.
 ///
 /// # Errors
 /// If the control plane does not tell its mode.
 pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: bool, client: &Client) -> Result<()> {
-    let settings = client.get_json("/config").await.context("could not ask whether the control plane is global")?;
+    let settings: Settings =
+        client.fetch("/config").await.context("could not ask whether the control plane is global")?;
     let count = resources.len();
-    resources.retain(|(kind, document)| !is_of_other_zone(*kind, document, settings["mode"] == "global"));
+    resources
+        .retain(|(kind, document)| !is_from_other_zone(*kind, document, settings.mode.as_deref() == Some("global")));
     if let left_out @ 1.. = count - resources.len() {
         eprintln!("WARNING: {left_out} resources are not exported, because other zones have sent them.");
     }
@@ -41,7 +49,7 @@ pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: boo
         eprintln!(
             "WARNING: These keys, trusts and lists of revoked tokens are not exported, because they would count in all zones (--include-admin exports them). If a resource refers to one of these Secrets, copy that one yourself: {names}"
         );
-        resources.retain(|(kind, document)| !keys.contains(&key_of(*kind, document)));
+        resources.retain(|(kind, document)| !keys.contains(&resource_key(*kind, document)));
     }
     Ok(())
 }
@@ -54,8 +62,8 @@ pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()>
     resources.retain(|(kind, document)| {
         let labels = &document["labels"];
         let is_generated =
-            !labels[TRUSTED_ZONE].is_null() || (kind.admin_only && controls_any_tokens(name_of(document)));
-        labels[ORIGIN] == ORIGIN_GLOBAL && !is_generated && !is_of_other_zone(*kind, document, false)
+            !labels[TRUSTED_ZONE].is_null() || (kind.admin_only && controls_any_tokens(resource_name(document)));
+        labels[ORIGIN] == ORIGIN_GLOBAL && !is_generated && !is_from_other_zone(*kind, document, false)
     });
     ensure!(!resources.is_empty(), "this control plane has no resources from a global one: run the export in a zone");
     Ok(())
@@ -78,11 +86,11 @@ fn controls_any_tokens(name: &str) -> bool {
         || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
 }
 
-fn key_of(kind: Kind, document: &Value) -> Key {
-    Key::new(kind, document["mesh"].as_str().unwrap_or_default(), name_of(document))
+fn resource_key(kind: Kind, document: &Value) -> Key {
+    Key::new(kind, document["mesh"].as_str().unwrap_or_default(), resource_name(document))
 }
 
-fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
+fn is_from_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
     let labels = &document["labels"];
     if is_global {
         return labels[ORIGIN] == ORIGIN_ZONE;
@@ -97,7 +105,7 @@ fn is_of_other_zone(kind: Kind, document: &Value, is_global: bool) -> bool {
 ///
 /// Only the name of a Secret decides, because users can change for a moment what generates it or refers to it.
 fn generated_keys(resources: &[(Kind, Value)]) -> BTreeSet<Key> {
-    let keys: BTreeSet<_> = resources.iter().map(|(kind, document)| key_of(*kind, document)).collect();
+    let keys: BTreeSet<_> = resources.iter().map(|(kind, document)| resource_key(*kind, document)).collect();
     let is_generated = |key: &&Key| match key.kind {
         kind if kind == registry::MESH_TRUST => {
             keys.contains(&Key { kind: registry::MESH_IDENTITY, ..Key::clone(key) })
@@ -132,7 +140,7 @@ mod tests {
             ("global", Some("exported"), "system", false, false),
         ] {
             let document = json!({"labels": {ORIGIN: origin, ZONE: zone, POLICY_ROLE: role}});
-            assert_eq!(is_of_other_zone(MESH_TIMEOUT, &document, is_global), is_left_out, "{document}");
+            assert_eq!(is_from_other_zone(MESH_TIMEOUT, &document, is_global), is_left_out, "{document}");
         }
     }
 

@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use jiff::Timestamp;
 use model::Kind;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::cli::{Format, GetFlags};
-use crate::client::{ApiError, Client, query_string};
-use crate::output::table;
-use crate::resources::list_path;
+use crate::client::{ApiError, Client, DecodeError, Json, query_string};
+use crate::commands::lists::resources;
+use crate::names::Subject;
+use crate::output::table::{Fit, table};
+use crate::resources::{ResourceHeader, list_path};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -44,7 +46,17 @@ struct Change {
 }
 
 /// Runs until the process is stopped. Only the first connection and refusals are not retried.
-pub(super) async fn run(flags: &GetFlags, kind: Kind, client: &Client) -> Result<()> {
+pub(super) async fn run(flags: &GetFlags, subject: Subject, client: &Client) -> Result<()> {
+    let kind = match subject {
+        Subject::Kind(kind) => kind,
+        Subject::Services => {
+            eprintln!("Only MeshServices are watched.");
+            model::registry::MESH_SERVICE
+        }
+        Subject::Policies | Subject::Replicas | Subject::Identity => {
+            bail!("--watch needs the type of one kind of resource, such as meshtimeouts")
+        }
+    };
     let mut watcher =
         Watcher { flags, kind, known: None, from: None, epoch: String::new(), failure: None, headers: Vec::new() };
     for attempt in 0.. {
@@ -57,7 +69,9 @@ pub(super) async fn run(flags: &GetFlags, kind: Kind, client: &Client) -> Result
             Some(400..429) => return Err(error),
             // Another replica may have a quorum.
             Some(503) => {}
-            _ if watcher.known.is_none() || error.is::<Unsupported>() => return Err(error),
+            _ if watcher.known.is_none() || error.is::<Unsupported>() || error.is::<DecodeError>() => {
+                return Err(error);
+            }
             _ => {}
         }
         let failure = format!("{error:#}");
@@ -81,7 +95,7 @@ struct Watcher<'a> {
     /// The last printed reason why there is no connection.
     failure: Option<String>,
     /// The headers of the table, each padded to the widest cell so far.
-    headers: Vec<String>,
+    headers: Vec<(String, Fit)>,
 }
 
 impl Watcher<'_> {
@@ -99,7 +113,7 @@ impl Watcher<'_> {
         // They wait for the end of their revision, because the next connection would repeat them.
         let mut changes = Vec::new();
         loop {
-            let event: Event = serde_json::from_slice(&events.next().await?).context("an event is invalid")?;
+            let event: Event = Json { path: path.clone(), text: String::from_utf8(events.next().await?)? }.decode()?;
             if let Some(end) = event.end {
                 bail!(end.message);
             }
@@ -126,51 +140,57 @@ impl Watcher<'_> {
         }
         for Change { r#type, resource } in &changes {
             if r#type == "DELETED" {
-                known.remove(name_of(resource));
+                known.remove(resource_name(resource));
             } else {
-                known.insert(name_of(resource).to_owned(), resource.clone());
+                known.insert(resource_name(resource).to_owned(), resource.clone());
             }
         }
         for change in &changes {
             match self.flags.output {
                 Format::Json => println!("{}", serde_json::to_string(change)?),
                 Format::Yaml => print!("---\n{}", model::yaml::to_string(&serde_json::to_value(change)?)),
-                Format::Table => {}
+                Format::Table | Format::Wide => {}
             }
         }
-        if matches!(self.flags.output, Format::Table) && !changes.is_empty() {
-            self.print_rows(changes);
+        if self.flags.output.is_text() && !changes.is_empty() {
+            self.print_rows(changes)?;
         }
         Ok(())
     }
 
-    fn print_rows(&mut self, changes: Vec<Change>) {
-        let (types, resources): (Vec<_>, Vec<_>) = changes.into_iter().map(|it| (it.r#type, it.resource)).unzip();
-        let (headers, mut rows) = super::cells(self.kind, &resources, None, Timestamp::now());
+    fn print_rows(&mut self, changes: Vec<Change>) -> Result<()> {
         let is_first = self.headers.is_empty();
         if is_first {
             // As wide as `MODIFIED`.
-            self.headers = ["EVENT   "].into_iter().chain(headers).map(str::to_owned).collect();
+            let headers = [("EVENT   ", Fit::Always)].into_iter().chain(resources::headers(Subject::Kind(self.kind)));
+            self.headers = headers.map(|(header, fit)| (header.to_owned(), fit)).collect();
         }
-        for (row, event_type) in rows.iter_mut().zip(types) {
-            row.insert(0, event_type);
-            for (header, cell) in self.headers.iter_mut().zip(row) {
+        let mut rows = Vec::new();
+        for Change { r#type, resource } in changes {
+            let resource: ResourceHeader = serde_json::from_value(resource)?;
+            let row = [vec![r#type], resources::cells(&resource, Timestamp::now())].concat();
+            for ((header, _), cell) in self.headers.iter_mut().zip(&row) {
                 *header = format!("{header:<0$}", cell.chars().count());
             }
+            rows.push(row);
         }
-        let text = table(&self.headers.iter().map(String::as_str).collect::<Vec<_>>(), &rows);
-        text.lines().skip(usize::from(!is_first)).for_each(|line| println!("{}", line.trim_end()));
+        let headers: Vec<_> = self.headers.iter().map(|(header, fit)| (header.as_str(), *fit)).collect();
+        table(self.flags.output, &headers, rows)
+            .lines()
+            .skip(usize::from(!is_first))
+            .for_each(|line| println!("{line}"));
+        Ok(())
     }
 }
 
-fn name_of(resource: &Value) -> &str {
+fn resource_name(resource: &Value) -> &str {
     resource["name"].as_str().unwrap_or_default()
 }
 
 /// The changes that lead from the known resources to a new list.
 fn differences(mut known: BTreeMap<String, Value>, listed: impl Iterator<Item = Value>) -> Vec<Change> {
     let change = |event_type: &str, resource| Change { r#type: event_type.to_owned(), resource };
-    let changes = listed.filter_map(|resource| match known.remove(name_of(&resource)) {
+    let changes = listed.filter_map(|resource| match known.remove(resource_name(&resource)) {
         None => Some(change("ADDED", resource)),
         Some(former) => (former != resource).then(|| change("MODIFIED", resource)),
     });

@@ -1,50 +1,120 @@
-//! The tables of `kumactl inspect replicas` and `kumactl inspect identity`.
+//! The reports of `kumactl inspect replicas` and `kumactl inspect identity`.
 
-use model::printable;
-use serde_json::Value;
+use api_types::{IdentityReport, RedundancyReport};
 
-use crate::commands::wait::unheard;
-use crate::output::table;
+use crate::cli::Format;
+use crate::output::faults::format_unreachable;
+use crate::output::table::Fit::{self, Always, Below, Optional};
+use crate::output::table::table;
+use crate::output::{clean, optional, variant_name};
 
-pub(super) fn replicas(report: &Value) -> String {
-    let fields = ["/id", "/instance", "/address", "/role", "/release", "/problem"];
+pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
+    let headers = [
+        ("ID", Optional(4)),
+        ("INSTANCE", Optional(2)),
+        ("ADDRESS", Optional(3)),
+        ("ROLE", Always),
+        ("RELEASE", Optional(1)),
+        ("PROBLEM", Below),
+    ];
+    let replicas = report
+        .items
+        .iter()
+        .map(|it| row![optional(it.id), it.instance, it.address, it.role, it.release, optional(it.problem.as_ref())]);
+    let faults = report.faults.iter().map(|fault| row![fault.reason.name(), fault.message]);
     format!(
         "Can the control plane lose a machine? {}\n{}\n{}{}",
-        cell(&report["summary"]),
-        cell(&report["advice"]),
-        section(&report["items"], ["ID", "INSTANCE", "ADDRESS", "ROLE", "RELEASE", "PROBLEM"], fields),
-        section(&report["faults"], ["FAULT", "MESSAGE"], ["/reason", "/message"]),
+        clean(&report.summary),
+        clean(&report.advice),
+        section(format, &headers, replicas),
+        section(format, &[("FAULT", Always), ("MESSAGE", Below)], faults),
     )
 }
 
-pub(super) fn identity(report: &Value) -> String {
-    if let Some(silent) = report["unknown"].as_array().filter(|silent| !silent.is_empty()) {
-        eprintln!("Warning: the credentials of these are missing:\n{}", unheard(silent));
+pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
+    if !report.unknown.is_empty() {
+        eprintln!("Warning: the credentials of these are missing:\n{}", format_unreachable(&report.unknown));
     }
-    let credential = ["/credential", "/zone", "/state", "/expires", "/resource/name"];
-    let domain = ["/name", "/everywhere", "/zones", "/stage"];
+    let headers =
+        [("CREDENTIAL", Always), ("ZONE", Optional(1)), ("STATE", Always), ("FIRST EXPIRY", Always), ("OF", Below)];
+    let credentials = report
+        .credentials
+        .iter()
+        .map(|it| row![it.credential, it.zone, variant_name(it.state), format!("{:.0}", it.expires), it.resource.name]);
+    let credentials = section(format, &headers, credentials);
+    let headers =
+        [("TRUST DOMAIN", Always), ("TRUSTED BY ALL", Always), ("ZONES", Fit::Cut(1)), ("ROTATION", Optional(2))];
+    let domains = report.trust_domains.iter().map(|it| {
+        row![it.name, it.everywhere, Vec::from_iter(it.zones.clone()).join(", "), optional(it.stage.map(variant_name))]
+    });
+    let domains = section(format, &headers, domains);
+    let faults = report.faults.iter().map(|it| row![it.first.reason.name(), it.total, it.first.message]);
+    let faults = section(format, &[("FAULT", Always), ("COUNT", Always), ("EXAMPLE", Below)], faults);
     format!(
-        "Proxies: {}, without an identity: {}\n{}{}{}",
-        cell(&report["proxies"]),
-        cell(&report["withoutIdentity"]),
-        section(&report["credentials"], ["CREDENTIAL", "ZONE", "STATE", "FIRST EXPIRY", "OF"], credential),
-        section(&report["trustDomains"], ["TRUST DOMAIN", "TRUSTED BY ALL", "ZONES", "ROTATION"], domain),
-        section(&report["faults"], ["FAULT", "COUNT", "EXAMPLE"], ["/first/reason", "/total", "/first/message"]),
+        "Proxies: {}, without an identity: {}\n{credentials}{domains}{faults}",
+        report.proxies, report.without_identity
     )
 }
 
-/// A table after an empty line; nothing for an empty list.
-fn section<const N: usize>(list: &Value, headers: [&str; N], pointers: [&str; N]) -> String {
-    let row = |item: &Value| pointers.map(|pointer| cell(item.pointer(pointer).unwrap_or(&Value::Null))).to_vec();
-    let rows: Vec<_> = list.as_array().into_iter().flatten().map(row).collect();
-    if rows.is_empty() { String::new() } else { format!("\n{}", table(&headers, &rows)) }
+/// A table after an empty line; nothing without rows.
+fn section(format: Format, headers: &[(&str, Fit)], rows: impl ExactSizeIterator<Item = Vec<String>>) -> String {
+    if rows.len() == 0 { String::new() } else { format!("\n{}", table(format, headers, rows)) }
 }
 
-fn cell(value: &Value) -> String {
-    match value {
-        Value::String(text) if !text.is_empty() => printable(text),
-        Value::Array(items) if !items.is_empty() => items.iter().map(cell).collect::<Vec<_>>().join(", "),
-        Value::Bool(_) | Value::Number(_) => value.to_string(),
-        _ => "-".to_owned(),
+#[cfg(test)]
+mod tests {
+    use api_types::{CredentialGroup, CredentialState, IdentityFault, ReplicaRole, ReplicaSummary, TrustDomainSummary};
+    use model::UnappliedReason;
+
+    use super::*;
+    use crate::testing::{ADDRESS, NOW, POD, ZONE, check_tables, fault, resource};
+
+    #[test]
+    fn replicas_are_listed_with_their_problems() {
+        let replica = ReplicaSummary {
+            id: Some(2),
+            instance: "kuma-control-plane-7d9f8b6c5d-x2k9p-4f2a".to_owned(),
+            address: ADDRESS.to_owned(),
+            role: ReplicaRole::NonVoting,
+            release: "0.2.0".to_owned(),
+            current: false,
+            problem: Some("it knows no leader".to_owned()),
+        };
+        let report = RedundancyReport {
+            spare_machines: None,
+            summary: "No.".to_owned(),
+            advice: "Repair replica 2.".to_owned(),
+            items: vec![replica],
+            faults: vec![fault(UnappliedReason::ZoneDisconnected)],
+        };
+        check_tables("replicas", |format| replicas(&report, format));
+    }
+
+    #[test]
+    fn credentials_and_trust_domains_are_listed() {
+        let credential = CredentialGroup {
+            credential: "workload certificate".to_owned(),
+            zone: ZONE.to_owned(),
+            state: CredentialState::Expiring,
+            proxies: 3,
+            expires: NOW,
+            resource: resource("Dataplane", POD),
+            remedy: String::new(),
+        };
+        let zones = [ZONE.to_owned(), "west".to_owned()].into();
+        let report = IdentityReport {
+            proxies: 2100,
+            without_identity: 1,
+            credentials: vec![credential],
+            trust_domains: vec![TrustDomainSummary {
+                name: format!("default.{ZONE}.mesh.local"),
+                zones,
+                ..Default::default()
+            }],
+            rotating_control_plane_ca: false,
+            faults: vec![IdentityFault { total: 2, warning: false, first: fault(UnappliedReason::NoCertificate) }],
+            unknown: Vec::new(),
+        };
+        check_tables("identity", |format| identity(&report, format));
     }
 }

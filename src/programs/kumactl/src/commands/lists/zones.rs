@@ -1,151 +1,211 @@
-//! How the zones of a global control plane do, for several commands.
+//! The table of zones. Only our global control plane reports their state; elsewhere it is derived from their insights.
 
+use anyhow::{Result, ensure};
+use api_types::{ZoneRefusal, ZoneSummaries, ZoneSummary, ZoneVitals};
 use jiff::Timestamp;
-use serde_json::Value;
+use model::kinds::zone::Zone;
+use model::kinds::zone_insight::{KdsServiceStats, ZoneInsight};
+use serde::Deserialize;
 
-use crate::client::Client;
-use crate::output::{ago, table, time};
+use super::query::{ListQuery, next_page_note};
+use crate::cli::Format;
+use crate::client::{ApiError, Client, DecodeError, Json, is_unknown_path, query_string};
+use crate::output::faults::format_resource;
+use crate::output::table::{self, Fit};
+use crate::output::{ago, optional};
+use crate::pages::{self, List};
+use crate::resources::ResourceHeader;
 
-/// How each zone does. Only a global control plane of this project tells it.
-pub(crate) struct ZoneStates {
-    items: Vec<Value>,
-    /// Replicas of the control plane that did not answer.
-    silent: Vec<Value>,
+/// An item of Kuma's `/zones/_overview`.
+#[derive(Debug, Deserialize)]
+struct Overview {
+    #[serde(flatten)]
+    header: ResourceHeader,
+    #[serde(default)]
+    zone: Zone,
+    #[serde(rename = "zoneInsight")]
+    insight: Option<ZoneInsight>,
 }
 
-impl ZoneStates {
-    /// Asks the control plane; `None` if it has no zones, or is one of Kuma.
-    pub(crate) async fn fetch(client: &Client) -> Option<Self> {
-        client.get_json("/zones/_vitals").await.ok().map(Self::read)
-    }
+/// The part of the settings in the insight of a zone that the table shows.
+#[derive(Deserialize)]
+struct ZoneSettings {
+    store: StoreSettings,
+}
 
-    fn read(mut answer: Value) -> Self {
-        let mut list = |field: &str| match answer.get_mut(field).map(Value::take) {
-            Some(Value::Array(items)) => items,
-            _ => Vec::new(),
-        };
-        Self { items: list("items"), silent: list("unknown") }
-    }
+#[derive(Deserialize)]
+struct StoreSettings {
+    r#type: String,
+}
 
-    fn of(&self, zone: &str) -> &Value {
-        self.items.iter().find(|item| item["name"] == zone).unwrap_or(&Value::Null)
-    }
+const OVERVIEW_HEADERS: [&str; 6] =
+    ["AGE", "LAST CONNECTED AGO", "LAST UPDATED AGO", "TOTAL UPDATES", "TOTAL ERRORS", "BACKEND"];
 
-    /// Whether a zone is connected, and since when.
-    pub(crate) fn connection(&self, zone: &str, now: Timestamp) -> [String; 2] {
-        let state = self.of(zone);
-        let since = if state["unconfirmed"] == true { "-".to_owned() } else { ago(time(state.get("since")), now) };
-        [self.status(zone), since]
-    }
-
-    /// Whether a zone is connected, and whether others may use its services.
-    pub(crate) fn status(&self, zone: &str) -> String {
-        let zone = self.of(zone);
-        let connection = match (zone["online"] == true, zone["unconfirmed"] == true) {
-            (true, _) => "Online",
-            (false, true) => "Unknown",
-            (false, false) => "Offline",
-        };
-        if zone["enabled"] == false { format!("{connection}, disabled") } else { connection.to_owned() }
-    }
-
-    /// The cells of a zone under [`COLUMNS`].
-    pub(crate) fn cells(&self, zone: &str) -> [String; 4] {
-        let zone = self.of(zone);
-        let number = |field: &str| zone[field].as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string());
-        let refused = match zone["online"] == true {
-            true => (refusals(zone, "refusedByZone").len() + refusals(zone, "refusedByGlobal").len()).to_string(),
-            false => "-".to_owned(),
-        };
-        [number("replicas"), number("proxies"), number("behind"), refused]
-    }
-
-    /// How many zones are connected, of how many.
-    pub(crate) fn online(&self) -> String {
-        format!("{} of {} online", self.items.iter().filter(|zone| zone["online"] == true).count(), self.items.len())
-    }
-
-    /// The number of proxies that are connected to zones.
-    pub(crate) fn proxies(&self) -> u64 {
-        self.items.iter().filter_map(|zone| zone["proxies"].as_u64()).sum()
-    }
-
-    /// One row per zone, and what was refused.
-    pub(crate) fn summary(&self, now: Timestamp) -> String {
-        let row = |zone: &Value| {
-            let name = text(zone, "name");
-            let version = match text(zone, "version") {
-                "" => "-",
-                version => version,
-            };
-            let [status, since] = self.connection(name, now);
-            [name.to_owned(), status, since, version.to_owned()].into_iter().chain(self.cells(name)).collect()
-        };
-        let headers: Vec<_> = ["ZONE", "STATUS", "SINCE", "VERSION"].into_iter().chain(COLUMNS).collect();
-        table(&headers, &self.items.iter().map(row).collect::<Vec<_>>()) + &self.notes()
-    }
-
-    /// What was refused, and why; one line each, after an empty one.
-    pub(crate) fn notes(&self) -> String {
-        let mut lines = Vec::new();
-        for zone in &self.items {
-            let name = text(zone, "name");
-            let by_zone = refusals(zone, "refusedByZone").iter();
-            lines.extend(by_zone.map(|refusal| format!("zone {name} did not take {}", described(refusal))));
-            let by_global = refusals(zone, "refusedByGlobal").iter();
-            lines.extend(
-                by_global.map(|refusal| {
-                    format!("the global control plane did not take {} of zone {name}", described(refusal))
-                }),
-            );
+/// The state of all zones; `None` if the control plane is not global, is Kuma's, or cannot tell now.
+pub(crate) async fn fetch_states(client: &Client) -> Result<Option<ZoneSummaries>> {
+    let error = match client.fetch::<ZoneSummaries>("/zones/_vitals").await {
+        Ok(zones) => {
+            let is_understood = zones.items.iter().all(|zone| !zone.online || zone.vitals.is_some());
+            ensure!(is_understood, "could not decode the state of a connected zone: see `kumactl version`");
+            return Ok(Some(zones));
         }
-        for replica in &self.silent {
-            let (address, why) = (text(replica, "address"), text(replica, "why"));
-            lines.push(format!("the replica at {address} does not answer, zones may be connected to it: {why}"));
-        }
-        lines.iter().map(|line| format!("\n{line}")).collect::<String>() + if lines.is_empty() { "" } else { "\n" }
+        Err(error) if error.is::<DecodeError>() => return Err(error),
+        Err(error) => error,
+    };
+    let has_no_zones = error.downcast_ref::<ApiError>().is_some_and(|error| [400, 404, 501].contains(&error.status));
+    if !has_no_zones && !is_unknown_path(&error) {
+        eprintln!("Warning: could not read the current state of zones: {error:#}");
+    }
+    Ok(None)
+}
+
+/// Kuma's list of Zones with their insights.
+pub(crate) async fn fetch_overviews(query: &ListQuery<'_>, client: &Client) -> Result<Json> {
+    query.allow_only(&[])?;
+    pages::fetch(client, &format!("/zones/_overview?{}", query_string(&[("name", query.name.text())])), query.range)
+        .await
+}
+
+pub(crate) async fn table(query: &ListQuery<'_>, client: &Client) -> Result<String> {
+    let (body, states) = (fetch_overviews(query, client).await?, fetch_states(client).await?);
+    let overviews = body.decode::<List<Overview>>()?.items;
+    let rows = overviews.iter().filter(|it| query.name.matches(&it.header.name)).map(|overview| {
+        let reported = states.iter().flat_map(|states| &states.items).find(|zone| zone.name == overview.header.name);
+        let mut row = cells(&reported.cloned().unwrap_or_else(|| summarize(overview)), query.now);
+        add_insight(&mut row, overview, query.now);
+        row
+    });
+    let headers = [&HEADERS[..], &OVERVIEW_HEADERS.map(|header| (header, Fit::Wide))].concat();
+    Ok(table::table(query.format, &headers, rows) + &optional(states.as_ref().map(notes)) + &next_page_note(&body)?)
+}
+
+/// The same table from the states alone, for `kumactl status`.
+pub(crate) fn render(zones: &ZoneSummaries, format: Format, now: Timestamp) -> String {
+    table::table(format, &HEADERS, zones.items.iter().map(|zone| cells(zone, now))) + &notes(zones)
+}
+
+const HEADERS: [(&str, Fit); 8] = [
+    ("NAME", Fit::Always),
+    ("STATUS", Fit::Always),
+    ("SINCE", Fit::Always),
+    ("VERSION", Fit::Optional(1)),
+    ("REPLICAS", Fit::Optional(2)),
+    ("PROXIES", Fit::Optional(3)),
+    ("BEHIND", Fit::Optional(4)),
+    ("REFUSED", Fit::Optional(5)),
+];
+const VERSION_COLUMN: usize = 3;
+
+fn cells(zone: &ZoneSummary, now: Timestamp) -> Vec<String> {
+    let connection = match (zone.online, zone.unconfirmed) {
+        (true, _) => "Online",
+        (false, true) => "Unknown",
+        (false, false) => "Offline",
+    };
+    let status = if zone.enabled { connection.to_owned() } else { format!("{connection}, disabled") };
+    let since = zone.since.as_ref().and_then(|since| since.parse().ok());
+    let vitals = |cell: fn(&ZoneVitals) -> String| optional(zone.vitals.as_ref().map(cell));
+    row![
+        zone.name,
+        status,
+        if zone.unconfirmed { "-".to_owned() } else { ago(since, now) },
+        vitals(|it| it.version.clone()),
+        vitals(|it| optional(it.replicas)),
+        vitals(|it| optional(it.proxies)),
+        vitals(|it| it.behind.to_string()),
+        vitals(|it| (it.refused_by_zone.len() + it.refused_by_global.len()).to_string()),
+    ]
+}
+
+/// Adds the cells of [`OVERVIEW_HEADERS`], and the last known version if there is no current one.
+fn add_insight(row: &mut Vec<String>, Overview { header, insight, .. }: &Overview, now: Timestamp) {
+    let streams = insight.as_ref().map_or(&[][..], |insight| &insight.subscriptions);
+    let last = streams.last();
+    let sum = |count: fn(&KdsServiceStats) -> u64| {
+        streams.iter().filter_map(|it| it.status.as_ref()?.total.as_ref()).map(count).fold(0, u64::saturating_add)
+    };
+    if row[VERSION_COLUMN].is_empty() {
+        row[VERSION_COLUMN] = optional(last.and_then(|it| Some(&it.version.as_ref()?.kuma_cp.as_ref()?.version)));
+    }
+    let settings = last.filter(|it| !it.config.is_empty()).map(|it| serde_json::from_str::<ZoneSettings>(&it.config));
+    row.extend(row![
+        ago(header.modification_time, now),
+        ago(last.and_then(|it| Some(it.connect_time?.0)), now),
+        ago(last.and_then(|it| Some(it.status.as_ref()?.last_update_time?.0)), now),
+        sum(|total| total.responses_sent),
+        sum(|total| total.responses_rejected),
+        optional(settings.map(|settings| settings.map_or_else(|_| "?".to_owned(), |it| it.store.r#type))),
+    ]);
+}
+
+fn summarize(Overview { header, zone, insight }: &Overview) -> ZoneSummary {
+    let last = insight.as_ref().and_then(ZoneInsight::last_subscription);
+    ZoneSummary {
+        name: header.name.clone(),
+        enabled: zone.is_enabled(),
+        online: insight.as_ref().is_some_and(ZoneInsight::is_online),
+        unconfirmed: false,
+        since: last.and_then(|it| it.disconnect_time.or(it.connect_time)).map(|time| time.0.to_string()),
+        vitals: None,
     }
 }
 
-/// Columns that Kuma does not have.
-pub(crate) const COLUMNS: [&str; 4] = ["REPLICAS", "PROXIES", "BEHIND", "REFUSED"];
-
-fn text<'a>(value: &'a Value, field: &str) -> &'a str {
-    value[field].as_str().unwrap_or_default()
+/// What was refused, and which replicas did not answer; one line each, after an empty one.
+fn notes(zones: &ZoneSummaries) -> String {
+    let mut lines = Vec::new();
+    for (name, vitals) in zones.items.iter().filter_map(|zone| Some((&zone.name, zone.vitals.as_ref()?))) {
+        lines.extend(vitals.refused_by_zone.iter().map(|it| format!("zone {name} did not take {}", describe(it))));
+        let by_global = vitals.refused_by_global.iter();
+        lines.extend(
+            by_global.map(|it| format!("the global control plane did not take {} of zone {name}", describe(it))),
+        );
+    }
+    for peer in &zones.unknown {
+        let (api_types::UnreachablePeer::Replica { address: name, why, .. }
+        | api_types::UnreachablePeer::Zone { zone: name, why, .. }) = peer;
+        lines.push(format!("the replica at {name} does not answer, zones may be connected to it: {why}"));
+    }
+    lines.iter().map(|line| format!("\n{line}")).collect::<String>() + if lines.is_empty() { "" } else { "\n" }
 }
 
-fn refusals<'a>(zone: &'a Value, field: &str) -> &'a [Value] {
-    zone[field].as_array().map_or(&[], Vec::as_slice)
-}
-
-/// The resource that was refused, and the reason.
-fn described(refusal: &Value) -> String {
-    let [kind, mesh, name, reason] = ["type", "mesh", "name", "reason"].map(|field| text(refusal, field));
-    let mesh = if mesh.is_empty() { String::new() } else { format!("{mesh}/") };
+fn describe(ZoneRefusal { resource, reason }: &ZoneRefusal) -> String {
     // A reason of a zone of Kuma covers all resources of a type.
-    if name.is_empty() { format!("{kind}: {reason}") } else { format!("{kind} {mesh}{name}: {reason}") }
+    let subject = if resource.name.is_empty() { resource.kind.clone() } else { format_resource(resource) };
+    format!("{subject}: {reason}")
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
+pub(crate) mod tests {
     use super::*;
+    use crate::testing::{NOW, ZONE, check_tables, resource, seconds_ago};
+
+    /// A connected zone with 12 proxies that has refused a policy, and a disabled one.
+    pub(crate) fn two_zones() -> ZoneSummaries {
+        let refusal = ZoneRefusal { resource: resource("MeshTimeout", "slow"), reason: "unknown field".to_owned() };
+        let vitals = ZoneVitals {
+            version: "3.0.0".to_owned(),
+            replicas: Some(3),
+            proxies: Some(12),
+            refused_by_zone: vec![refusal],
+            ..ZoneVitals::default()
+        };
+        let zone = |name: &str, vitals: Option<ZoneVitals>, age| ZoneSummary {
+            name: name.to_owned(),
+            enabled: vitals.is_some(),
+            online: vitals.is_some(),
+            unconfirmed: false,
+            since: Some(seconds_ago(age).to_string()),
+            vitals,
+        };
+        ZoneSummaries {
+            total: 2,
+            items: vec![zone(ZONE, Some(vitals), 30), zone("west", None, 172_800)],
+            unknown: Vec::new(),
+        }
+    }
 
     #[test]
     fn zones_are_rows_and_refusals_are_explained() {
-        let refusal = json!({"type": "MeshTimeout", "mesh": "default", "name": "slow", "reason": "unknown field"});
-        let states = ZoneStates::read(json!({"total": 2, "items": [
-            {"name": "east", "online": true, "since": "2026-01-10T11:59:30Z", "version": "3.0.0", "replicas": 3,
-             "proxies": 12, "behind": 0, "refusedByZone": [refusal], "refusedByGlobal": []},
-            {"name": "west", "enabled": false, "online": false, "since": "2026-01-08T12:00:00Z"},
-        ]}));
-        let expected = "ZONE   STATUS              SINCE   VERSION   REPLICAS   PROXIES   BEHIND   REFUSED\n\
-                        east   Online              30s     3.0.0     3          12        0        1\n\
-                        west   Offline, disabled   2d      -         -          -         -        -\n\
-                        \n\
-                        zone east did not take MeshTimeout default/slow: unknown field\n";
-        assert_eq!(states.summary("2026-01-10T12:00:00Z".parse().unwrap()), expected);
-        assert_eq!((states.online().as_str(), states.proxies()), ("1 of 2 online", 12));
+        check_tables("zones", |format| render(&two_zones(), format, NOW));
     }
 }

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use api_types::{CaAdvance, CaRotationStatus, Unacknowledged};
 use credential_files::CredentialFile;
 use identity::x509::{CaStage, CaStep, CaUpdate};
-use reqwest::Method;
-use serde::Deserialize;
-use serde_json::json;
 
 use super::progress::{self, Progress};
 use crate::cli::RotateFlags;
@@ -17,22 +15,6 @@ use crate::config::ApiServer;
 
 /// When nobody has answered for so long, the remaining clients count as unreachable.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-
-/// The answer to `GET /control-plane-ca`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Status {
-    step: CaStep,
-    update: CaUpdate,
-    waiting_for: Vec<Unacknowledged>,
-}
-
-#[derive(Deserialize)]
-struct Unacknowledged {
-    name: String,
-    /// Why it cannot acknowledge.
-    error: Option<String>,
-}
 
 struct Rotation<'a> {
     server: &'a ApiServer,
@@ -64,15 +46,15 @@ pub(crate) async fn run(flags: &RotateFlags, server: &ApiServer, api_timeout: Du
     outcome
 }
 
-async fn status(client: &Client) -> Result<Status> {
-    Ok(serde_json::from_value(client.get_json("/control-plane-ca").await?)?)
+async fn status(client: &Client) -> Result<CaRotationStatus> {
+    client.fetch("/control-plane-ca").await
 }
 
 impl Rotation<'_> {
     async fn step(&mut self) -> Result<Progress> {
         // A new client reads the CA file again.
         let client = Client::new(self.server, self.api_timeout)?;
-        let Status { step, update, mut waiting_for } = status(&client).await?;
+        let CaRotationStatus { step, update, mut waiting_for } = status(&client).await?;
         let stage = match step.stage {
             CaStage::Done if step != self.first => {
                 let next = "Make a new backup, replace join tokens that are still needed, and give the new kuma-cp.crt to other users of the API";
@@ -94,8 +76,7 @@ impl Rotation<'_> {
             }
         }
         if waiting_for.iter().all(|it| self.skips && it.error.is_some()) {
-            let body = json!({"from": step, "force": !waiting_for.is_empty()});
-            client.send(Method::POST, "/control-plane-ca/advance", Some(body.to_string())).await?.success()?;
+            client.post("/control-plane-ca/advance", &CaAdvance { from: step, force: !waiting_for.is_empty() }).await?;
             self.skipped.extend(waiting_for.drain(..).map(|it| (it.name, it.error.unwrap_or_default())));
         }
         waiting_for.sort_by_key(|it| it.error.is_none());

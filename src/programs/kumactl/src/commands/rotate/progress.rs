@@ -6,8 +6,9 @@ use anyhow::{Result, bail};
 use tokio::time::{Instant, sleep};
 
 use crate::cli::RotateFlags;
-use crate::commands::unapplied::first_lines;
+use crate::client::DecodeError;
 use crate::commands::wait::NotEverywhere;
+use crate::output::faults::first_lines;
 
 /// Pause between two requests.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -38,6 +39,7 @@ pub(super) async fn follow(flags: &RotateFlags, mut poll: impl AsyncFnMut() -> R
             }
             Ok(Progress::Failed(why)) => bail!(why),
             Ok(Progress::Waiting { stage, waiting_for }) => (stage, waiting_for),
+            Err(error) if error.is::<DecodeError>() => return Err(error),
             Err(error) => ("Waiting for the control plane".to_owned(), vec![format!("{error:#}")]),
         };
         let details = first_lines(waiting_for.iter().map(|who| format!("  {}", who.trim_start())));

@@ -142,8 +142,8 @@ async fn apply(resource: &Resource, client: &Client) -> Result<Done> {
         status if status < 400 => "Updated",
         _ => return Err(existing.error()),
     };
-    let body = client.send(Method::PUT, &path, Some(render(resource))).await?.success()?;
-    let written: Written = if body.trim().is_empty() { Written::default() } else { serde_json::from_str(&body)? };
+    let body = client.send(Method::PUT, &path, Some(render(resource))).await?.json()?;
+    let written: Written = if body.text.trim().is_empty() { Written::default() } else { body.decode()? };
     Ok(Done { verb, warnings: written.warnings.unwrap_or_default() })
 }
 
@@ -197,6 +197,6 @@ mod tests {
             to_apply(manifests::parse_all(&text, &[].into()).unwrap())
         };
         assert_eq!(&*applied("kuma-system").unwrap()[0].key.name, "a");
-        assert!(applied("shop").unwrap_err().to_string().contains("metadata.namespace"));
+        crate::testing::check_text("apply_namespace", &applied("shop").unwrap_err().to_string());
     }
 }

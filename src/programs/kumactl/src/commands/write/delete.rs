@@ -1,21 +1,29 @@
 //! `kumactl delete`.
 
 use anyhow::{Result, bail};
+use model::registry::KINDS;
 use reqwest::Method;
 
 use crate::cli::DeleteFlags;
 use crate::client::{ApiError, Client};
-use crate::resources::{by_argument, item_path, named, successor};
+use crate::names::{self, Subject};
+use crate::resources::{self, item_path};
 
 /// Deletes a resource.
 ///
 /// # Errors
 /// If the type or the resource is unknown, or the control plane returns an error.
 pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
-    let Some(kind) = by_argument(&flags.kind) else {
-        let mut allowed: Vec<_> = named().map(|kind| kind.kumactl_arg).chain(["global-secret"]).collect();
+    if names::find(&flags.kind).is_none() {
+        let mut allowed: Vec<_> = KINDS.iter().map(|kind| kind.kumactl_arg).chain(["global-secret"]).collect();
+        allowed.retain(|name| !name.is_empty());
         allowed.sort_unstable();
-        bail!("unknown TYPE: {}{}. Allowed values: {}", flags.kind, successor(&flags.kind), allowed.join(", "));
+        bail!("unknown TYPE: {}{}. Allowed values: {}", flags.kind, names::hint(&flags.kind), allowed.join(", "));
+    }
+    let subject = names::parse_resource_type(&flags.kind)?;
+    let kind = match subject {
+        Subject::Kind(kind) => kind,
+        _ => resources::require(subject, &flags.mesh, &flags.name, client).await?.kind,
     };
     if kind.read_only {
         bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);
@@ -26,7 +34,8 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {
-        bail!("there is no {kind} with name {:?}", flags.name);
+        let hint = resources::suggest(subject, &flags.mesh, &flags.name, client).await;
+        bail!("there is no {kind} with name {:?}{hint}", flags.name);
     }
     answer.success()?;
     println!("deleted {kind} {:?}", flags.name);

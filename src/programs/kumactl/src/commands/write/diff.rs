@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
+use api_types::{PreviewReport, PreviewRequest, WriteAction};
 use model::document::render;
 use model::{Key, Resource};
-use reqwest::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{apply, preview_text};
 use crate::cli::{DiffFlags, Format};
-use crate::client::{Answer, Client};
-use crate::commands::unapplied::list;
-use crate::commands::wait::unheard;
+use crate::client::{ApiError, Client, Json, is_unknown_path};
+use crate::output::faults::format_unreachable;
 use crate::{key_values, manifests, output};
 
 /// The writes would change something. As in `kubectl diff`, that is exit code 1, and errors have code 2.
@@ -26,49 +25,52 @@ pub(crate) struct HasDifferences;
 /// [`HasDifferences`]; another error if a write would be refused or a zone does not answer.
 pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     let variables = key_values::parse(&flags.vars)?;
-    let (mut objects, mut texts) = (json!({}), Vec::new());
-    for (verb, source) in [("apply", &flags.file), ("delete", &flags.delete)] {
-        let Some(source) = source else { continue };
-        let text = manifests::read(source).await?;
-        objects[verb] = as_written(&text, &variables, flags.namespace.as_deref())?;
-        texts.push((verb, source, text));
+    let mut inputs = [None, None];
+    for (input, source) in inputs.iter_mut().zip([&flags.file, &flags.delete]) {
+        if let Some(source) = source {
+            *input = Some((source, manifests::read(source).await?));
+        }
     }
+    let request = |convert: &(dyn Fn(&str, &str) -> Result<Vec<Value>> + Sync)| {
+        let [apply, delete] =
+            inputs.each_ref().map(|input| input.as_ref().map(|(source, text)| convert(source, text)).transpose());
+        anyhow::Ok(PreviewRequest { apply: apply?.unwrap_or_default(), delete: delete?.unwrap_or_default() })
+    };
     // Only a control plane on Kubernetes takes objects. For others they are converted, as `apply` does.
-    let has_objects = texts.iter().flat_map(|(verb, ..)| list(&objects, verb)).any(|it| it.get("kind").is_some());
-    let answer = if has_objects { Some(send(&objects, client).await?) } else { None };
-    let answer = if let Some(answer) = answer.filter(|it| it.status != StatusCode::NOT_IMPLEMENTED) {
-        answer
+    let objects = request(&|_, text| as_written(text, &variables, flags.namespace.as_deref()))?;
+    let has_objects = objects.apply.iter().chain(&objects.delete).any(|it| it.get("kind").is_some());
+    let response = if has_objects { Some(preview(&objects, client).await) } else { None };
+    let is_not_implemented =
+        |error: &anyhow::Error| error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 501);
+    let body = if let Some(response) = response.filter(|it| !it.as_ref().is_err_and(is_not_implemented)) {
+        response?
     } else {
         ensure!(flags.namespace.is_none(), "--namespace needs Kubernetes manifests and a control plane on Kubernetes");
-        let mut request = json!({});
-        for (verb, source, text) in texts {
-            request[verb] = documents(&apply::parse(source, &text, &variables)?)?;
-        }
-        send(&request, client).await?
+        preview(&request(&|source, text| Ok(documents(&apply::parse(source, text, &variables)?)?))?, client).await?
     };
-    let report = show(answer, flags.output)?;
-    let is_same =
-        list(&report, "resources").iter().all(|it| it["action"] == "unchanged") && report["derived"]["total"] == 0;
-    if is_same && report["complete"] == true { Ok(()) } else { Err(HasDifferences.into()) }
+    let report = show(&body, flags.output)?;
+    let is_same = report.resources.iter().all(|it| it.action == WriteAction::Unchanged) && report.derived.total == 0;
+    if is_same && report.complete { Ok(()) } else { Err(HasDifferences.into()) }
 }
 
 /// Shows what applying these resources would change.
 pub(super) async fn dry_run_apply(resources: &[Resource], client: &Client) -> Result<()> {
-    show(send(&json!({"apply": documents(resources)?}), client).await?, Format::Table).map(drop)
+    let request = PreviewRequest { apply: documents(resources)?, delete: Vec::new() };
+    show(&preview(&request, client).await?, Format::Table).map(drop)
 }
 
 /// Shows what deleting this resource would change.
 pub(super) async fn dry_run_delete(key: &Key, client: &Client) -> Result<()> {
-    let resource = json!({"type": key.kind.name, "mesh": &*key.mesh, "name": &*key.name});
-    show(send(&json!({"delete": [resource]}), client).await?, Format::Table).map(drop)
+    let delete = vec![serde_json::to_value(api_types::NamedResource::from(key))?];
+    show(&preview(&PreviewRequest { apply: Vec::new(), delete }, client).await?, Format::Table).map(drop)
 }
 
-fn documents(resources: &[Resource]) -> serde_json::Result<Value> {
+fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>> {
     resources.iter().map(|resource| serde_json::from_str::<Value>(&render(resource))).collect()
 }
 
 /// The documents as `kubectl` would send them.
-fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Value> {
+fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
     for (i, document) in manifests::documents(text, variables).into_iter().enumerate() {
         let mut object = document.map_err(|reason| anyhow!("resource[{i}]: {reason}"))?;
@@ -78,25 +80,27 @@ fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Optio
         objects.push(object);
     }
     ensure!(!objects.is_empty(), "the input has no resources");
-    Ok(objects.into())
+    Ok(objects)
 }
 
-pub(super) async fn send(request: &Value, client: &Client) -> Result<Answer> {
-    client.send(Method::POST, "/preview", Some(request.to_string())).await
+/// `POST /preview`.
+pub(super) async fn preview(request: &PreviewRequest, client: &Client) -> Result<Json> {
+    match client.post("/preview", request).await {
+        Err(error) if is_unknown_path(&error) => {
+            bail!("this control plane has no previews: it runs Kuma, or an older release")
+        }
+        response => response,
+    }
 }
 
 /// Prints a preview. Returns it if no write would be refused and all zones have answered.
-fn show(answer: Answer, format: Format) -> Result<Value> {
-    if [404, 405].contains(&answer.status.as_u16()) {
-        bail!("this control plane has no previews: it runs Kuma, or an older release");
-    }
-    let report: Value = serde_json::from_str(&answer.success()?).context("the response is not JSON")?;
-    print!("{}", output::formatted(format, &report.to_string(), |it| preview_text::describe(it) + "\n")?);
-    let (resources, silent) = (list(&report, "resources"), list(&report, "unknown"));
-    let refused = resources.iter().filter(|it| it["action"] == "refused").count();
-    let refused = (refused > 0).then(|| format!("{refused} of {} writes would be refused", resources.len()));
-    let partial =
-        (!silent.is_empty()).then(|| format!("the preview is partial; these did not answer:\n{}", unheard(silent)));
+fn show(body: &Json, format: Format) -> Result<PreviewReport> {
+    print!("{}", output::format_body(format, body, |report| preview_text::describe(report) + "\n")?);
+    let report: PreviewReport = body.decode()?;
+    let refused = report.resources.iter().filter(|it| it.action == WriteAction::Refused).count();
+    let refused = (refused > 0).then(|| format!("{refused} of {} writes would be refused", report.resources.len()));
+    let partial = (!report.unknown.is_empty())
+        .then(|| format!("the preview is partial; these did not answer:\n{}", format_unreachable(&report.unknown)));
     let errors: Vec<_> = refused.into_iter().chain(partial).collect();
     if errors.is_empty() { Ok(report) } else { Err(anyhow!(errors.join("\n"))) }
 }

@@ -1,142 +1,204 @@
 //! `kumactl history`.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
+use api_types::{HistoryChange, HistoryEntry, HistoryPage};
 use jiff::Timestamp;
-use model::{Kind, Scope};
-use reqwest::Method;
-use serde_json::Value;
+use model::{Scope, registry};
 
 use super::preview_text;
 use crate::cli::{Format, HistoryFlags};
-use crate::client::{ApiError, Client, query_string};
-use crate::commands::unapplied::{list, qualified, text};
-use crate::commands::wait::unheard;
-use crate::output::{self, formatted};
-use crate::resources::{by_argument, by_list_argument, successor};
+use crate::client::{Client, Json, is_unknown_path, query_string};
+use crate::names::{self, Subject};
+use crate::output::faults::{format_resource, format_unreachable};
+use crate::output::table::{Fit, table};
+use crate::output::{ago, clean, date, format_body, optional};
+use crate::pages::{self, Page};
+use crate::resources;
 
 /// Lists changes, or shows one.
 ///
 /// # Errors
 /// If the type or the revision is unknown. If a zone does not answer, after the rest is printed.
 pub(crate) async fn run(flags: &HistoryFlags, client: &Client, now: Timestamp) -> Result<()> {
-    let (kind, zone) = (flags.kind.as_deref().map(kind).transpose()?, ("zone", flags.zone.as_deref()));
+    let subject = flags.kind.as_deref().map(names::parse_resource_type).transpose()?;
+    let named = subject.zip(flags.name.as_deref());
     if let Some(revision) = flags.revision {
-        let change = get(client, &format!("/history/{revision}"), &[zone]).await?;
-        if let Some((kind, name)) = kind.zip(flags.name.as_ref()) {
-            check_subject(&change["entry"], kind, flags.mesh.as_deref(), name)?;
+        let body = get(client, &format!("/history/{revision}"), &[("zone", flags.zone.as_deref())]).await?;
+        if let Some((subject, name)) = named {
+            check_subject(&body.decode::<HistoryChange>()?.entry, subject, flags.mesh.as_deref(), name)?;
         }
-        print!("{}", formatted(flags.output, &change.to_string(), |it| describe(it) + "\n")?);
+        print!("{}", format_body(flags.output, &body, |change| describe(change) + "\n")?);
         return Ok(());
     }
-    let [size, offset] = [flags.size, flags.offset].map(|number| number.to_string());
-    let query = [
+    let body = fetch_page(flags, subject, client).await?;
+    print!("{}", format_body(flags.output, &body, |page: &HistoryPage| render(&page.items, flags.output, now))?);
+    let page: HistoryPage = body.decode()?;
+    if flags.output.is_text() {
+        let end = flags.offset.saturating_add(flags.size);
+        if page.total > end {
+            eprintln!("There are {} changes; older ones follow with --offset {end}", page.total);
+        }
+        notes(&page).for_each(|note| eprintln!("{note}"));
+        if let Some((subject, name)) = named.filter(|_| page.total == 0) {
+            let hint = resources::suggest(subject, flags.mesh.as_deref().unwrap_or("default"), name, client).await;
+            if !hint.is_empty() {
+                eprintln!("note: there is no {subject} with name {name:?}{hint}");
+            }
+        }
+    }
+    ensure!(
+        page.unknown.is_empty(),
+        "the history is partial; these did not answer:\n{}",
+        format_unreachable(&page.unknown)
+    );
+    Ok(())
+}
+
+async fn fetch_page(flags: &HistoryFlags, subject: Option<Subject>, client: &Client) -> Result<Json> {
+    let kind = subject.and_then(Subject::single_kind);
+    let filters = [
         ("type", kind.map(|kind| kind.name)),
         ("mesh", flags.mesh.as_deref().filter(|_| kind.is_none_or(|kind| kind.scope == Scope::Mesh))),
         ("name", flags.name.as_deref()),
         ("author", flags.author.as_deref()),
         ("until", flags.until.as_deref()),
-        ("size", Some(&size)),
-        ("offset", Some(&offset)),
-        zone,
+        ("zone", flags.zone.as_deref()),
     ];
-    let page = get(client, "/history", &query).await?;
-    print!("{}", formatted(flags.output, &page.to_string(), |page| table(list(page, "items"), now) + "\n")?);
-    if flags.output == Format::Table {
-        if page.get("next").is_some() {
-            eprintln!(
-                "There are {} changes; older ones follow with --offset {}",
-                page["total"],
-                flags.offset + flags.size
-            );
-        }
-        notes(&page).for_each(|note| eprintln!("{note}"));
-    }
-    let silent = list(&page, "unknown");
-    ensure!(silent.is_empty(), "the history is partial; these did not answer:\n{}", unheard(silent));
-    Ok(())
-}
-
-/// The kind for a singular or a plural, also as the table prints it.
-pub(super) fn kind(argument: &str) -> Result<Kind> {
-    let name = argument.to_lowercase();
-    let kind = by_argument(&name).or_else(|| by_list_argument(&name));
-    kind.with_context(|| format!("unknown TYPE: {argument}{}", successor(&name)))
+    let Some(subject) = subject.filter(|_| kind.is_none()) else {
+        let [size, offset] = [flags.size, flags.offset].map(|number| number.to_string());
+        return get(
+            client,
+            "/history",
+            &[&filters[..], &[("size", Some(&*size)), ("offset", Some(&*offset))]].concat(),
+        )
+        .await;
+    };
+    // The API filters by one kind only.
+    let all = explain_absence(pages::all(client, &format!("/history?{}", query_string(&filters))).await)?;
+    let entries = Page::read(&all)?.items.into_iter().zip(all.decode::<HistoryPage>()?.items);
+    let texts: Vec<_> = entries.filter(|(_, entry)| includes(subject, entry)).map(|(text, _)| text).collect();
+    let page: Vec<_> = texts.iter().copied().skip(flags.offset).take(flags.size).collect();
+    Ok(pages::replace_items(&all, &page, texts.len() as u64))
 }
 
 /// Reads a path of the history, with the parameters that have a value.
-pub(super) async fn get(client: &Client, path: &str, query: &[(&str, Option<&str>)]) -> Result<Value> {
-    let answer = client.send(Method::GET, &format!("{path}?{}", query_string(query)), None).await?;
-    if answer.status == 404 && serde_json::from_str::<ApiError>(&answer.body).is_err() {
-        bail!("this control plane has no history: it runs Kuma, or an older release");
+pub(super) async fn get(client: &Client, path: &str, query: &[(&str, Option<&str>)]) -> Result<Json> {
+    explain_absence(client.get_json(&format!("{path}?{}", query_string(query))).await)
+}
+
+fn explain_absence(response: Result<Json>) -> Result<Json> {
+    match response {
+        Err(error) if is_unknown_path(&error) => {
+            bail!("this control plane has no history: it runs Kuma, or an older release")
+        }
+        response => response,
     }
-    serde_json::from_str(&answer.success()?).context("the response is not JSON")
+}
+
+/// Whether an entry is about a resource of this subject.
+pub(super) fn includes(subject: Subject, entry: &HistoryEntry) -> bool {
+    registry::by_name(&entry.resource.kind).is_some_and(|kind| subject.kinds().contains(&kind))
 }
 
 /// Refuses a mistyped revision, which is that of another resource.
-pub(super) fn check_subject(entry: &Value, kind: Kind, mesh: Option<&str>, name: &str) -> Result<()> {
-    let is_in_mesh = kind.scope == Scope::Global || mesh.is_none_or(|mesh| entry["mesh"] == mesh);
+pub(super) fn check_subject(entry: &HistoryEntry, subject: Subject, mesh: Option<&str>, name: &str) -> Result<()> {
+    let is_in_mesh = entry.resource.mesh.is_empty() || mesh.is_none_or(|mesh| entry.resource.mesh == mesh);
     ensure!(
-        entry["type"] == kind.name && entry["name"] == name && is_in_mesh,
-        "revision {} changed {}, not {kind} {name:?}: check the name and --mesh, or see `kumactl history {} {name}`",
-        entry["revision"],
-        subject(entry),
-        kind.kumactl_arg,
+        includes(subject, entry) && entry.resource.name == name && is_in_mesh,
+        "revision {} changed {}, not {subject} {name:?}: check the name and --mesh, or see `kumactl history {} {name}`",
+        entry.revision,
+        format_resource(&entry.resource),
+        subject.to_string().to_lowercase(),
     );
     Ok(())
 }
 
-pub(super) fn subject(entry: &Value) -> String {
-    format!("{} {}", text(entry, "type"), qualified(entry, "name"))
+pub(super) fn notes(page: &HistoryPage) -> impl Iterator<Item = String> {
+    page.notes.iter().map(|note| format!("note: {}", model::printable(note)))
 }
 
-pub(super) fn notes(page: &Value) -> impl Iterator<Item = String> {
-    preview_text::strings(page, "notes").map(|note| format!("note: {note}"))
-}
-
-fn table(entries: &[Value], now: Timestamp) -> String {
+fn render(entries: &[HistoryEntry], format: Format, now: Timestamp) -> String {
     if entries.is_empty() {
-        return "No changes are recorded.".to_owned();
+        return "No changes are recorded.\n".to_owned();
     }
-    let has = |field: &&str| entries.iter().any(|entry| entry.get(*field).is_some());
-    let fields: Vec<_> = ["zone", "author", "address", "type", "mesh", "name"].into_iter().filter(has).collect();
-    let row = |entry: &Value| {
-        let cells =
-            fields.iter().map(|field| text(entry, field)).map(|it| if it.is_empty() { "-".to_owned() } else { it });
-        let age = output::ago(output::time(entry.get("time")), now);
-        [entry["revision"].to_string(), age].into_iter().chain(cells).chain([summary(entry)]).collect()
-    };
-    let headers = ["revision", "age"].iter().chain(&fields).chain(&["change"]).map(|header| header.to_uppercase());
-    let (headers, rows): (Vec<_>, Vec<_>) = (headers.collect(), entries.iter().map(row).collect());
-    output::table(&Vec::from_iter(headers.iter().map(String::as_str)), &rows).trim_end().to_owned()
+    let headers = [
+        ("REVISION", Fit::Always),
+        ("AGE", Fit::Always),
+        // A revision is that of its zone.
+        ("ZONE", Fit::Optional(3)),
+        ("AUTHOR", Fit::Optional(2)),
+        ("ADDRESS", Fit::Wide),
+        ("TYPE", Fit::Always),
+        ("MESH", Fit::if_varying(1, entries.iter().map(|it| &it.resource.mesh).filter(|mesh| !mesh.is_empty()))),
+        ("NAME", Fit::Always),
+        ("CHANGE", Fit::Below),
+    ];
+    let rows = entries.iter().map(|it| {
+        let [zone, author, address] = [&it.zone, &it.author, &it.address].map(|text| optional(text.as_ref()));
+        let (age, resource) = (ago(Some(it.time), now), &it.resource);
+        row![it.revision, age, zone, author, address, resource.kind, resource.mesh, resource.name, summarize(it)]
+    });
+    table(format, &headers, rows)
 }
 
-fn summary(entry: &Value) -> String {
-    let mut words = vec![text(entry, "action")];
-    words.extend(preview_text::strings(entry, "fields").next());
-    words.extend((list(entry, "fields").len() > 1).then(|| "and more".to_owned()));
-    words.extend(entry.get("via").map(|_| format!("by {}", text(entry, "via"))));
-    let others = list(entry, "also").iter().filter_map(|it| it["count"].as_u64()).fold(0, u64::saturating_add);
+fn summarize(entry: &HistoryEntry) -> String {
+    let mut words = vec![entry.action.name().to_owned()];
+    words.extend(entry.fields.first().cloned());
+    words.extend((entry.fields.len() > 1).then(|| "and more".to_owned()));
+    words.extend(entry.via.as_ref().map(|via| format!("by {via}")));
+    let others = entry.also.iter().map(|it| it.count).fold(0, usize::saturating_add);
     words.extend((others > 0).then(|| format!("(other resources: {others})")));
     words.join(" ")
 }
 
-fn describe(change: &Value) -> String {
-    let entry = &change["entry"];
-    let time = output::date(output::time(entry.get("time")));
-    let mut title =
-        vec![format!("Revision {}: {} was {} at {time}", entry["revision"], subject(entry), text(entry, "action"))];
-    for (field, word) in [("author", "by"), ("address", "from"), ("zone", "in zone"), ("via", "through")] {
-        title.extend(entry.get(field).map(|_| format!("{word} {}", text(entry, field))));
+fn describe(change: &HistoryChange) -> String {
+    let entry = &change.entry;
+    let (resource, action, time) = (format_resource(&entry.resource), entry.action.name(), date(Some(entry.time)));
+    let mut title = vec![format!("Revision {}: {resource} was {action} at {time}", entry.revision)];
+    for (word, text) in
+        [("by", &entry.author), ("from", &entry.address), ("in zone", &entry.zone), ("through", &entry.via)]
+    {
+        title.extend(text.as_ref().map(|text| format!("{word} {}", clean(text))));
     }
-    let mut details = preview_text::fields(&change["differences"]);
-    if let Some(only) = change.get("before").xor(change.get("after")) {
-        details.extend(model::yaml::to_string(only).lines().map(model::printable));
+    let mut details = preview_text::field_lines(&change.differences);
+    if let Some(only) = change.before.as_ref().xor(change.after.as_ref()) {
+        details.extend(model::yaml::to_string(only).lines().map(str::to_owned));
     }
     let mut lines = preview_text::titled(title.join(" "), details);
-    let also =
-        |it: &Value| format!("The same write {} {} of type {}.", text(it, "action"), it["count"], text(it, "type"));
-    lines.extend(list(entry, "also").iter().map(also));
-    lines.extend(change.get("withheld").map(|_| format!("Not all is shown: {}.", text(change, "withheld"))));
-    lines.extend((change["current"] == false).then(|| "The resource has changed since.".to_owned()));
+    lines.extend(
+        entry
+            .also
+            .iter()
+            .map(|it| format!("The same write {} {} of type {}.", it.action.name(), it.count, clean(&it.kind))),
+    );
+    lines.extend(change.withheld.as_ref().map(|why| format!("Not all is shown: {}.", clean(why))));
+    lines.extend((!change.current).then(|| "The resource has changed since.".to_owned()));
     lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::HistoryAction;
+
+    use super::*;
+    use crate::testing::{NOW, POLICY, check_tables, resource, seconds_ago};
+
+    #[test]
+    fn changes_are_listed_with_their_author() {
+        let entry = |name: &str, field: &str| HistoryEntry {
+            revision: 104_729,
+            zone: None,
+            time: seconds_ago(600),
+            action: HistoryAction::Updated,
+            resource: resource("MeshTrafficPermission", name),
+            author: Some("alice@example.com".to_owned()),
+            address: Some("203.0.113.17".to_owned()),
+            via: None,
+            fields: vec![field.to_owned()],
+            also: Vec::new(),
+            propagation_revision: None,
+        };
+        let entries = [entry("web", "spec.targetRef"), entry(POLICY, "spec.rules[0].default.allow[0].spiffeID.value")];
+        check_tables("history", |format| [&entries[..1], &entries[..]].map(|it| render(it, format, NOW)).join("\n"));
+    }
 }

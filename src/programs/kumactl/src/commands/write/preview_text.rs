@@ -1,8 +1,9 @@
 //! The response of `POST /preview` as text.
 
-use serde_json::Value;
+use api_types::{Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction, WriteOutcome};
 
-use crate::commands::unapplied::{list, qualified, summary, text};
+use crate::output::faults::{format_faults, format_resource, in_zone};
+use crate::output::{clean, variant_name};
 
 /// The names of proxies or subjects that a line shows. Further ones are counted.
 const NAMES_MAX: usize = 3;
@@ -12,72 +13,71 @@ const CALL_NAMES_MAX: usize = 20;
 const ITEMS_MAX: usize = 20;
 
 /// The whole preview, in paragraphs.
-pub(super) fn describe(report: &Value) -> String {
-    let mut lines: Vec<_> = list(report, "resources").iter().flat_map(|it| write(it, "")).collect();
-    lines.extend(each(&report["derived"], |it| write(it, " by the control plane")));
+pub(super) fn describe(PreviewReport { resources, derived, effects, unknown, .. }: &PreviewReport) -> String {
+    let mut lines: Vec<_> = resources.iter().flat_map(|it| write_lines(it, "")).collect();
+    lines.extend(each(derived, |it| write_lines(it, " by the control plane")));
     let mut paragraphs = vec![lines.join("\n")];
-    paragraphs.extend(list(report, "meshes").iter().map(mesh));
-    if list(report, "meshes").iter().any(|mesh| !list(&mesh["deniedCalls"], "items").is_empty()) {
+    paragraphs.extend(effects.meshes.iter().map(format_mesh));
+    if effects.meshes.iter().any(|mesh| !mesh.effect.denied_calls.items.is_empty()) {
         paragraphs.push(crate::commands::wait::OPEN_CONNECTIONS.to_owned());
     }
-    for (field, title) in [("unapplied", "Would not be in effect"), ("warnings", "Warnings")] {
-        let is_shown =
-            |item: &&Value| list(report, "resources").iter().any(|it| list(it, "warnings").contains(&item["message"]));
-        let items: Vec<_> =
-            list(report, field).iter().filter(|item| field == "unapplied" || !is_shown(item)).cloned().collect();
-        paragraphs.extend((!items.is_empty()).then(|| format!("{title}:\n{}", summary(&items))));
+    let is_shown = |message: &String| resources.iter().any(|it| it.warnings.contains(message));
+    let warnings: Vec<_> = effects.warnings.iter().filter(|it| !is_shown(&it.message)).collect();
+    for (title, items) in [("Would not be in effect", effects.unapplied.iter().collect()), ("Warnings", warnings)] {
+        paragraphs.extend((!items.is_empty()).then(|| format!("{title}:\n{}", format_faults(items))));
     }
-    let silent = list(report, "unknown").iter().map(|it| format!("zone {}", text(it, "zone")));
-    let missing = indented(silent.chain(strings(report, "notCovered")));
-    paragraphs.extend(
-        (!missing.is_empty()).then(|| format!("This preview is partial. It does not cover:\n{}", missing.join("\n"))),
-    );
+    let zones = unknown.iter().map(|peer| format!("zone {}", peer.zone()));
+    let missing: Vec<_> = zones.chain(effects.not_covered.iter().cloned()).collect();
+    if !missing.is_empty() {
+        paragraphs.push(titled("This preview is partial. It does not cover:".to_owned(), missing).join("\n"));
+    }
     paragraphs.join("\n\n")
 }
 
-fn write(outcome: &Value, by: &str) -> Vec<String> {
-    let action = text(outcome, "action");
-    let verb = if ["unchanged", "skipped"].contains(&&*action) { "is" } else { "would be" };
-    let mut details = fields(&outcome["fields"]);
-    let error = |it| format!("{}: {}", text(it, "field"), text(it, "message")).trim_start_matches(": ").to_owned();
-    details.extend(list(outcome, "errors").iter().map(error));
-    details.extend(strings(outcome, "warnings").map(|warning| format!("warning: {warning}")));
-    titled(format!("{} {} {verb} {action}{by}", text(outcome, "type"), qualified(outcome, "name")), details)
-}
-
-/// A line for each changed field of an excerpt.
-pub(super) fn fields(excerpt: &Value) -> Vec<String> {
-    each(excerpt, |change| vec![format!("{}{}", text(change, "field"), values(change))])
-}
-
-fn mesh(mesh: &Value) -> String {
-    let zone = mesh.get("zone").map(|_| format!(" in zone {}", text(mesh, "zone"))).unwrap_or_default();
-    let offline = Some(&mesh["offlineProxies"]).filter(|count| **count != 0).map(|count| format!(" ({count} offline)"));
-    let (changed, total) = (list(mesh, "changedProxies").len(), &mesh["totalProxies"]);
-    let title = format!(
-        "Mesh {}{zone}: {changed} of {total} proxies would change{}",
-        text(mesh, "mesh"),
-        offline.unwrap_or_default()
+fn write_lines(outcome: &WriteOutcome, by: &str) -> Vec<String> {
+    let verb = if matches!(outcome.action, WriteAction::Unchanged | WriteAction::Skipped) { "is" } else { "would be" };
+    let mut details = field_lines(&outcome.fields);
+    details.extend(
+        outcome.errors.iter().map(|it| clean(format!("{}: {}", it.field, it.message).trim_start_matches(": "))),
     );
+    details.extend(outcome.warnings.iter().map(|warning| format!("warning: {warning}")));
+    titled(format!("{} {verb} {}{by}", format_resource(&outcome.resource), variant_name(outcome.action)), details)
+}
+
+/// A line for each changed field.
+pub(super) fn field_lines(changes: &Excerpt<FieldChange>) -> Vec<String> {
+    each(changes, |change| vec![format!("{}{}", clean(&change.field), format_values(change))])
+}
+
+fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview) -> String {
+    let offline = if *offline_proxies == 0 { String::new() } else { format!(" ({offline_proxies} offline)") };
+    let (changed, total) = (effect.changed_proxies.len(), effect.total_proxies);
+    let title = format!("Mesh {}{}: {changed} of {total} proxies would change{offline}", clean(mesh), in_zone(zone));
     let mut lines = Vec::new();
-    for (field, verb) in [("deniedCalls", "may no longer call"), ("allowedCalls", "may now call")] {
-        lines.extend(each(&mesh[field], |call| {
-            let [callers, servers] = ["callers", "servers"].map(|field| names(&call[field], CALL_NAMES_MAX));
-            titled(format!("{callers} {verb} {servers}"), vec![text(call, "message")])
+    for (calls, verb) in [(&effect.denied_calls, "may no longer call"), (&effect.allowed_calls, "may now call")] {
+        lines.extend(each(calls, |call| {
+            let [callers, servers] = [&call.callers, &call.servers].map(|names| format_names(names, CALL_NAMES_MAX));
+            titled(format!("{callers} {verb} {servers}"), vec![clean(&call.message)])
         }));
     }
-    lines.extend(each(&mesh["groups"], |group| {
-        let difference =
-            |it: &Value| vec![format!("{}: {}{}", names(&it["subjects"], NAMES_MAX), text(it, "setting"), values(it))];
-        titled(format!("On {}:", names(&group["proxies"], NAMES_MAX)), each(&group["differences"], difference))
+    lines.extend(each(&effect.groups, |group| {
+        let differences = each(&group.differences, |it| {
+            vec![format!(
+                "{}: {}{}",
+                format_names(&it.subjects, NAMES_MAX),
+                clean(&it.setting),
+                format_values(&it.change)
+            )]
+        });
+        titled(format!("On {}:", format_names(&group.proxies, NAMES_MAX)), differences)
     }));
     titled(title, lines).join("\n")
 }
 
-fn values(change: &Value) -> String {
+fn format_values(change: &FieldChange) -> String {
     // The first lines of a large object say nothing.
     let is_cut = |value: &str| value.starts_with(['{', '[']) && value.ends_with("...");
-    match ["before", "after"].map(|field| change.get(field).map(|_| text(change, field))) {
+    match [&change.before, &change.after].map(|value| value.as_deref().map(clean)) {
         [Some(before), Some(after)] => format!(" changed from {before} to {after}"),
         [None, Some(after)] if is_cut(&after) => " added".to_owned(),
         [Some(before), None] if is_cut(&before) => " removed".to_owned(),
@@ -88,27 +88,66 @@ fn values(change: &Value) -> String {
 }
 
 /// The lines for the first items of an excerpt.
-fn each(excerpt: &Value, lines: impl Fn(&Value) -> Vec<String>) -> Vec<String> {
-    let rest = rest(excerpt, ITEMS_MAX).map(|rest| format!("{rest} (see -o json)"));
-    list(excerpt, "items").iter().take(ITEMS_MAX).flat_map(lines).chain(rest).collect()
+fn each<T>(excerpt: &Excerpt<T>, lines: impl Fn(&T) -> Vec<String>) -> Vec<String> {
+    let rest = count_rest(excerpt, ITEMS_MAX).map(|rest| format!("{rest} (see -o json)"));
+    excerpt.items.iter().take(ITEMS_MAX).flat_map(lines).chain(rest).collect()
 }
 
-fn names(excerpt: &Value, max: usize) -> String {
-    strings(excerpt, "items").take(max).chain(rest(excerpt, max)).collect::<Vec<_>>().join(", ")
+fn format_names(names: &Excerpt<String>, max: usize) -> String {
+    names.items.iter().take(max).cloned().chain(count_rest(names, max)).collect::<Vec<_>>().join(", ")
 }
 
-fn rest(excerpt: &Value, shown: usize) -> Option<String> {
-    excerpt["total"].as_u64()?.checked_sub(shown as u64).filter(|rest| *rest > 0).map(|rest| format!("and {rest} more"))
+fn count_rest<T>(excerpt: &Excerpt<T>, shown: usize) -> Option<String> {
+    (excerpt.total > shown).then(|| format!("and {} more", excerpt.total - shown))
 }
 
-pub(super) fn strings<'a>(value: &'a Value, field: &str) -> impl Iterator<Item = String> + use<'a> {
-    list(value, field).iter().filter_map(Value::as_str).map(model::printable)
-}
-
+/// A title, and below it the lines indented and without control characters.
 pub(super) fn titled(title: String, lines: Vec<String>) -> Vec<String> {
-    std::iter::once(title).chain(indented(lines)).collect()
+    std::iter::once(title).chain(lines.iter().map(|line| format!("  {}", model::printable(line)))).collect()
 }
 
-fn indented(lines: impl IntoIterator<Item = String>) -> Vec<String> {
-    lines.into_iter().map(|line| format!("  {line}")).collect()
+#[cfg(test)]
+mod tests {
+    use api_types::{AccessDecision, AccessReason, CallChange, ConfigDifference, MeshEffect, ProxyGroup, ZoneEffects};
+    use model::UnappliedReason;
+
+    use super::*;
+    use crate::testing::{check_text, fault, offline_zone, resource};
+
+    #[test]
+    fn a_preview_names_writes_calls_differences_and_gaps() {
+        let names = |count: usize| Excerpt::new((0..count).map(|number| format!("web-{number}")));
+        let change = FieldChange {
+            field: "spec.timeout".to_owned(),
+            before: Some("1s".to_owned()),
+            after: Some("2s".to_owned()),
+        };
+        let decision = AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None };
+        let difference =
+            ConfigDifference { setting: "request timeout".to_owned(), subjects: names(1), change: change.clone() };
+        let effect = MeshEffect {
+            total_proxies: 9,
+            changed_proxies: names(5).items,
+            groups: Excerpt::new([ProxyGroup { proxies: names(5), differences: Excerpt::new([difference]) }]),
+            denied_calls: Excerpt::new([CallChange {
+                callers: names(2),
+                servers: names(1),
+                message: decision.to_string(),
+                decision,
+            }]),
+            allowed_calls: Excerpt::new([]),
+        };
+        let meshes =
+            vec![MeshPreview { zone: "east".to_owned(), mesh: "default".to_owned(), offline_proxies: 1, effect }];
+        let outcome = WriteOutcome::new(resource("MeshTimeout", "slow"), WriteAction::Updated);
+        let report = PreviewReport {
+            revision: 7,
+            complete: false,
+            resources: vec![WriteOutcome { fields: Excerpt::new([change]), ..outcome }],
+            derived: Excerpt::new([WriteOutcome::new(resource("MeshService", "web"), WriteAction::Deleted)]),
+            effects: ZoneEffects { meshes, warnings: vec![fault(UnappliedReason::NoMatch)], ..ZoneEffects::default() },
+            unknown: vec![offline_zone("west")],
+        };
+        check_text("preview", &describe(&report));
+    }
 }

@@ -3,111 +3,179 @@
 use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail, ensure};
-use model::Key;
+use api_types::{
+    HistoryChange, HistoryPage, KubectlWrite, PreviewReport, PreviewRequest, RollbackVerb, RollbackWrite, WriteAction,
+};
+use model::registry;
 use reqwest::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::{diff, history, preview_text};
-use crate::cli::{Format, RollbackFlags, WaitFlags};
-use crate::client::Client;
-use crate::commands::unapplied::{list, text};
+use crate::cli::RollbackFlags;
+use crate::client::{Client, Json};
 use crate::commands::wait;
-use crate::resources::item_path;
+use crate::names::{self, Subject};
+use crate::output::faults::format_resource;
+use crate::output::{clean, format_data};
+use crate::resources::{self, item_path};
 
-/// Brings a former version of a resource back. A zone that does not answer the preview does not prevent that.
+/// The output as JSON or YAML. It passes on what the control plane has sent.
+#[derive(Serialize)]
+struct RollbackResult {
+    preview: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
+    write: Value,
+    written: bool,
+}
+
+/// The writes of a [`HistoryChange`] with all their fields.
+#[derive(Deserialize)]
+struct RawChange {
+    undo: RawRollback,
+    restore: RawRollback,
+}
+
+#[derive(Deserialize)]
+struct RawRollback {
+    #[serde(default)]
+    write: Value,
+}
+
+/// The write that rolls back.
+struct Plan {
+    write: RollbackWrite,
+    raw_write: Value,
+    /// The version that it restores, in words.
+    target: String,
+}
+
+/// Restores a previous version of a resource. A zone that does not answer the preview does not prevent that.
 ///
 /// # Errors
 /// If that version is not kept, the write is refused, or the resource changes meanwhile.
 pub(crate) async fn run(flags: &RollbackFlags, client: &Client) -> Result<()> {
-    let is_text = flags.output == Format::Table;
+    let is_text = flags.output.is_text();
     ensure!(
         is_text || !flags.wait,
         "--wait prints text: leave out --output, or run `kumactl wait --revision` afterwards"
     );
-    let key = Key::new(history::kind(&flags.kind)?, &flags.mesh, &flags.name);
-    let (write, target) = find_write(flags, &key, client).await?;
-    let kubectl = write.get("kubectl");
+    let Plan { write, raw_write, target } = plan(flags, client).await?;
     ensure!(
-        kubectl.is_none() || !flags.wait,
+        write.kubectl.is_none() || !flags.wait,
         "--wait: on Kubernetes kubectl makes the write; run `kumactl wait -f FILE` after it"
     );
-    let request = json!({text(&write, "verb"): [write.get("document").unwrap_or(&write)]});
-    let preview: Value = serde_json::from_str(&diff::send(&request, client).await?.success()?)?;
-    match kubectl {
+    let body = diff::preview(&preview_request(&write)?, client).await?;
+    let preview: PreviewReport = body.decode()?;
+    match write.kubectl {
         // Standard output is for kubectl.
         Some(_) if is_text => eprintln!("{}\n", preview_text::describe(&preview)),
         None if is_text => println!("{}\n", preview_text::describe(&preview)),
         _ => {}
     }
-    let (subject, action) = (history::subject(&write), text(&preview["resources"][0], "action"));
-    let mut result = json!({"write": write, "preview": preview, "written": false});
-    let outcome = match kubectl {
-        _ if action == "refused" => "Nothing was written.".to_owned(),
-        _ if flags.dry_run.is_some() => "Nothing was written (dry run).".to_owned(),
+    let subject = format_resource(&write.resource);
+    let is_refused = preview.resources.first().context("the preview lacks the write")?.action == WriteAction::Refused;
+    let (outcome, revision) = match &write.kubectl {
+        _ if is_refused => ("Nothing was written.".to_owned(), None),
+        _ if flags.dry_run.is_some() => ("Nothing was written (dry run).".to_owned(), None),
         Some(kubectl) if is_text => return hand_over(kubectl),
-        Some(_) => String::new(),
+        Some(_) => (String::new(), None),
         None => {
-            let revision = send(&write, &key, client).await?;
-            (result["written"], result["revision"]) = (true.into(), revision.into());
-            format!("{subject} is rolled back to {target}, as revision {revision}")
+            let revision = send(&write, client).await?;
+            (format!("{subject} is rolled back to {target}, as revision {revision}"), Some(revision))
         }
     };
-    print!("{}", crate::output::formatted(flags.output, &result.to_string(), |_| outcome + "\n")?);
-    ensure!(action != "refused", "the rollback of {subject} would be refused");
-    if flags.wait {
-        wait::run(&WaitFlags { revision: result["revision"].as_u64(), file: None, timeout: flags.timeout }, client)
-            .await?;
+    let result = RollbackResult { preview: body.decode()?, revision, write: raw_write, written: revision.is_some() };
+    let result = Json { text: serde_json::to_string(&result)?, ..body };
+    print!("{}", format_data(flags.output, &result)?.unwrap_or(outcome + "\n"));
+    ensure!(!is_refused, "the rollback of {subject} would be refused");
+    match revision.filter(|_| flags.wait) {
+        Some(revision) => wait::for_revision(revision, flags.timeout, client).await,
+        None => Ok(()),
     }
-    Ok(())
 }
 
-/// The write, and its target in words.
-async fn find_write(flags: &RollbackFlags, key: &Key, client: &Client) -> Result<(Value, String)> {
-    let chosen = flags.to.or(flags.before);
+async fn plan(flags: &RollbackFlags, client: &Client) -> Result<Plan> {
+    let (subject, chosen) = (names::parse_resource_type(&flags.kind)?, flags.to.or(flags.before));
     let revision = match chosen {
         Some(revision) => revision,
-        None => last_revision(key, client).await?,
+        None => last_revision(subject, &flags.mesh, &flags.name, client).await?,
     };
-    let change = history::get(client, &format!("/history/{revision}"), &[]).await?;
-    history::check_subject(&change["entry"], key.kind, Some(&key.mesh), &key.name)?;
-    let (rollback, target) = match flags.to {
-        Some(_) => (&change["restore"], format!("revision {revision}")),
-        None => (&change["undo"], format!("before revision {revision}")),
+    let body = history::get(client, &format!("/history/{revision}"), &[]).await?;
+    let (change, raw): (HistoryChange, RawChange) = (body.decode()?, body.decode()?);
+    history::check_subject(&change.entry, subject, Some(&flags.mesh), &flags.name)?;
+    let (rollback, raw, target) = match flags.to {
+        Some(_) => (change.restore, raw.restore, format!("revision {revision}")),
+        None => (change.undo, raw.undo, format!("before revision {revision}")),
     };
-    let subject = history::subject(&change["entry"]);
-    let write =
-        rollback.get("write").with_context(|| format!("cannot roll {subject} back: {}", text(rollback, "refused")))?;
+    let resource = format_resource(&change.entry.resource);
+    let Some(write) = rollback.write else {
+        bail!("cannot roll {resource} back: {}", clean(&rollback.refused.unwrap_or_default()));
+    };
+    let deletes = write.verb == RollbackVerb::Delete;
     if chosen.is_none() {
         ensure!(
-            change["current"] == true,
-            "{subject} has changed since its last recorded change: choose --to {revision} or --before {revision}"
+            change.current,
+            "{resource} has changed since its last recorded change: choose --to {revision} or --before {revision}"
         );
-        ensure!(write["verb"] != "delete", "the last change created {subject}: to delete it, add --before {revision}");
+        ensure!(!deletes, "the last change created {resource}: to delete it, add --before {revision}");
     }
-    if flags.to.is_none() && !list(&change["entry"], "also").is_empty() && write["verb"] != "delete" {
+    if flags.to.is_none() && !change.entry.also.is_empty() && !deletes {
         eprintln!(
             "Warning: the other resources of that write are not rolled back: see `kumactl history --revision {revision}`"
         );
     }
-    Ok((write.clone(), target))
+    Ok(Plan { write, raw_write: raw.write, target })
 }
 
-async fn last_revision(key: &Key, client: &Client) -> Result<u64> {
-    let query = [("type", key.kind.name), ("mesh", &*key.mesh), ("name", &*key.name), ("local", "true")];
-    let page = history::get(client, "/history", &query.map(|(name, value)| (name, Some(value)))).await?;
-    page["items"][0]["revision"].as_u64().with_context(|| {
-        let missing = format!("no change of {key} is recorded at this control plane: see `kumactl history`");
-        Vec::from_iter(std::iter::once(missing).chain(history::notes(&page))).join("\n")
+async fn last_revision(subject: Subject, mesh: &str, name: &str, client: &Client) -> Result<u64> {
+    let kind = subject.single_kind();
+    let key = kind.map(|kind| model::Key::new(kind, mesh, name));
+    let own_mesh = key.as_ref().map_or(mesh, |key| &key.mesh);
+    let query =
+        [("type", kind.map(|it| it.name)), ("mesh", Some(own_mesh)), ("name", Some(name)), ("local", Some("true"))];
+    let mut page: HistoryPage = history::get(client, "/history", &query).await?.decode()?;
+    page.items.retain(|entry| history::includes(subject, entry));
+    let mut kinds = subject.kinds();
+    kinds.retain(|kind| page.items.iter().any(|entry| entry.resource.kind == kind.name));
+    resources::choose_kind(name, &kinds)?;
+    if let Some(last) = page.items.first() {
+        return Ok(last.revision);
+    }
+    let what = key.map_or_else(|| format!("{subject} {name:?}"), |key| key.to_string());
+    let hint = resources::suggest(subject, mesh, name, client).await;
+    let missing = format!("no change of {what} is recorded at this control plane: see `kumactl history`{hint}");
+    bail!(Vec::from_iter(std::iter::once(missing).chain(history::notes(&page))).join("\n"))
+}
+
+fn preview_request(write: &RollbackWrite) -> Result<PreviewRequest> {
+    Ok(match (write.verb, write.document.clone()) {
+        (RollbackVerb::Apply, Some(document)) => PreviewRequest { apply: vec![document], delete: Vec::new() },
+        (RollbackVerb::Delete, document) => {
+            let document = document.map_or_else(|| serde_json::to_value(&write.resource), Ok)?;
+            PreviewRequest { apply: Vec::new(), delete: vec![document] }
+        }
+        (RollbackVerb::Apply, None) | (RollbackVerb::Unknown, _) => {
+            bail!(
+                "this kumactl does not understand the rollback that the control plane proposes: see `kumactl version`"
+            )
+        }
     })
 }
 
 /// Makes the write, and returns its revision.
-async fn send(write: &Value, key: &Key, client: &Client) -> Result<u64> {
-    let (body, path) = (write.get("document").map(Value::to_string), item_path(key.kind, &key.mesh, &key.name));
-    let method = if body.is_some() { Method::PUT } else { Method::DELETE };
-    let expected = write["ifMatch"].as_u64().context("the response has no ifMatch")?;
-    let (answer, revision) = client.send_if_match(method, &path, body, Some(expected)).await?;
+async fn send(write: &RollbackWrite, client: &Client) -> Result<u64> {
+    let resource = &write.resource;
+    let kind = registry::by_name(&resource.kind).with_context(|| format!("unknown type {}", resource.kind))?;
+    let (method, body) = match write.verb {
+        RollbackVerb::Delete => (Method::DELETE, None),
+        RollbackVerb::Apply | RollbackVerb::Unknown => (Method::PUT, write.document.as_ref().map(Value::to_string)),
+    };
+    let path = item_path(kind, &resource.mesh, &resource.name);
+    let (answer, revision) = client.send_if_match(method, &path, body, Some(write.if_match)).await?;
     if answer.status == StatusCode::PRECONDITION_FAILED {
+        let key = model::Key::new(kind, &resource.mesh, &resource.name);
         bail!("{key} has changed during the preview, so nothing was written: check `kumactl history`, and try again");
     }
     answer.success()?;
@@ -115,13 +183,12 @@ async fn send(write: &Value, key: &Key, client: &Client) -> Result<u64> {
 }
 
 /// Prints the manifest for kubectl. A deletion has none, because `kubectl apply` would create what it names.
-fn hand_over(kubectl: &Value) -> Result<()> {
-    let command = text(kubectl, "command");
-    let manifest = kubectl["manifest"].as_str();
-    print!(
-        "{}",
-        manifest.with_context(|| format!("this rollback deletes the object, which only kubectl can do: {command}"))?
-    );
+fn hand_over(KubectlWrite { command, manifest }: &KubectlWrite) -> Result<()> {
+    let command = clean(command);
+    let Some(manifest) = manifest else {
+        bail!("this rollback deletes the object, which only kubectl can do: {command}")
+    };
+    print!("{manifest}");
     let advice = if std::io::stdout().is_terminal() {
         "Nothing was written. Pipe this command into"
     } else {

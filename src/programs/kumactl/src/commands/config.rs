@@ -1,15 +1,18 @@
 //! `kumactl config`.
 
+pub(crate) mod connect;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-use super::{ApiServer, ConfigFile, Context, ControlPlane, Coordinates, Header};
+use crate::cli::Format;
 use crate::cli::{AddFlags, ConfigCommand, ControlPlanesCommand};
 use crate::client::{Client, ClusterAddress};
+use crate::config::{ApiServer, ConfigFile, Context, ControlPlane, Coordinates, Header};
 use crate::key_values;
-use crate::output::table;
+use crate::output::table::{Fit, table};
 
 /// Runs a `config` command.
 ///
@@ -46,7 +49,7 @@ fn list(file: &ConfigFile) {
             vec![mark.to_owned(), cp.name.clone(), cp.coordinates.api_server.url.clone()]
         })
         .collect();
-    print!("{}", table(&["ACTIVE", "NAME", "ADDRESS"], &rows));
+    print!("{}", table(Format::Table, &["ACTIVE", "NAME", "ADDRESS"].map(|header| (header, Fit::Always)), rows));
 }
 
 fn remove(file: &mut ConfigFile, name: &str) -> Result<()> {
@@ -82,7 +85,7 @@ async fn add(file: &mut ConfigFile, flags: AddFlags, timeout: Duration) -> Resul
 }
 
 /// Saves a control plane as the active one.
-pub(super) fn activate(file: &mut ConfigFile, control_plane: ControlPlane, overwrite: bool) -> Result<()> {
+fn activate(file: &mut ConfigFile, control_plane: ControlPlane, overwrite: bool) -> Result<()> {
     let config = &mut file.config;
     let name = &control_plane.name.clone();
     if overwrite {
@@ -139,13 +142,10 @@ fn described(flags: &AddFlags) -> Result<ControlPlane> {
 /// Checks that a control plane answers at this address. The token is not sent.
 async fn check(server: &ApiServer, timeout: Duration) -> Result<()> {
     let anonymous = ApiServer { auth_type: String::new(), auth_conf: BTreeMap::new(), ..server.clone() };
-    let index = Client::new(&anonymous, timeout)?
-        .get_json("/")
-        .await
-        .context("could not connect to the Control Plane API Server")?;
-    let text = |field: &str| index.get(field).and_then(|v| v.as_str()).unwrap_or_default();
-    let product = text("product");
-    if product != "Kuma" && !text("version").contains("preview") {
+    let index = Client::new(&anonymous, timeout)?.fetch("/").await;
+    let api_types::ControlPlaneIndex { product, version, .. } =
+        index.context("could not connect to the Control Plane API Server")?;
+    if product != "Kuma" && !version.contains("preview") {
         bail!(
             "this CLI is for Kuma but the control plane you're connected to is {product}. Please use the CLI for your \
              control plane"

@@ -2,9 +2,9 @@
 
 use anyhow::{Context, Result, anyhow, bail};
 
-use super::{ApiServer, ConfigFile, ControlPlane, Coordinates};
 use crate::cli::GlobalFlags;
 use crate::client::{ADMIN_TOKEN, Client, ClusterAddress};
+use crate::config::{ApiServer, ConfigFile, ControlPlane, Coordinates};
 
 /// Checks the connection, and saves the control plane under the name of its context. No credential is saved.
 ///
@@ -26,9 +26,9 @@ pub(crate) async fn run(namespace: &str, mut file: ConfigFile, global: &GlobalFl
     }
     let address = ClusterAddress { namespace: namespace.to_owned(), context: name.clone() };
     let api_server = ApiServer { url: address.to_string(), ..ApiServer::default() };
-    let user = Client::new(&api_server, global.api_timeout)?.get_json("/who-am-i").await?;
-    super::commands::activate(&mut file, ControlPlane { name, coordinates: Coordinates { api_server } }, true)?;
-    let user = user["name"].as_str().unwrap_or_default();
+    let api_types::CurrentUser { name: user, .. } =
+        Client::new(&api_server, global.api_timeout)?.fetch("/who-am-i").await?;
+    super::activate(&mut file, ControlPlane { name, coordinates: Coordinates { api_server } }, true)?;
     println!("you are {user}");
     if user == identity::User::anonymous().name {
         println!(

@@ -1,0 +1,195 @@
+//! `kumactl status`: the replicas of the control plane, its zones, and what needs attention.
+
+use anyhow::Result;
+use api_types::{
+    IngressReplicaStatus, Latency, RaftStatus, ReplicaVitals, ReplicaVitalsList, UnappliedList, UnappliedStatus,
+    ZoneSummaries,
+};
+use jiff::Timestamp;
+use model::UnappliedReason;
+
+use crate::cli::Format;
+use crate::client::{Client, DecodeError};
+use crate::commands::lists::zones;
+use crate::output::faults::{format_faults, partial_note};
+use crate::output::optional;
+use crate::output::table::Fit::{Always, Below, Optional};
+use crate::output::table::table;
+
+/// The reasons of faults that are about connections and credentials, and not about resources.
+const CONNECTION_REASONS: [UnappliedReason; 7] = [
+    UnappliedReason::ClientRefused,
+    UnappliedReason::CredentialExpired,
+    UnappliedReason::CredentialExpiring,
+    UnappliedReason::DatabaseUnavailable,
+    UnappliedReason::KubernetesUnavailable,
+    UnappliedReason::LockedOut,
+    UnappliedReason::ZoneDisconnected,
+];
+
+/// Prints the state of the control plane.
+///
+/// # Errors
+/// If the control plane refuses, or a response cannot be decoded.
+pub(crate) async fn run(format: Format, client: &Client, now: Timestamp) -> Result<()> {
+    let raft: RaftStatus = client.fetch("/raft").await?;
+    let vitals = client.fetch::<ReplicaVitalsList>("/raft/vitals").await?.items;
+    let zones = zones::fetch_states(client).await?;
+    println!("{}", summary_table(&raft, &vitals, zones.as_ref()));
+    print!("{}{}", vitals_table(&vitals, format), ingress_table(&raft.ingress_replicas, format));
+    if let Some(zones) = &zones {
+        print!("\n{}", zones::render(zones, format, now));
+    }
+    match client.fetch("/faults").await {
+        Ok(faults) => print!("{}", fault_sections(&faults)),
+        Err(error) if error.is::<DecodeError>() => return Err(error),
+        Err(error) => println!("\ncould not read the errors of proxies and zones: {error}"),
+    }
+    Ok(())
+}
+
+/// All errors, and the warnings about connections and credentials.
+fn fault_sections(list: &UnappliedList) -> String {
+    let is_connection = |fault: &&UnappliedStatus| CONNECTION_REASONS.contains(&fault.reason);
+    let (errors, not_applied): (Vec<_>, Vec<_>) = list.items.iter().partition(is_connection);
+    let warnings = list.warnings.iter().filter(is_connection).collect();
+    let sections = [("errors", errors), ("not applied", not_applied), ("warnings", warnings)].into_iter();
+    let sections = sections.filter(|(_, items)| !items.is_empty());
+    let text: String = sections.map(|(title, items)| format!("\n{title}:\n{}\n", format_faults(items))).collect();
+    text + &partial_note(&list.unknown)
+}
+
+/// One row per zone ingress with a replica, after an empty line; nothing if there is none.
+pub(super) fn ingress_table(replicas: &[IngressReplicaStatus], format: Format) -> String {
+    if replicas.is_empty() {
+        return String::new();
+    }
+    let headers = [("INGRESS REPLICA", Always), ("MESH", Optional(2)), ("ADDRESS", Optional(1)), ("STATE", Always)];
+    let rows = replicas.iter().map(|it| {
+        let state =
+            it.follows.as_ref().map_or_else(|| "disconnected".to_owned(), |instance| format!("follows {instance}"));
+        row![it.name, it.mesh, it.address, state]
+    });
+    format!("\n{}", table(format, &headers, rows))
+}
+
+/// `p50/p99` in milliseconds; `-` without samples.
+fn format_latency(Latency { p50_us, p99_us }: Latency) -> String {
+    let millis = |micros: u64| format!("{}.{:03}", micros / 1000, micros % 1000);
+    if (p50_us, p99_us) == (0, 0) { "-".to_owned() } else { format!("{}/{}", millis(p50_us), millis(p99_us)) }
+}
+
+/// One row per replica. If a replica does not answer, the last column says why.
+fn vitals_table(replicas: &[ReplicaVitals], format: Format) -> String {
+    let headers = [
+        ("ID", Always),
+        ("ADDRESS", Optional(7)),
+        ("ROLE", Always),
+        ("REVISION", Optional(6)),
+        ("PROXIES", Optional(5)),
+        ("VERSION", Optional(4)),
+        ("COMMIT MS", Optional(3)),
+        ("FSYNC MS", Optional(1)),
+        ("PROPAGATION MS", Optional(2)),
+        ("PROBLEM", Below),
+    ];
+    let rows = replicas.iter().map(|replica| {
+        let vitals = match replica.report() {
+            Some(it) => {
+                let [commit, fsync, propagation] = [it.commit, it.fsync, it.propagation].map(format_latency);
+                row![it.revision, optional(it.proxies), it.version, commit, fsync, propagation, ""]
+            }
+            None => {
+                let why = replica.unreachable.as_deref().unwrap_or("its report is not understood");
+                row!["", "", "", "", "", "", format!("unreachable: {why}")]
+            }
+        };
+        [row![replica.id, replica.address, replica.role], vitals].concat()
+    });
+    table(format, &headers, rows)
+}
+
+/// One row per fact.
+fn summary_table(
+    RaftStatus { group, .. }: &RaftStatus,
+    replicas: &[ReplicaVitals],
+    zones: Option<&ZoneSummaries>,
+) -> String {
+    let reports: Vec<_> = replicas.iter().filter_map(|replica| replica.report()).collect();
+    let proxies: u64 = match zones {
+        Some(zones) => zones.items.iter().filter_map(|zone| zone.vitals.as_ref()?.proxies).map(u64::from).sum(),
+        None => reports.iter().filter_map(|report| report.proxies).sum(),
+    };
+    let leader = replicas.iter().find(|replica| Some(replica.id) == group.leader).and_then(|it| it.report());
+    let (commit, fsync) = leader.map(|leader| (leader.commit, leader.fsync)).unwrap_or_default();
+    let mut rows = vec![
+        row!["leader", group.leader.map_or_else(|| "-".to_owned(), |id| id.to_string())],
+        row!["term", group.term],
+        row!["revision", group.revision],
+        row!["replicas", format!("{} of {} answer", reports.len(), replicas.len())],
+        row!["proxies", proxies],
+    ];
+    if let Some(ZoneSummaries { items, .. }) = zones {
+        rows.push(row![
+            "zones",
+            format!("{} of {} online", items.iter().filter(|zone| zone.online).count(), items.len())
+        ]);
+    }
+    rows.push(row!["commit of the leader, p50/p99 ms", format_latency(commit)]);
+    rows.push(row!["fsync of the leader, p50/p99 ms", format_latency(fsync)]);
+    if reports.iter().any(|report| report.is_between_authorities) {
+        rows.push(row!["authority", "half replaced, continue with `kumactl raft rotate-authority`"]);
+    }
+    table(Format::Table, &[("WHAT", Always), ("VALUE", Always)], rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::{GroupStatus, ReplicaRole, VitalsAnswer};
+
+    use super::*;
+    use crate::testing::{ADDRESS, check_tables, check_text, fault, offline_zone};
+
+    fn vitals(is_between_authorities: bool) -> [ReplicaVitals; 2] {
+        let answer = VitalsAnswer {
+            version: "3.0.0".to_owned(),
+            revision: 9,
+            proxies: Some(4),
+            commit: Latency { p50_us: 1500, p99_us: 20_001 },
+            fsync: Latency { p50_us: 0, p99_us: 7 },
+            is_between_authorities,
+            ..VitalsAnswer::default()
+        };
+        let replica =
+            |id, role| ReplicaVitals { id, address: ADDRESS.to_owned(), role, unreachable: None, answer: None };
+        [
+            ReplicaVitals { answer: Some(answer), ..replica(1, ReplicaRole::Leader) },
+            ReplicaVitals { unreachable: Some("connection refused".to_owned()), ..replica(2, ReplicaRole::Voter) },
+        ]
+    }
+
+    #[test]
+    fn the_status_shows_latencies_and_who_does_not_answer() {
+        let group = GroupStatus { id: 2, leader: Some(1), term: 3, revision: 9, ..GroupStatus::default() };
+        let [mesh, name, address] = ["default", "zone-ingress-eu-central-1", "203.0.113.17:10001"].map(str::to_owned);
+        let follows = Some("kuma-control-plane-7d9f8b6c5d-x2k9p-4f2a".to_owned());
+        let raft = RaftStatus { group, ingress_replicas: vec![IngressReplicaStatus { mesh, name, address, follows }] };
+        check_tables("status", |format| {
+            let in_zone = summary_table(&raft, &vitals(false), None);
+            let on_global = summary_table(&raft, &vitals(true), Some(&zones::tests::two_zones()));
+            [in_zone, on_global, vitals_table(&vitals(false), format)].join("\n")
+                + &ingress_table(&raft.ingress_replicas, format)
+        });
+    }
+
+    #[test]
+    fn faults_of_connections_come_first() {
+        let list = UnappliedList {
+            items: vec![fault(UnappliedReason::RejectedByEnvoy), fault(UnappliedReason::LockedOut)],
+            warnings: vec![fault(UnappliedReason::NoMatch), fault(UnappliedReason::CredentialExpiring)],
+            unknown: vec![offline_zone("west")],
+            ..UnappliedList::default()
+        };
+        check_text("status_faults", &fault_sections(&list));
+    }
+}
