@@ -49,9 +49,11 @@ impl NamedSchemas {
                 }
                 schema
             }),
-            Payload::Page(kind) => self.named(format!("{kind}List"), |all| page(&all.of(Payload::Resource(kind)))),
+            Payload::Page(kind) => {
+                self.named(format!("{kind}List"), |all| page(&all.describe(Payload::Resource(kind))))
+            }
             Payload::OverviewPage(kind) => {
-                self.named(format!("{}List", kind.overview), |all| page(&all.of(Payload::Overview(kind))))
+                self.named(format!("{}List", kind.overview), |all| page(&all.describe(Payload::Overview(kind))))
             }
         }
     }

@@ -9,12 +9,12 @@ use model::{Change, Key, Resource, Scope, Timestamp, registry};
 use serde_json::{Value, json};
 use store::{CommitError, DraftState, Put, QuotaTracker, Snapshot, StatusChange, Txn};
 
-use super::settings::{ObjectAdmission, ObjectRefusal};
 use crate::request::call::Call;
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::write::{Checked, check_not_internal};
 use crate::resources::{admission, delete, put, sources};
 use crate::response::errors::Problem;
+use crate::state::preview::{ObjectAdmission, ObjectRefusal};
 
 /// What is done with a document.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -403,7 +403,7 @@ async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
         let txn = Txn::new().put(Key::new(registry::MESH_IDENTITY, "default", "a"), labels, spec.unwrap());
         writable.store.commit(txn).await.unwrap();
         let state = api::ApiState::new(writable.store.clone(), Settings { site, read_only, ..Settings::default() });
-        let server = Server::of(writable.store, state);
+        let server = Server::with_state(writable.store, state);
         let seen = server.remote("GET /meshes/default/meshidentities", None, &[("authorization", &john)]).await.text;
         assert!(seen.contains("the certificate") && seen.contains("the key") == is_shown, "{origin}: {seen}");
         assert!(server.local("GET /meshes/default/meshidentities", None).await.text.contains("the key"));

@@ -42,7 +42,7 @@ async fn zone() -> (Server, Server) {
     let state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
     state.joining.set_server(Port);
     let port = Server { store: Arc::clone(&store), router: api::joining::router(&Arc::new(state.clone())) };
-    let api = Server::of(store, state);
+    let api = Server::with_state(store, state);
     api.mesh("default").await;
     (api, port)
 }

@@ -20,7 +20,7 @@ async fn start(settings: Settings) -> Server {
     let store = Arc::new(MemoryStore::new());
     let mut state = ApiState::new(store.clone(), settings);
     state.inspector.controllers = Some(ControllerSettings::default());
-    let server = Server::of(store, state);
+    let server = Server::with_state(store, state);
     server.mesh("default").await;
     server
 }
@@ -43,7 +43,7 @@ async fn write(server: &Server, method: &str, resource: &Value) -> bool {
 async fn reconcile(server: &Server) {
     loop {
         let (state, settings, mut all) = (server.store.snapshot(), ControllerSettings::default(), WorkSet::default());
-        let index = Index::of(&state, &settings, &mut all);
+        let index = Index::from_state(&state, &settings, &mut all);
         let mut pass = Pass::new(state, index, all, Timestamp::now());
         reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
         let txn = pass.finish(server.store.leadership().borrow().term).0;

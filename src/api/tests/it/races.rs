@@ -50,7 +50,10 @@ impl Store for Overtaken {
 
 fn overtaken(server: &Server, site: Site, by: Txn) -> Server {
     let store = Overtaken { store: Arc::clone(&server.store), by: Mutex::new(Some(by)) };
-    Server::of(Arc::clone(&server.store), ApiState::new(Arc::new(store), Settings { site, ..Settings::default() }))
+    Server::with_state(
+        Arc::clone(&server.store),
+        ApiState::new(Arc::new(store), Settings { site, ..Settings::default() }),
+    )
 }
 
 fn put(kind: Kind, mesh: &str, name: &str, spec: Value) -> Txn {

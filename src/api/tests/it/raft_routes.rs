@@ -106,7 +106,7 @@ impl Group for Noted {
 #[tokio::test]
 async fn the_group_is_seen_and_changed_by_administrators() {
     let group = Arc::new(Noted::default());
-    let server = Server::of_group(Arc::clone(&group) as Arc<dyn Group>);
+    let server = Server::with_group(Arc::clone(&group) as Arc<dyn Group>);
     let status = server.local("GET /raft", None).await.json();
     assert_eq!(status["replicas"][0], json!({"id": 7, "address": "", "role": "leader"}));
     assert_eq!(server.local("GET /raft/join-token", None).await.json(), json!({"token": "secret"}));
@@ -135,7 +135,7 @@ async fn the_group_is_seen_and_changed_by_administrators() {
 
 #[tokio::test]
 async fn a_backup_is_the_whole_file() {
-    let server = Server::of_group(Arc::new(Noted::default()));
+    let server = Server::with_group(Arc::new(Noted::default()));
     let answer = server.local("GET /raft/backup", None).await;
     assert_eq!((answer.status, &answer.headers["content-type"]), (200, &"application/octet-stream".parse().unwrap()));
     assert_eq!(answer.text.len(), 200_000);
@@ -144,7 +144,7 @@ async fn a_backup_is_the_whole_file() {
 
 #[tokio::test]
 async fn a_backup_is_restored_from_bytes_of_an_administrator() {
-    let server = Server::of_group(Arc::new(Noted::default()));
+    let server = Server::with_group(Arc::new(Noted::default()));
     let post = async |peer: [u8; 4], content_type: &str, body: &[u8]| {
         let request = http::Request::post("/raft/restore").header("host", "localhost:5681");
         let mut request = request.header("content-type", content_type).body(body.to_vec().into()).unwrap();
@@ -168,7 +168,7 @@ async fn a_backup_is_restored_from_bytes_of_an_administrator() {
 
 #[tokio::test]
 async fn others_and_other_stores_get_a_clear_no() {
-    let server = Server::of_group(Arc::new(Noted::default()));
+    let server = Server::with_group(Arc::new(Noted::default()));
     for request in ["GET /raft", "GET /raft/join-token", "GET /raft/backup"] {
         let denied = server.remote(request, None, &[]).await;
         assert_eq!((denied.status, &denied.json()["title"]), (403, &json!("Access Denied")), "{request}");

@@ -74,7 +74,7 @@ async fn a_replica_that_is_behind_gives_a_revoked_token_no_secret_and_no_write()
     let mut status = Settings::default().new_status(Arc::new(behind));
     status.group = Some(Arc::new(Noted::default()));
     let state = ApiState::with_status(Arc::new(status), Settings::default());
-    let replica = Server::of(Arc::clone(&leader.store), state);
+    let replica = Server::with_state(Arc::clone(&leader.store), state);
     let headers = [("authorization", &*bearer)];
     assert_eq!(replica.remote("GET /global-secrets", None, &headers).await.status, 200);
 
@@ -103,7 +103,7 @@ async fn on_kubernetes_only_users_have_all_objects_read_again() {
     let (cluster, bearer) = with_administrator().await;
     let mirror =
         Behind { own: cluster.store.snapshot(), group: Arc::clone(&cluster.store), atomicity: Atomicity::Resource };
-    let server = Server::of(Arc::clone(&cluster.store), ApiState::new(Arc::new(mirror), Settings::default()));
+    let server = Server::with_state(Arc::clone(&cluster.store), ApiState::new(Arc::new(mirror), Settings::default()));
     assert_eq!(server.remote("GET /meshes", None, &[]).await.status, 200);
     assert_eq!(server.remote("GET /meshes?consistent=true", None, &[]).await.status, 403);
     assert_eq!(server.remote("GET /meshes?consistent=true", None, &[("authorization", &bearer)]).await.status, 200);

@@ -53,7 +53,7 @@ impl Server {
     }
 
     /// The API of a replica of this group.
-    pub(crate) fn of_group(group: Arc<dyn status::Group>) -> Self {
+    pub(crate) fn with_group(group: Arc<dyn status::Group>) -> Self {
         let store = Arc::new(MemoryStore::new());
         let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
         status.group = Some(group);
@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// The API with these components.
-    pub(crate) fn of(store: Arc<MemoryStore>, state: ApiState) -> Self {
+    pub(crate) fn with_state(store: Arc<MemoryStore>, state: ApiState) -> Self {
         Self { store, router: api::router(state) }
     }
 

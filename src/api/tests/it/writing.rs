@@ -200,7 +200,7 @@ async fn secrets_of_a_mesh_go_with_it() {
 }
 
 #[tokio::test]
-async fn of_many_faults_the_first_are_told() {
+async fn only_the_first_of_many_violations_are_reported() {
     let server = Server::new();
     server.mesh("default").await;
     let mut body = timeout("t", json!({}));

@@ -100,7 +100,7 @@ async fn global() -> Server {
     let others = vec![Arc::new(replica(vec!["east"]))];
     let mut status = replica(Vec::new());
     status.peers = Some(Arc::new(Noted::with(others)));
-    Server::of(store, ApiState::with_status(Arc::new(status), settings))
+    Server::with_state(store, ApiState::with_status(Arc::new(status), settings))
 }
 
 #[tokio::test]
@@ -188,7 +188,7 @@ async fn answers_of_a_zone_get_limited_memory() {
     let settings = Settings { site: Site::Global, ..Settings::default() };
     let mut status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
     status.zones = Some(Arc::new(Zones(vec!["west"])));
-    let server = Server::of(store, ApiState::with_status(Arc::new(status), settings));
+    let server = Server::with_state(store, ApiState::with_status(Arc::new(status), settings));
     for path in ["/meshes/default/dataplanes/large/stats", "/propagation?revision=3"] {
         assert!(server.local(&format!("GET {path}"), None).await.text.contains("too many"), "{path}");
     }

@@ -15,15 +15,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use identity::client_tls::{Trust, client_config};
+use failover::ConnectFailure;
+use identity::client_tls::{ClientTlsError, Trust, client_config};
 use identity::token::secret_data;
-use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts, proxy_host};
+use identity::x509::{Authority, CertificatePair, Purpose, X509Error, issue_for_hosts, proxy_host};
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::{Key, Resource, Timestamp, registry};
 use reqwest::redirect::Policy;
-use reqwest::{Client, ClientBuilder};
+use reqwest::{Client, ClientBuilder, StatusCode};
 use rustls::ClientConfig;
 use serde::Deserialize;
 use server::limits::{Lookups, RequestQueue};
@@ -50,6 +51,47 @@ const LOCALHOST: &str = "http://localhost";
 const SOCKET_NAME: &str = "kuma-envoy-admin.sock";
 
 static LOOKUPS: Lookups = Lookups::at_most(32);
+
+/// Why a request to one proxy failed.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error("the dataplane has no address")]
+    NoAddress,
+    #[error("the dataplane is on a loopback address and its proxy reported no admin socket")]
+    NoSocket,
+    #[error("the address is loopback or link-local, which is not allowed for a proxy")]
+    LocalAddress,
+    #[error(transparent)]
+    Lookup(std::io::Error),
+    #[error("there is no GlobalSecret {AUTHORITY}")]
+    NoCa,
+    #[error(transparent)]
+    CaEncoding(#[from] std::string::FromUtf8Error),
+    #[error("{AUTHORITY} contains no certificate")]
+    EmptyCa,
+    #[error(transparent)]
+    Certificate(#[from] X509Error),
+    #[error(transparent)]
+    Tls(#[from] ClientTlsError),
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+    #[error(transparent)]
+    Connect(ConnectFailure),
+    #[error("no answer in time")]
+    Timeout,
+    #[error("the response is larger than {mib_max} MiB")]
+    TooLarge { mib_max: usize },
+    #[error("envoy response [{status}] [{body}]")]
+    Status { status: StatusCode, body: String },
+    #[error("envoy response [{0}]")]
+    QuitRefused(StatusCode),
+    #[error("/server_info: {0}")]
+    ServerInfo(#[source] serde_json::Error),
+    #[error("the admin socket belongs to another proxy")]
+    OtherProxy,
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
 
 /// Connects to proxies at their own address.
 pub struct DirectAdmin {
@@ -90,8 +132,8 @@ impl DirectAdmin {
             let (client, url) = client.await?;
             match client.post(format!("{url}/quitquitquit")).send().await {
                 Ok(answer) if answer.status().is_success() => Ok(()),
-                Ok(answer) => Err(format!("envoy response [{}]", answer.status())),
-                Err(error) if error.is_connect() || error.is_timeout() => Err(error.to_string()),
+                Ok(answer) => Err(RequestError::QuitRefused(answer.status())),
+                Err(error) if error.is_connect() || error.is_timeout() => Err(error.into()),
                 // It has ended before it could answer.
                 Err(_) => Ok(()),
             }
@@ -100,7 +142,10 @@ impl DirectAdmin {
     }
 
     /// A client for the admin API of a proxy, and the beginning of its URLs.
-    fn client(&self, dataplane: &Resource) -> impl Future<Output = Result<(Client, String), String>> + Send + use<> {
+    fn client(
+        &self,
+        dataplane: &Resource,
+    ) -> impl Future<Output = Result<(Client, String), RequestError>> + Send + use<> {
         let target = self.target(dataplane);
         let (store, tls) = (Arc::clone(&self.store), Arc::clone(&self.tls));
         let is_remote = self.is_remote;
@@ -113,28 +158,28 @@ impl DirectAdmin {
                     Ok((client, LOCALHOST.to_owned()))
                 }
                 Target::Network(address, port) => {
-                    let found = LOOKUPS.resolve(&address).await.map_err(|e| e.to_string())?;
+                    let found = LOOKUPS.resolve(&address).await.map_err(RequestError::Lookup)?;
                     let found: Vec<_> =
                         found.into_iter().filter(|ip| is_remote(*ip)).map(|ip| (ip, port).into()).collect();
                     let tls = tokio::task::spawn_blocking(move || client_tls(&*store, &tls)).await;
                     let host = proxy_host(&mesh, &name);
-                    let client = network_client(tls.map_err(|e| e.to_string())??, &host, &found)?;
+                    let client = network_client(tls??, &host, &found)?;
                     Ok((client, format!("https://{host}:{port}")))
                 }
             }
         }
     }
 
-    fn target(&self, dataplane: &Resource) -> Result<Target, String> {
+    fn target(&self, dataplane: &Resource) -> Result<Target, RequestError> {
         let networking = dataplane.spec::<Dataplane>().and_then(|spec| spec.networking.as_ref());
-        let networking = networking.ok_or("the dataplane has no address")?;
+        let networking = networking.ok_or(RequestError::NoAddress)?;
         let address = &networking.address;
         if is_loopback(address) {
             if let Some(path) = self.socket(dataplane) {
                 return Ok(Target::Socket(path));
             }
             if !(self.is_remote)(IpAddr::from([127, 0, 0, 1])) {
-                return Err("the dataplane is on a loopback address and its proxy reported no admin socket".to_owned());
+                return Err(RequestError::NoSocket);
             }
         }
         let port = networking.admin.as_ref().map(|admin| admin.port).filter(|port| *port > 0);
@@ -182,7 +227,7 @@ impl DirectAdmin {
             let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
             let permit =
                 permit.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
-            // Envoy goes on with a request whose client has disconnected, so the permit lasts until it has answered.
+            // Envoy continues a request whose client has disconnected, so the permit lasts until it has answered.
             run_detached(async move {
                 let _permit = permit;
                 let (client, url) = client.await?;
@@ -195,25 +240,26 @@ impl DirectAdmin {
 
 /// Runs a request until it completes or times out, also if the caller does not wait for that.
 async fn run_detached<T: Send + 'static>(
-    asked: impl Future<Output = Result<T, String>> + Send + 'static,
+    asked: impl Future<Output = Result<T, RequestError>> + Send + 'static,
 ) -> Result<T, EnvoyAdminError> {
     let answer = tokio::spawn(async { tokio::time::timeout(TOTAL_TIMEOUT, asked).await }).await;
     let answer = answer.map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))?;
-    answer.unwrap_or_else(|_| Err("no answer in time".to_owned())).map_err(EnvoyAdminError::Unreachable)
+    answer.unwrap_or(Err(RequestError::Timeout)).map_err(|error| EnvoyAdminError::Unreachable(error.to_string()))
 }
 
 /// The body of a successful response.
-async fn get(client: &Client, url: &str, mib_max: usize) -> Result<Vec<u8>, String> {
-    let cause = |error: reqwest::Error| failover::ConnectFailure::from_error(&error).to_string();
+async fn get(client: &Client, url: &str, mib_max: usize) -> Result<Vec<u8>, RequestError> {
+    let cause = |error: reqwest::Error| RequestError::Connect(ConnectFailure::from_error(&error));
     let (mut response, mut body) = (client.get(url).send().await.map_err(cause)?, Vec::new());
     while let Some(chunk) = response.chunk().await.map_err(cause)? {
         if body.len() + chunk.len() > mib_max << 20 {
-            return Err(format!("the response is larger than {mib_max} MiB"));
+            return Err(RequestError::TooLarge { mib_max });
         }
         body.extend_from_slice(&chunk);
     }
     if !response.status().is_success() {
-        return Err(format!("envoy response [{}] [{:.200}]", response.status(), String::from_utf8_lossy(&body)));
+        let body = format!("{:.200}", String::from_utf8_lossy(&body));
+        return Err(RequestError::Status { status: response.status(), body });
     }
     Ok(body)
 }
@@ -231,10 +277,10 @@ struct Node {
 
 /// Checks that the Envoy behind a socket is the requested proxy. The path of the socket comes from the proxy,
 /// which could name the socket of another one.
-async fn check_node(client: &Client, node: &str) -> Result<(), String> {
+async fn check_node(client: &Client, node: &str) -> Result<(), RequestError> {
     let info = get(client, &format!("{LOCALHOST}/server_info"), RESPONSE_MIB_MAX).await?;
-    let info: ServerInfo = serde_json::from_slice(&info).map_err(|e| format!("/server_info: {e}"))?;
-    if info.node.id == node { Ok(()) } else { Err("the admin socket belongs to another proxy".to_owned()) }
+    let info: ServerInfo = serde_json::from_slice(&info).map_err(RequestError::ServerInfo)?;
+    if info.node.id == node { Ok(()) } else { Err(RequestError::OtherProxy) }
 }
 
 /// A client that follows no redirects and uses no proxy.
@@ -243,25 +289,25 @@ fn strict(tls: ClientConfig) -> ClientBuilder {
     builder.connect_timeout(CONNECT_TIMEOUT).timeout(TOTAL_TIMEOUT)
 }
 
-fn socket_client(path: &Path) -> Result<Client, String> {
+fn socket_client(path: &Path) -> Result<Client, RequestError> {
     // The socket speaks plain HTTP. The builder needs a TLS configuration all the same; it is never used.
-    let tls = client_config(&Trust::InsecureSkipVerify, None).map_err(|e| e.to_string())?;
-    strict(tls).unix_socket(path).build().map_err(|e| e.to_string())
+    let tls = client_config(&Trust::InsecureSkipVerify, None)?;
+    Ok(strict(tls).unix_socket(path).build()?)
 }
 
 /// A client that resolves `host` to these addresses only.
-fn network_client(tls: ClientConfig, host: &str, addresses: &[SocketAddr]) -> Result<Client, String> {
+fn network_client(tls: ClientConfig, host: &str, addresses: &[SocketAddr]) -> Result<Client, RequestError> {
     if addresses.is_empty() {
-        return Err("the address is loopback or link-local, which is not allowed for a proxy".to_owned());
+        return Err(RequestError::LocalAddress);
     }
-    strict(tls).resolve_to_addrs(host, addresses).build().map_err(|e| e.to_string())
+    Ok(strict(tls).resolve_to_addrs(host, addresses).build()?)
 }
 
 /// TLS settings for the current CA. They are made again when the CA changes.
-fn client_tls(store: &dyn Store, known: &Mutex<Option<(u64, ClientConfig)>>) -> Result<ClientConfig, String> {
+fn client_tls(store: &dyn Store, known: &Mutex<Option<(u64, ClientConfig)>>) -> Result<ClientConfig, RequestError> {
     let state = store.snapshot();
     let secret = state.get(&Key::global(registry::GLOBAL_SECRET, AUTHORITY));
-    let secret = secret.ok_or_else(|| format!("there is no GlobalSecret {AUTHORITY}"))?;
+    let secret = secret.ok_or(RequestError::NoCa)?;
     let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((version, tls)) = &*known
         && *version == secret.meta.version
@@ -273,12 +319,11 @@ fn client_tls(store: &dyn Store, known: &Mutex<Option<(u64, ClientConfig)>>) -> 
     Ok(made)
 }
 
-fn make_tls(secret: &Resource) -> Result<ClientConfig, String> {
-    let bundle = String::from_utf8(secret_data(secret).unwrap_or_default()).map_err(|e| e.to_string())?;
-    let pair = CertificatePair::from_bundle(&bundle).ok_or_else(|| format!("{AUTHORITY} contains no certificate"))?;
-    let authority = Authority::load(&pair).map_err(|e| e.to_string())?;
-    let own = issue_for_hosts(&authority, &[CLIENT.to_owned()], Purpose::Client, Timestamp::now());
-    let own = own.map_err(|e| e.to_string())?;
+fn make_tls(secret: &Resource) -> Result<ClientConfig, RequestError> {
+    let bundle = String::from_utf8(secret_data(secret).unwrap_or_default())?;
+    let pair = CertificatePair::from_bundle(&bundle).ok_or(RequestError::EmptyCa)?;
+    let authority = Authority::load(&pair)?;
+    let own = issue_for_hosts(&authority, &[CLIENT.to_owned()], Purpose::Client, Timestamp::now())?;
     let trust = Trust::Pem(pair.certificate_pem);
-    client_config(&trust, Some((&own.certificate_pem, &own.key_pem))).map_err(|e| e.to_string())
+    Ok(client_config(&trust, Some((&own.certificate_pem, &own.key_pem)))?)
 }

@@ -1,4 +1,5 @@
-//! The lists of unapplied resources and of proxies that one replica reports. Every proxy can reject every resource, so long lists are shortened.
+//! The lists of unapplied resources and of proxies that one replica reports. Every proxy can reject every resource, so long
+//! lists are shortened.
 
 use std::collections::BTreeSet;
 

@@ -35,7 +35,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How long a replica that stops tries to leave the catalog.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Connects the status service with the other replicas. The control plane is not ready, and so gets no proxies, until they can find it.
+/// Connects the status service with the other replicas. The control plane is not ready, and so gets no proxies, until they
+/// can find it.
 pub(crate) fn start(
     settings: &Arc<Settings>,
     mut status: StatusService,
@@ -68,7 +69,7 @@ struct PeerServer {
 
 impl PeerServer {
     async fn run(self, stop: CancellationToken) {
-        let store = &*self.api.store;
+        let store = &*self.status.store;
         while let Some(ca) = stop.run_until_cancelled(tls::next_ca(store, &[])).await {
             if let Err(error) = Box::pin(self.serve(&ca, &stop)).await {
                 tracing::error!(
@@ -93,12 +94,12 @@ impl PeerServer {
         let address =
             host.parse().map_or_else(|_| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
         self.membership.send_modify(|own| own.address.clone_from(&address));
-        let router = Router::new().route(client::PATH, post(answer)).with_state(Arc::clone(&self.api));
+        let router = Router::new().route(client::PATH, post(answer)).with_state(Arc::clone(&self.status));
         let done = stop.child_token();
         let registered = async {
             tokio::select! {
                 () = self.stay_registered(&address, &client) => {}
-                _ = tls::next_ca(&*self.api.store, ca) => done.cancel(),
+                _ = tls::next_ca(&*self.status.store, ca) => done.cancel(),
                 () = done.cancelled() => {}
             }
         };
@@ -121,7 +122,7 @@ impl PeerServer {
     /// Sends heartbeats, and removes replicas that have crashed. Never returns.
     async fn stay_registered(&self, address: &str, client: &reqwest::Client) {
         let interval = self.settings.tree.get(keys::INTER_CP_CATALOG_HEARTBEAT_INTERVAL);
-        let (store, mut missed) = (&*self.api.store, MissedHeartbeats::default());
+        let (store, mut missed) = (&*self.status.store, MissedHeartbeats::default());
         loop {
             let stored = catalog::heartbeat(store, address).await;
             let membership = Membership { address: address.to_owned(), client: stored.is_ok().then(|| client.clone()) };
