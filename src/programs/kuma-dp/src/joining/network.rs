@@ -35,7 +35,7 @@ pub(super) async fn own_address(control_plane: &[String]) -> Result<IpAddr> {
 
 /// Whether an interface of this machine has the address.
 pub(super) fn is_own(address: IpAddr) -> bool {
-    address.is_loopback() || crate::machine::own_addresses().any(|own| own == address)
+    address.is_loopback() || server::interfaces::interface_addresses().any(|(_, own)| own == address)
 }
 
 /// Whether something accepts connections there.

@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
+use server::interfaces::interface_addresses;
+
 /// Where the name servers are listed.
 pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
 
@@ -25,15 +27,7 @@ pub(crate) fn system_ca_path() -> String {
 
 /// Whether any interface but loopback has an IPv6 address.
 pub(crate) fn has_ipv6() -> bool {
-    own_addresses().any(|ip| ip.is_ipv6() && !ip.is_loopback())
-}
-
-/// The addresses of all interfaces.
-pub(crate) fn own_addresses() -> impl Iterator<Item = std::net::IpAddr> {
-    nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
-        let address = interface.address?;
-        address.as_sockaddr_in().map(|v4| v4.ip().into()).or_else(|| Some(address.as_sockaddr_in6()?.ip().into()))
-    })
+    interface_addresses().any(|(_, ip)| ip.is_ipv6() && !ip.is_loopback())
 }
 
 /// The source address of the route to `target`. Nothing is sent.
