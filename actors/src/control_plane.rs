@@ -50,11 +50,11 @@ impl ControlPlane {
 
     fn start_on(store: Arc<dyn Store>, settings: ActorSettings, arbiters: Arbiters) -> Self {
         let shared = Arc::new(SharedContext::new(settings, store, arbiters));
-        shared.spawn(mesh::supervise(Arc::clone(&shared)));
-        shared.spawn(insights::write(Arc::clone(&shared)));
-        shared.spawn(follow_token_secrets(Arc::clone(&shared)));
+        shared.spawn(background::named("mesh supervisor", mesh::supervise(Arc::clone(&shared))));
+        shared.spawn(background::named("insight writer", insights::write(Arc::clone(&shared))));
+        shared.spawn(background::named("token secrets", follow_token_secrets(Arc::clone(&shared))));
         if shared.settings.health.is_some() {
-            shared.spawn(health::follow(Arc::clone(&shared)));
+            shared.spawn(background::named("health checks", health::follow(Arc::clone(&shared))));
         }
         Self { shared }
     }
@@ -70,7 +70,7 @@ impl ControlPlane {
         Some(HealthService::new(Arc::clone(&self.shared)))
     }
 
-    /// A proxy is about to stop: its callers are told to use others. `headers` have its token.
+    /// Moves the callers of a proxy that is about to stop to other instances. `headers` have its token.
     ///
     /// # Errors
     /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
@@ -83,7 +83,7 @@ impl ControlPlane {
     /// # Errors
     /// When it is not.
     pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
-        let token = crate::admission::PresentedToken::of(headers, model::Timestamp::now())?;
+        let token = crate::admission::PresentedToken::from_headers(headers, model::Timestamp::now())?;
         crate::admission::admit_reporter(&self.shared, token, id).map(drop)
     }
 
@@ -102,7 +102,7 @@ impl ControlPlane {
         let state = self.shared.store.snapshot();
         self.shared
             .lockouts
-            .report(|key| state.spec(&ProxyId::of(key).insight()).is_some_and(DataplaneInsight::is_online))
+            .report(|key| state.spec(&ProxyId::from_key(key).insight()).is_some_and(DataplaneInsight::is_online))
     }
 
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.
@@ -118,7 +118,7 @@ impl ControlPlane {
     /// The resources of all meshes that are not in effect, whichever proxies are connected.
     pub fn unapplied(&self) -> Vec<model::Unapplied> {
         let state = self.shared.store.snapshot();
-        let views = state.of_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name)?.newest());
+        let views = state.list_kind(MESH).filter_map(|mesh| self.shared.existing_publisher(&mesh.key.name)?.newest());
         views.flat_map(|published| published.unapplied().to_vec()).collect()
     }
 
@@ -135,7 +135,7 @@ impl ControlPlane {
     fn ask(&self, query: RevisionQuery) -> Propagation {
         let state = self.shared.store.snapshot();
         let mut total = Propagation { folded: state.revision() >= query.revision(), ..Propagation::default() };
-        for mesh in state.of_kind(MESH) {
+        for mesh in state.list_kind(MESH) {
             self.shared.publisher(&mesh.key.name).propagation(query, &mut total);
         }
         total
@@ -157,7 +157,7 @@ impl ControlPlane {
         loop {
             let moved = self.shared.moved.notified();
             let state = store.snapshot();
-            if state.of_kind(MESH).all(|mesh| self.shared.publisher(&mesh.key.name).is_settled(query)) {
+            if state.list_kind(MESH).all(|mesh| self.shared.publisher(&mesh.key.name).is_settled(query)) {
                 return;
             }
             moved.await;

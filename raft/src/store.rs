@@ -83,7 +83,7 @@ impl RaftStore {
     pub fn status(&self) -> Status {
         let inner = &*self.inner;
         let revision = inner.feed.snapshot().revision();
-        status::of(
+        status::collect(
             &inner.raft,
             &inner.contact.borrow(),
             revision,
@@ -120,13 +120,13 @@ impl RaftStore {
         let mut expelled = self.inner.expelled.subscribe();
         tokio::select! {
             stopped = metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
-                if stopped.is_ok() { self.fault() } else { "replica is gone".to_owned() }
+                if stopped.is_ok() { self.stop_reason() } else { "replica is gone".to_owned() }
             }
             why = expelled.wait_for(Option::is_some) => why.ok().and_then(|why| why.clone()).unwrap_or_default(),
         }
     }
 
-    pub(crate) fn fault(&self) -> String {
+    pub(crate) fn stop_reason(&self) -> String {
         match &self.inner.raft.metrics().borrow().running_state {
             Ok(()) => "replica is stopping".to_owned(),
             Err(fatal) => fatal.to_string(),
@@ -239,10 +239,15 @@ impl RaftStore {
     }
 
     /// Runs a task until the replica stops.
-    pub(crate) fn spawn(&self, mut stopped: watch::Receiver<bool>, duty: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(
+        name: &'static str,
+        stopped: &watch::Receiver<bool>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let mut stopped = stopped.clone();
         tokio::spawn(async move {
             tokio::select! {
-                () = duty => {}
+                () = background::named(name, task) => {}
                 _ = stopped.wait_for(|stopped| *stopped) => {}
             }
         });
@@ -252,7 +257,7 @@ impl RaftStore {
     pub(crate) async fn propose(&self, bytes: bytes::Bytes, typed: Option<Arc<Txn>>) -> Result<Outcome, ProposeError> {
         let _shared = self.inner.proposal_lock.read().await;
         let (reply, outcome) = oneshot::channel();
-        let stopped = || ProposeError::Stopped(self.fault());
+        let stopped = || ProposeError::Stopped(self.stop_reason());
         self.inner.queue.send(Proposal { bytes, typed, reply }).await.map_err(|_| stopped())?;
         outcome.await.map_err(|_| stopped())?
     }

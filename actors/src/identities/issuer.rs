@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use background::Backoff;
 use identity::x509::{Authority, X509Error, issue_workload};
 use model::Timestamp;
-use rand::Rng;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
 use xds::generators::admin::AdminCerts;
@@ -70,7 +70,7 @@ pub(crate) struct CertificateIssuer {
     kept: Mutex<BTreeMap<ProxyId, WithToken<IssuedCertificate>>>,
     /// Admin certificates by what they are made for.
     pub(super) admins: Mutex<BTreeMap<[String; 2], WithToken<AdminCerts>>>,
-    failures: Mutex<BTreeMap<ProxyId, u32>>,
+    failures: Mutex<BTreeMap<ProxyId, Backoff>>,
     backoff_base: Duration,
     backoff_max: Duration,
 }
@@ -163,11 +163,8 @@ impl CertificateIssuer {
 
     /// Counts a failure, and returns the back-off time.
     fn failed(&self, id: &ProxyId) -> Duration {
-        let mut failures = lock(&self.failures);
-        let count = failures.entry(id.clone()).or_insert(0);
-        *count = count.saturating_add(1);
-        let doubled = self.backoff_base.saturating_mul(1 << (*count - 1).min(16)).min(self.backoff_max);
-        doubled.mul_f64(rand::rng().random_range(0.8..1.2))
+        let first = Backoff::new(self.backoff_base.min(self.backoff_max), self.backoff_max).with_jitter(0.8, 1.2);
+        lock(&self.failures).entry(id.clone()).or_insert(first).next_pause()
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::Backoff;
 use model::registry::MESH;
 use store::{Event, KindFilter, State};
 use tokio::sync::oneshot;
@@ -13,9 +14,8 @@ use tracing::{error, info};
 use super::actor::{MeshActor, MeshDeleted};
 use crate::context::SharedContext;
 
-/// First pause before a panicked actor is restarted; it doubles up to the maximum.
-const RESTART_PAUSE: Duration = Duration::from_millis(100);
-const RESTART_PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The pauses before a panicked actor is restarted.
+const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 /// Runs the actors until shutdown.
 pub(crate) async fn supervise(shared: Arc<SharedContext>) {
@@ -30,7 +30,7 @@ pub(crate) async fn supervise(shared: Arc<SharedContext>) {
             None => break,
             Some(Event::Snapshot(state)) => {
                 meshes.retain(|mesh, deleted| keep_if(is_stored(&state, mesh), deleted));
-                for mesh in state.of_kind(MESH) {
+                for mesh in state.list_kind(MESH) {
                     start(&shared, &mut meshes, &mesh.key.name);
                 }
             }
@@ -62,7 +62,10 @@ fn keep_if(stored: bool, deleted: &CancellationToken) -> bool {
 fn start(shared: &Arc<SharedContext>, meshes: &mut BTreeMap<Arc<str>, CancellationToken>, mesh: &Arc<str>) {
     meshes.entry(Arc::clone(mesh)).or_insert_with(|| {
         let deleted = CancellationToken::new();
-        shared.spawn(keep_running(Arc::clone(shared), Arc::clone(mesh), deleted.clone()));
+        shared.spawn(background::named(
+            "mesh actor",
+            keep_running(Arc::clone(shared), Arc::clone(mesh), deleted.clone()),
+        ));
         deleted
     });
 }
@@ -84,7 +87,7 @@ async fn restart<Stop: FnOnce()>(
     draining: &CancellationToken,
     mut start: impl FnMut() -> (Stop, oneshot::Receiver<()>),
 ) {
-    let mut pause = RESTART_PAUSE;
+    let mut backoff = RESTART_BACKOFF;
     loop {
         let (stop, ended) = start();
         tokio::select! {
@@ -97,8 +100,7 @@ async fn restart<Stop: FnOnce()>(
         }
         metrics::counter!("actor_panics_total", "actor" => "mesh").increment(1);
         error!(mesh, "the actor of the mesh panicked and is restarted");
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(RESTART_PAUSE_MAX);
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 
@@ -136,7 +138,7 @@ mod tests {
 
     fn mortal(arbiters: &Arbiters) -> (Addr<Mortal>, oneshot::Receiver<()>) {
         let (alive, ended) = oneshot::channel();
-        (arbiters.spawn(move |_| Mortal { _alive: alive }), ended)
+        (arbiters.spawn(tracing::Span::none(), move |_| Mortal { _alive: alive }), ended)
     }
 
     #[tokio::test]

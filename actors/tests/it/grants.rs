@@ -11,7 +11,6 @@ use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_SERVICE};
 use model::{Key, Labels};
 use serde_json::{Value, json};
 use store::{Store, Txn};
-use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::admission::{RESOURCE, world_with_tokens};
 use crate::own_dataplane::until_deregistrations_are_done;
@@ -42,13 +41,6 @@ fn claims(edit: impl FnOnce(&mut DataplaneClaims)) -> DataplaneClaims {
     let mut claims = DataplaneClaims { name: "web".into(), mesh: "default".into(), ..Default::default() };
     edit(&mut claims);
     claims
-}
-
-/// They run until the guard is dropped.
-fn run_controllers(world: &World, settings: ControllerSettings) -> DropGuard {
-    let stop = CancellationToken::new();
-    tokio::spawn(controllers::run(world.store.clone(), settings, stop.clone()));
-    stop.drop_guard()
 }
 
 /// Why a proxy is refused that brings its Dataplane along; `None` when it is let in.
@@ -145,7 +137,7 @@ async fn every_spiffe_id_that_its_service_lists_must_be_granted() {
 async fn a_later_identity_lists_no_spiffe_id_that_was_not_granted() {
     let deregistration_delay = Duration::from_secs(600);
     let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
-    let _controllers = run_controllers(&world, ControllerSettings::default());
+    let _controllers = world.run_controllers(ControllerSettings::default());
     let connect = async |token: &str, metadata: &[(&str, &str)]| {
         let mut proxy = Proxy::with(world.channel().await, Some("default.web"), metadata, &[token]).await;
         proxy.begin().await;
@@ -371,7 +363,7 @@ async fn what_a_revoked_token_has_registered_is_deleted() {
     let deregistration_delay = Duration::from_secs(600);
     let (world, issue) = world_with_tokens(ActorSettings { deregistration_delay, ..settings() }).await;
     let settings = ControllerSettings { deregistration_delay: Duration::from_millis(50), ..Default::default() };
-    let _controllers = run_controllers(&world, settings);
+    let _controllers = world.run_controllers(settings);
     let [stolen, new] = [(); 2].map(|()| issue(claims(|c| c.name.clear())));
     world.dataplane("stored").await;
     for (name, token, registers) in

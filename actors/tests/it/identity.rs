@@ -21,7 +21,6 @@ use prost::Message;
 use serde_json::json;
 use store::{KindFilter, State, Store, Txn};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use xds::ResourceType;
 
@@ -186,9 +185,7 @@ async fn key_follows_the_authority_when_the_mesh_names_ciphers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_authority_changes_certificates_and_nothing_else() {
     let world = World::new().await;
-    let stop = CancellationToken::new();
-    let _stopped = stop.clone().drop_guard();
-    tokio::spawn(controllers::run(world.store.clone(), controllers::ControllerSettings::default(), stop));
+    let _controllers = world.run_controllers(controllers::ControllerSettings::default());
     let bundled = json!({"insecureAllowSelfSigned": true, "autogenerate": {"enabled": true}});
     let spec = json!({"selector": {"dataplane": {"matchLabels": {}}},
         "provider": {"type": "Bundled", "bundled": bundled}});

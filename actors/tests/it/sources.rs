@@ -9,7 +9,6 @@ use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH_IDENTITY, MESH_TRUST, SECRE
 use model::{Key, Labels, Timestamp};
 use serde_json::{Value, json};
 use store::{State, Store, Txn};
-use tokio_util::sync::CancellationToken;
 
 use crate::world::{Proxy, World};
 
@@ -42,13 +41,11 @@ async fn only_certificates_of_allowed_files_are_published() {
     }
 
     let world = World::new().await;
-    let stop = CancellationToken::new();
-    let _stopped = stop.clone().drop_guard();
     let settings = controllers::ControllerSettings {
         local_sources: LocalSources::below(&directory),
         ..controllers::ControllerSettings::default()
     };
-    tokio::spawn(controllers::run(world.store.clone(), settings, stop));
+    let _controllers = world.run_controllers(settings);
     world.put(MESH_IDENTITY, "allowed", identity(&file(&directory.join("ca.pem")))).await;
     world.until_stored(|state| state.get(&Key::new(MESH_TRUST, "default", "allowed")).is_some()).await;
     let state = world.store.snapshot();
@@ -71,9 +68,7 @@ async fn only_certificates_of_allowed_files_are_published() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_identity_cannot_use_secrets_of_the_control_plane() {
     let world = World::new().await;
-    let stop = CancellationToken::new();
-    let _stopped = stop.clone().drop_guard();
-    tokio::spawn(controllers::run(world.store.clone(), controllers::ControllerSettings::default(), stop));
+    let _controllers = world.run_controllers(controllers::ControllerSettings::default());
     let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
     let signing_key = "dataplane-token-signing-key-default-1";
     for name in [signing_key, "given"] {
@@ -91,8 +86,6 @@ async fn an_identity_cannot_use_secrets_of_the_control_plane() {
 #[tokio::test]
 async fn the_identity_of_a_user_signs_only_with_what_was_generated_for_it() {
     let world = World::new().await;
-    let stop = CancellationToken::new();
-    let _stopped = stop.clone().drop_guard();
     let authority = generate_authority(CertificateSubject::TrustDomain("x"), Timestamp::now()).unwrap();
     for name in ["corp-root-ca", "corp-private-key"] {
         world.put(SECRET, name, secret_spec(authority.to_bundle().as_bytes())).await;
@@ -101,7 +94,7 @@ async fn the_identity_of_a_user_signs_only_with_what_was_generated_for_it() {
     for name in ["corp", "own"] {
         world.put_labelled(MESH_IDENTITY, name, &[("kuma.io/generated-authority-only", "true")], spec.clone()).await;
     }
-    tokio::spawn(controllers::run(world.store.clone(), controllers::ControllerSettings::default(), stop));
+    let _controllers = world.run_controllers(controllers::ControllerSettings::default());
     let has_trust = |state: &State, name| state.get(&Key::new(MESH_TRUST, "default", name)).is_some();
     world.until_stored(|state| has_trust(state, "own") && fault(state, "corp").is_some()).await;
     let state = world.store.snapshot();

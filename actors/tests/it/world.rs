@@ -18,6 +18,7 @@ use model::{Key, Kind, Labels};
 use prost::Message;
 use serde_json::json;
 use store::{MemoryStore, Put, Revision, StatusChange, Store, Txn};
+use test_support::poll;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
@@ -139,6 +140,12 @@ impl World {
         self.store.snapshot().get(&Key::new(kind, "default", name)).is_some()
     }
 
+    /// Runs the controllers until the handle is dropped.
+    pub(crate) fn run_controllers(&self, settings: controllers::ControllerSettings) -> AbortOnDropHandle<()> {
+        let term = self.store.leadership().borrow().term;
+        AbortOnDropHandle::new(tokio::spawn(controllers::run(self.store.clone(), settings, term)))
+    }
+
     /// Waits until the state of the store satisfies `condition`.
     pub(crate) async fn until_stored(&self, condition: impl Fn(&store::State) -> bool) {
         let mut watch = self.store.watch(None, store::KindFilter::All);
@@ -154,8 +161,10 @@ impl World {
     pub(crate) async fn until_serving(&self, name: &str) {
         let key = Key::new(DATAPLANE, "default", name);
         let has_insight = |state: &store::State| state.get(&Key::new(INSIGHT, "default", name)).is_some();
-        self.until_stored(|state| has_insight(state) && Presence::of(state.get(&key).unwrap()) == Presence::Serving)
-            .await;
+        self.until_stored(|state| {
+            has_insight(state) && Presence::from_dataplane(state.get(&key).unwrap()) == Presence::Serving
+        })
+        .await;
     }
 
     /// A connected proxy of a new Dataplane that runs all that there is.
@@ -173,12 +182,8 @@ impl World {
 
     /// Waits until `condition` holds of the control plane, which has no event for it.
     pub(crate) async fn until(&self, condition: impl Fn(&ControlPlane) -> bool) {
-        let satisfied = async {
-            while !condition(&self.control_plane) {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        tokio::time::timeout(TIMEOUT, satisfied).await.expect("the control plane does not get there");
+        let read = async || Ok((condition(&self.control_plane), self.control_plane.proxies()));
+        poll("a condition of the control plane", TIMEOUT, read, |(holds, _)| *holds).await.unwrap();
     }
 }
 

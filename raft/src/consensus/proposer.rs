@@ -79,7 +79,7 @@ pub(crate) struct Proposer {
 /// Starts the proposer and returns its queue. It ends when the last sender is dropped.
 pub(crate) fn start(proposer: Proposer) -> mpsc::Sender<Proposal> {
     let (queue, proposals) = mpsc::channel(QUEUE_MAX);
-    tokio::spawn(run(proposer, proposals));
+    tokio::spawn(background::named("Raft proposer", run(proposer, proposals)));
     queue
 }
 

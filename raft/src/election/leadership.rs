@@ -51,13 +51,13 @@ pub(crate) fn start(raft: &Raft, settings: &RaftSettings, notifier: AppendNotifi
     let mut silent = silent_leader::watch(raft.clone(), settings.election_max());
     let (sender, leadership) = watch::channel(Leadership { term: 0, leads: false });
     let (contacts, contact) = watch::channel(Contact::none());
-    tokio::spawn(async move {
+    tokio::spawn(background::named("Raft leadership", async move {
         let mut tracker = Tracker::new(silence);
         loop {
             let (now, leader) = {
                 let metrics = metrics.borrow_and_update();
                 let is_heard = *silent.borrow_and_update() != Some(metrics.vote);
-                (tracker.observe(&Observation::of(&metrics)), metrics.current_leader.filter(|_| is_heard))
+                (tracker.observe(&Observation::from_metrics(&metrics)), metrics.current_leader.filter(|_| is_heard))
             };
             let lost_quorum = tracker.lost_quorum();
             notifier.hold(lost_quorum.then_some(silence * PROBE_FACTOR));
@@ -85,7 +85,7 @@ pub(crate) fn start(raft: &Raft, settings: &RaftSettings, notifier: AppendNotifi
                 return;
             }
         }
-    });
+    }));
     Watches { leadership, contact }
 }
 
@@ -100,7 +100,7 @@ struct Observation {
 }
 
 impl Observation {
-    fn of(metrics: &RaftMetrics<ReplicaId, Replica>) -> Self {
+    fn from_metrics(metrics: &RaftMetrics<ReplicaId, Replica>) -> Self {
         Self {
             at: Instant::now(),
             term: metrics.current_term,

@@ -17,7 +17,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) fn watch(raft: Raft, silence: Duration) -> watch::Receiver<Option<Vote>> {
     let (sender, receiver) = watch::channel(None);
     let own = raft.metrics().borrow().id;
-    tokio::spawn(async move {
+    tokio::spawn(background::named("Raft leader timeout", async move {
         while let Ok((vote, heard_at)) =
             raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await
         {
@@ -32,6 +32,6 @@ pub(super) fn watch(raft: Raft, silence: Duration) -> watch::Receiver<Option<Vot
                 () = sleep_until(silent_at.max(now + LOOK_INTERVAL)) => {}
             }
         }
-    });
+    }));
     receiver
 }

@@ -185,13 +185,13 @@ impl WaitingServer {
         });
         let incoming = handshakes(accepted, acceptor, settings.tls_timeout);
         let (close, closed) = oneshot::channel();
-        let task = tokio::spawn(async move {
+        let task = tokio::spawn(background::named("Raft bootstrap listener", async move {
             let signal = async move { drop(closed.await) };
             let served = grpc_server().serve_with_incoming_shutdown(service, incoming, signal).await;
             if let Err(error) = served {
                 tracing::error!(%error, "replica listener stopped");
             }
-        });
+        }));
         Ok(Self { close, task })
     }
 
@@ -305,7 +305,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_authority_of_a_restored_group_is_known_as_another_one() {
-        let (generated, derived) = (Pki::generate().unwrap(), Pki::of_shared_secret("secret").unwrap());
+        let (generated, derived) = (Pki::generate().unwrap(), Pki::from_shared_secret("secret").unwrap());
         let settings = RaftSettings::new("unused");
         let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).await.unwrap();

@@ -49,7 +49,7 @@ pub(crate) struct Listener(LimitedListener);
 #[derive(Clone, Debug)]
 pub(crate) struct ReloadingServer {
     servers: Arc<Mutex<Servers>>,
-    /// That of Raft. A new certificate can come from a task of the API, whose threads anonymous clients can keep busy.
+    /// Raft's runtime. A new certificate can come from a task of the API, whose threads anonymous clients can keep busy.
     runtime: Handle,
 }
 
@@ -79,7 +79,7 @@ impl Listener {
 
     /// Accepts connections until `stop` becomes true or its sender is dropped.
     pub(crate) fn serve(self, server: ReloadingServer, mut stop: watch::Receiver<bool>) {
-        tokio::spawn(async move {
+        tokio::spawn(background::named("Raft listener", async move {
             let accept = async {
                 loop {
                     server.admit(ReplicaStream(self.0.accept().await.0));
@@ -90,7 +90,7 @@ impl Listener {
                 _ = stop.wait_for(|stop| *stop) => {}
             }
             server.close();
-        });
+        }));
     }
 }
 

@@ -12,7 +12,6 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
 use store::{MemoryStore, State, Store, Txn};
-use tokio_util::sync::CancellationToken;
 
 use super::link::OneWay;
 use super::model_of_users::{KINDS, Model, Written, seen};
@@ -248,10 +247,11 @@ impl World {
         self.forget_connections(zone);
         let store = Arc::clone(&self.zones[zone]);
         if self.bug != Some(Bug::RemembersTheFormerGlobal) {
-            forget_global(Arc::clone(&store), CancellationToken::new()).await;
+            let term = store.leadership().borrow().term;
+            forget_global(&*store, term).await;
         }
         let state = store.snapshot();
-        let of_kinds = KINDS.into_iter().flat_map(|kind| state.of_kind(kind));
+        let of_kinds = KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
         let copies: Vec<_> = of_kinds.filter(|resource| resource.label(ORIGIN) == Some(ORIGIN_GLOBAL)).collect();
         if let Some(copy) = copies.choose(&mut self.random) {
             store.commit(Txn::new().delete(copy.key.clone())).await.expect("no guards");
@@ -281,7 +281,7 @@ impl World {
     }
 
     async fn put_zone(&mut self, zone: usize, is_enabled: bool) {
-        let spec = Spec::of(Zone { enabled: Some(is_enabled) }).expect("a valid spec");
+        let spec = Spec::from_typed(Zone { enabled: Some(is_enabled) }).expect("a valid spec");
         let txn = Txn::new().put(Key::global(ZONE, ZONES[zone]), Labels::new(), spec);
         self.global.commit(txn).await.expect("no guards");
     }
@@ -313,7 +313,8 @@ impl World {
         let sides =
             std::iter::once((None, &self.global)).chain(self.zones.iter().enumerate().map(|(i, s)| (Some(i), s)));
         for (side, store) in sides {
-            let expected = side.map_or_else(|| self.model.of_global(), |zone| self.model.of_zone(zone));
+            let expected =
+                side.map_or_else(|| self.model.expected_in_global(), |zone| self.model.expected_in_zone(zone));
             let found = seen(&store.snapshot(), &ZONES, side);
             if found != expected {
                 let name = side.map_or("global", |zone| ZONES[zone]);

@@ -42,7 +42,7 @@ async fn a_second_zone_of_the_same_name_takes_nothing_from_the_first() {
         let state = global.snapshot();
         let insight: &ZoneInsight = state.spec(&ZoneInsight::key("east")).unwrap();
         assert_eq!(insight.subscriptions.len(), 1, "the first stays connected");
-        let names: Vec<_> = state.of_kind(DATAPLANE).map(|dataplane| dataplane.key.name.to_string()).collect();
+        let names: Vec<_> = state.list_kind(DATAPLANE).map(|dataplane| dataplane.key.name.to_string()).collect();
         assert!(names.len() == 1 && names[0].starts_with("first-"), "{names:?}");
     }
 }
@@ -84,8 +84,9 @@ async fn a_zone_that_was_alone_for_a_while_gets_everything_again() {
     until(&zone, "the policy comes", |state| state.count(MESH_TIMEOUT) == 1).await;
     stop.cancel();
 
-    forget_global(Arc::clone(&zone), CancellationToken::new()).await;
-    let copy = zone.snapshot().of_kind(MESH_TIMEOUT).next().unwrap().clone();
+    let term = zone.leadership().borrow().term;
+    forget_global(&*zone, term).await;
+    let copy = zone.snapshot().list_kind(MESH_TIMEOUT).next().unwrap().clone();
     assert_eq!(copy.label(ORIGIN), Some(ORIGIN_GLOBAL), "it stays");
     zone.commit(Txn::new().delete(copy.key.clone())).await.unwrap();
     connect("east", &zone, &address, None);

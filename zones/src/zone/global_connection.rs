@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::Backoff;
 use model::{Expiry, Timestamp};
-use rand::Rng;
-use store::{Leadership, Store};
+use store::{Leadership, Store, while_leading};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use super::answers::ZoneAnswers;
 use super::kds_session;
@@ -21,7 +20,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(200);
 /// A connection that lasted longer was a good one: the next pause is short again.
 const GOOD_CONNECTION: Duration = Duration::from_secs(10);
 
-/// How the connection to the global control plane does.
+/// The state of the connection to the global control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GlobalStatus {
     /// Whether this instance holds it.
@@ -49,32 +48,32 @@ impl GlobalStatus {
     }
 }
 
-/// Keeps the connection until `stop`, whenever this replica leads.
+/// Keeps the connection whenever this replica leads, and follows its credentials on every replica. Returns when the store is
+/// closed.
 pub async fn run(
     store: Arc<dyn Store>,
     settings: Arc<ZoneSettings>,
     answers: Arc<dyn ZoneAnswers>,
     status: watch::Sender<GlobalStatus>,
-    stop: CancellationToken,
 ) {
-    let mut leadership = store.leadership();
-    loop {
-        let Leadership { term, leads } = *leadership.borrow_and_update();
-        let connect = async {
-            if leads {
-                tokio::join!(keep_connected(&store, &settings, &answers, &status, term), renew(&settings));
-            } else {
-                std::future::pending::<()>().await;
-            }
-        };
-        tokio::select! {
-            () = connect => {}
-            () = follow_files(&settings, &status) => {}
-            () = super::global_ca::update_file(&*store, &settings.trust) => {}
-            changed = leadership.changed() => if changed.is_err() { return },
-            () = stop.cancelled() => return,
-        }
-        status.send_replace(GlobalStatus::default());
+    let (store, settings, answers, status) = (&store, &settings, &answers, &status);
+    let connect = |now: Leadership| async move {
+        let _reset = ResetOnDrop(status);
+        tokio::join!(keep_connected(store, settings, answers, status, now.term), renew(settings));
+    };
+    tokio::select! {
+        () = while_leading(store.leadership(), connect) => {}
+        () = follow_files(settings, status) => {}
+        () = super::global_ca::update_file(&**store, &settings.trust) => {}
+    }
+}
+
+/// Clears the status of the connection when the term ends: only the leader has one.
+struct ResetOnDrop<'a>(&'a watch::Sender<GlobalStatus>);
+
+impl Drop for ResetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.send_modify(|status| *status = GlobalStatus { token: status.token.take(), ..GlobalStatus::default() });
     }
 }
 
@@ -110,7 +109,7 @@ async fn keep_connected(
     status: &watch::Sender<GlobalStatus>,
     term: u64,
 ) {
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = Backoff::new(BACKOFF_MIN, settings.backoff_max).with_jitter(0.5, 1.0);
     for attempt in 0.. {
         let begun = Instant::now();
         let mut ended = link_session::run(store, settings, answers, status, term, attempt).await;
@@ -122,12 +121,11 @@ async fn keep_connected(
         }
         let error = ended.to_string();
         if begun.elapsed() > GOOD_CONNECTION {
-            backoff = BACKOFF_MIN;
+            backoff.reset();
         }
-        // Zones that lost the same control plane do not come back all at once.
-        let pause = backoff.mul_f64(rand::rng().random_range(0.5..1.0));
+        let pause = backoff.next_pause();
         let global = &settings.global_address;
-        // The same reason is told once.
+        // The same reason is logged once.
         if status.borrow().error.as_ref() == Some(&error) {
             tracing::debug!(global, error, ?pause, "not connected to the global control plane");
         } else if matches!(ended, LinkError::Ended(_)) {
@@ -137,6 +135,5 @@ async fn keep_connected(
         }
         status.send_modify(|status| status.disconnect(&ended));
         tokio::time::sleep(pause).await;
-        backoff = (backoff * 2).min(settings.backoff_max);
     }
 }

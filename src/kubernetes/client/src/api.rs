@@ -11,11 +11,11 @@ use kube::core::Status;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
-use crate::backoff::Retries;
 use crate::collection::{Collection, ObjectList, PAGE_SIZE};
 use crate::json_parts::{field, parts};
 use crate::lenient::{Lenient, text_of};
 use crate::outage::Outage;
+use crate::retries::Retries;
 
 /// How long an answer may take. The API server itself gives up after a minute.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -80,7 +80,7 @@ impl ApiError {
         (seconds > 0).then(|| Duration::from_secs(seconds.into()))
     }
 
-    /// Whether a watch or the next part of a list cannot go on, because the API server forgot its beginning.
+    /// Whether a watch or a paged list cannot continue, because the API server has compacted its resource version.
     pub fn is_expired(&self) -> bool {
         self.status().is_some_and(|status| status.code == 410 || ["Gone", "Expired"].contains(&status.reason.as_str()))
     }
@@ -249,7 +249,7 @@ impl KubernetesApi {
             }
             let page: ObjectList<IgnoredAny> =
                 serde_json::from_str(&text).map_err(|error| ApiError::NoAnswer(format!("{path}: {error}")))?;
-            all.items.extend(parts(field(&text, "items")).filter_map(|item| Lenient::of(item, admits).read()));
+            all.items.extend(parts(field(&text, "items")).filter_map(|item| Lenient::parse(item, admits).read()));
             all.metadata = page.metadata;
             if all.metadata.next.is_empty() {
                 return Ok(all);
@@ -271,7 +271,7 @@ impl KubernetesApi {
                 Err(error) => retries.pause_after(error).await?,
             }
         };
-        Lenient::of(&text, |_| true)
+        Lenient::parse(&text, |_| true)
             .read()
             .ok_or_else(|| ApiError::NoAnswer(format!("{path}: the answer cannot be read")))
     }

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use background::Backoff;
 use futures::stream::BoxStream;
 use futures::{AsyncBufRead, AsyncBufReadExt, StreamExt};
 use http::Request;
@@ -13,12 +14,12 @@ use kube::core::WatchEvent as RawEvent;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::api::{ApiError, KubernetesApi};
-use crate::backoff::Backoff;
 use crate::collection::{Collection, ObjectList};
 use crate::json_parts::field;
 use crate::lenient::Lenient::{self, Read, Unreadable};
 use crate::lenient::text_of;
 use crate::outage::{Outage, WatchHealth};
+use crate::retries::API_BACKOFF;
 
 /// A watch that ends earlier without a change did not work.
 const SHORTEST_WATCH: Duration = Duration::from_secs(10);
@@ -80,7 +81,7 @@ fn events<T: Watched>(body: impl AsyncBufRead + Unpin + Send + 'static) -> Event
 }
 
 fn event<T: Watched>(line: &str) -> Result<RawEvent<Lenient<T>>, serde_json::Error> {
-    let object = || Lenient::of(field(line, "object"), T::admits);
+    let object = || Lenient::parse(field(line, "object"), T::admits);
     Ok(match serde_json::from_str(line)? {
         RawEvent::Added(IgnoredAny) => RawEvent::Added(object()),
         RawEvent::Modified(IgnoredAny) => RawEvent::Modified(object()),
@@ -96,7 +97,7 @@ impl<T: Watched> Watcher<T> {
         // A long list continues at the page that failed.
         let api = api.retrying(Duration::MAX);
         let health = api.outage.register(&collection.path);
-        Self { api, collection, phase: Phase::Unknown, backoff: Backoff::default(), health, refusal: None }
+        Self { api, collection, phase: Phase::Unknown, backoff: API_BACKOFF, health, refusal: None }
     }
 
     /// Begins with the changes after a list that somebody has read.
@@ -224,13 +225,13 @@ impl<T: Watched> Watcher<T> {
     }
 
     fn succeeded(&mut self) {
-        self.backoff.succeeded();
+        self.backoff.reset();
         if self.refusal.take().is_some() {
             tracing::info!(path = self.collection.path, "the API server answers for this collection again");
         }
     }
 
-    /// Decides where to go on after an error, and waits.
+    /// Decides where to resume after an error, and waits.
     async fn recover(&mut self, error: &ApiError) {
         self.health.interrupted(Some(error));
         let version = match &mut self.phase {
@@ -254,7 +255,7 @@ impl<T: Watched> Watcher<T> {
             );
             self.refusal = Some(status.message.clone());
         }
-        tokio::time::sleep(self.backoff.failed(error.retry_after())).await;
+        tokio::time::sleep(self.backoff.next_pause_after(error.retry_after())).await;
     }
 }
 

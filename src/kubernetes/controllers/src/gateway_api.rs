@@ -7,14 +7,14 @@ mod inputs;
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, stream};
-use kubernetes_client::{Backoff, Collection, KubernetesApi};
+use kubernetes_client::{API_BACKOFF, Collection, KubernetesApi};
 use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_store::KubernetesStore;
 use model::Timestamp;
 use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
 use serde_json::json;
 use server::limits::FairQueue;
-use store::{KindFilter, Leadership, Store};
+use store::{KindFilter, Store};
 use tokio::time::Instant;
 
 use crate::objects::watch;
@@ -28,12 +28,7 @@ use inputs::{RoutePlan, plan};
 const NEWS_MAX: usize = 256;
 
 /// Keeps the MeshHTTPRoutes of all routes, while this process leads. A cluster without the Gateway API has none.
-pub(crate) async fn run(
-    api: &KubernetesApi,
-    store: &KubernetesStore,
-    settings: &KubernetesControllerSettings,
-    _: Leadership,
-) {
+pub(crate) async fn run(api: &KubernetesApi, store: &KubernetesStore, settings: &KubernetesControllerSettings) {
     let mut served = ServedKinds::default();
     loop {
         served = tokio::select! {
@@ -68,7 +63,7 @@ async fn follow(
     let stored = stored.map(|event| Some(RouteNews::Stored(event))).chain(stream::iter([None]));
     let mut news = stream::select(watches.map(Some), stored.boxed()).ready_chunks(NEWS_MAX);
     let (mut cluster, mut queue) = (Cluster::default(), FairQueue::default());
-    let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), Backoff::default(), None);
+    let (mut failed, mut backoff, mut retry_at) = (BTreeSet::new(), API_BACKOFF, None);
     loop {
         let ready = tokio::select! {
             biased;
@@ -89,9 +84,9 @@ async fn follow(
         {
             tracing::warn!(route = owner.0, %fault, "could not keep the resources of a route, will retry");
             failed.insert(owner);
-            retry_at.get_or_insert_with(|| Instant::now() + backoff.failed(None));
+            retry_at.get_or_insert_with(|| Instant::now() + backoff.next_pause());
         } else if failed.is_empty() && queue.is_empty() {
-            backoff.succeeded();
+            backoff.reset();
         }
     }
 }

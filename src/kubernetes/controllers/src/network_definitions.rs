@@ -1,7 +1,7 @@
 //! NetworkAttachmentDefinitions: by them Multus calls the CNI plugin for Pods, where it is no part of the cluster's network.
 
 use futures::StreamExt;
-use kubernetes_client::{ApiError, Backoff, Collection, KubernetesApi};
+use kubernetes_client::{API_BACKOFF, ApiError, Collection, KubernetesApi};
 use kubernetes_convert::annotations::SIDECAR_INJECTION;
 use kubernetes_convert::objects::MetadataView;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ const NAME: &str = "kuma-cni";
 /// Keeps one in each namespace in which Pods may have sidecars, while this process leads. A cluster without the CNI plugin
 /// or without Multus has none.
 pub(crate) async fn run(api: &KubernetesApi, has_cni_plugin: bool) {
-    let mut backoff = Backoff::default();
+    let mut backoff = API_BACKOFF;
     if !has_cni_plugin {
         return;
     }
@@ -26,7 +26,7 @@ pub(crate) async fn run(api: &KubernetesApi, has_cni_plugin: bool) {
         match api.find::<Value>(API).await {
             Ok(Some(_)) => return follow(api).await,
             Ok(None) => return,
-            Err(error) => tokio::time::sleep(backoff.failed(error.retry_after())).await,
+            Err(error) => tokio::time::sleep(backoff.next_pause_after(error.retry_after())).await,
         }
     }
 }
@@ -35,7 +35,7 @@ async fn follow(api: &KubernetesApi) {
     let named = Collection::new(format!("{API}/{PLURAL}")).with_field("metadata.name", NAME);
     let (mut definitions, mut namespaces) = (watch(api, named), watch(api, Collection::new("/api/v1/namespaces")));
     let (mut there, mut spaces) = (Known::<MetadataView>::default(), Known::<MetadataView>::default());
-    let (mut backoff, mut retry_at) = (Backoff::default(), None);
+    let (mut backoff, mut retry_at) = (API_BACKOFF, None);
     loop {
         tokio::select! {
             Some(event) = definitions.next() => drop(there.take(event)),
@@ -58,9 +58,9 @@ async fn follow(api: &KubernetesApi) {
                 failed = Some(error);
             }
         }
-        retry_at = failed.map(|error| Instant::now() + backoff.failed(error.retry_after()));
+        retry_at = failed.map(|error| Instant::now() + backoff.next_pause_after(error.retry_after()));
         if retry_at.is_none() {
-            backoff.succeeded();
+            backoff.reset();
         }
     }
 }

@@ -8,9 +8,10 @@ use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 
+use background::Backoff;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
-use kubernetes_client::{Backoff, KubernetesApi};
+use kubernetes_client::{API_BACKOFF, KubernetesApi};
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::KubernetesStore;
 use model::kinds::dataplane::Dataplane;
@@ -64,27 +65,21 @@ pub struct KubernetesControllerSettings {
     pub errors: errors::GenerationErrors,
 }
 
-/// Runs the controllers whenever this process leads. Ends when the store is closed.
+/// Runs the controllers during one term of the leader. Returns when the store is closed.
 pub async fn run(
     api: KubernetesApi,
     store: KubernetesStore,
     sidecars: Arc<dyn Sidecars>,
     settings: KubernetesControllerSettings,
 ) {
-    let lead = |_| {
-        let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
-        let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
-        let context =
-            TaskContext { api: api.clone(), sidecars: Arc::clone(&sidecars), instance: settings.instance.clone() };
-        let (store, settings) = (&store, &settings);
-        Runner { context, store, settings, view, work, queue, running, unfinished, later, faults, warnings }.run()
-    };
-    let routes = |now| gateway_api::run(&api, &store, &settings, now);
-    let definitions = |_| network_definitions::run(&api, settings.has_cni_plugin);
+    let (store, settings) = (&store, &settings);
+    let view = ClusterView::new(settings.dataplane.ignored_selector_labels.clone(), settings.cni_pods.clone());
+    let (work, queue, running, unfinished, later, faults, warnings) = Default::default();
+    let context = TaskContext { api: api.clone(), sidecars, instance: settings.instance.clone() };
     tokio::join!(
-        kubernetes_store::while_leading(store.leadership(), lead),
-        kubernetes_store::while_leading(store.leadership(), routes),
-        kubernetes_store::while_leading(store.leadership(), definitions),
+        Runner { context, store, settings, view, work, queue, running, unfinished, later, faults, warnings }.run(),
+        gateway_api::run(&api, store, settings),
+        network_definitions::run(&api, settings.has_cni_plugin),
     );
 }
 
@@ -135,7 +130,7 @@ impl Running {
 struct Progress {
     /// What is left when the running task has ended.
     rest: Plan,
-    /// That of the last part that was not done.
+    /// The outcome of the last part that did not succeed.
     outcome: Outcome,
 }
 
@@ -285,8 +280,8 @@ impl Runner<'_> {
             }
             Outcome::Failed(asked) => {
                 self.settings.errors.set(&work, Some("it could not be written; see the events of its Pod or Service"));
-                let (_, mut backoff) = self.later.remove(&work).unwrap_or((Instant::now(), Backoff::default()));
-                let at = Instant::now() + backoff.failed(asked);
+                let (_, mut backoff) = self.later.remove(&work).unwrap_or((Instant::now(), API_BACKOFF));
+                let at = Instant::now() + backoff.next_pause_after(asked);
                 self.later.insert(work, (at, backoff));
             }
         }
@@ -307,12 +302,12 @@ impl Runner<'_> {
             Event::Snapshot(state) => {
                 self.view.everything(&mut self.work);
                 self.view.addresses.clear_stored();
-                for dataplane in state.of_kind(DATAPLANE) {
+                for dataplane in state.list_kind(DATAPLANE) {
                     self.view.callers.take_dataplane(&dataplane.key, Some(dataplane));
                 }
                 // Their Pods and Services may have been deleted while nobody led, and Kubernetes keeps them if it is asked to.
                 for stored in
-                    GENERATED.into_iter().flat_map(|kind| state.of_kind(kind)).filter(|stored| is_generated(stored))
+                    GENERATED.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|stored| is_generated(stored))
                 {
                     self.view.addresses.take_stored(None, Some(stored));
                     self.work.extend(source_of(stored));
@@ -322,7 +317,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Notes what the change of a resource concerns.
+    /// Queues the work that the change of a resource causes.
     fn take_change(&mut self, change: &StoredChange) {
         let (before, after) = (change.before.as_deref(), change.after.as_deref());
         if change.key.kind == MESH {
@@ -359,7 +354,9 @@ impl Runner<'_> {
         if let Some(after) = after.filter(|it| is_generated(it) && it.label(IS_HEADLESS_SERVICE) != Some("true")) {
             let is_new_dataplane =
                 after.key.kind == DATAPLANE && before.is_some_and(|before| before.spec != after.spec);
-            if is_new_dataplane || before.and_then(ServiceEndpoints::of) != ServiceEndpoints::of(after) {
+            if is_new_dataplane
+                || before.and_then(ServiceEndpoints::from_service) != ServiceEndpoints::from_service(after)
+            {
                 self.work.extend(source_of(after));
             }
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubernetes_client::{ApiError, Backoff, KubernetesApi};
+use kubernetes_client::{API_BACKOFF, ApiError, KubernetesApi};
 use model::registry::DATAPLANE;
 use model::{Change, Key, Resource};
 use serde_json::{Value, json};
@@ -105,7 +105,7 @@ impl Writer<'_> {
     fn check(&self, plan: &ChangeBatch) -> Result<(), CommitError> {
         for change in &plan.changes {
             let refused = |why: &dyn std::fmt::Display| CommitError::Refused(format!("{}: {why}", change.key));
-            self.locations.split(&ObjectId::of(&change.key)).map_err(|error| refused(&error))?;
+            self.locations.split(&ObjectId::from_key(&change.key)).map_err(|error| refused(&error))?;
             let Some(after) = &change.after else { continue };
             if after.status.is_some() && !change.key.kind.has_status && change.key.kind != DATAPLANE {
                 return Err(refused(&"objects of this kind have no status on Kubernetes"));
@@ -126,7 +126,7 @@ impl Writer<'_> {
         done: &mut BTreeSet<Key>,
     ) -> Result<(), WriteError> {
         for change in in_order(plan, txn) {
-            let id = ObjectId::of(&change.key);
+            let id = ObjectId::from_key(&change.key);
             let result = match (&change.before, &change.after) {
                 (None, Some(after)) => self.create(&id, after).await,
                 (Some(before), Some(after)) => self.update(&id, before, after).await,
@@ -229,7 +229,7 @@ impl Writer<'_> {
 
     /// What an object has to say of the owner of its resource.
     fn owner(&self, resource: &Resource) -> Option<Value> {
-        let id = ObjectId::of(resource.meta.owner.as_ref()?);
+        let id = ObjectId::from_key(resource.meta.owner.as_ref()?);
         let known = self.mirror.object(&id)?;
         let (_, name) = self.locations.split(&id).ok()?;
         Some(document::owner_reference(id.kind, name, &known.uid))
@@ -241,7 +241,7 @@ impl Writer<'_> {
         F: Future<Output = Result<T, ApiError>>,
     {
         let deadline = tokio::time::Instant::now() + TIMEOUT;
-        let mut backoff = Backoff::default();
+        let mut backoff = API_BACKOFF;
         loop {
             let error = match request().await {
                 Ok(answer) => return Ok(answer),
@@ -252,7 +252,7 @@ impl Writer<'_> {
             if matches!(code, 408 | 502 | 504) || code == 500 && self.api.is_failing().await {
                 return Err(ApiError::NoAnswer(error.to_string()).into());
             }
-            let pause = backoff.failed(error.retry_after());
+            let pause = backoff.next_pause_after(error.retry_after());
             if !error.is_overload() || tokio::time::Instant::now() + pause > deadline {
                 return Err(error.into());
             }

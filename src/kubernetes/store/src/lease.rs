@@ -1,4 +1,4 @@
-//! The election of the leader: who holds the Lease leads, until he does not renew it in time.
+//! The election of the leader: the holder of the Lease leads until it fails to renew it in time.
 
 use std::time::Duration;
 
@@ -21,30 +21,12 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How the leader is elected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectionSettings {
-    /// Who this process is. After a restart the same name leads on at once, so it must belong to one process at a time.
+    /// The name of this process. After a restart the same name leads again at once, so only one process may use it at a time.
     pub identity: String,
     /// How long the others wait after the last renewal before one of them takes over.
     pub lease_duration: Duration,
     /// How long after its last renewal a leader stops to lead. Must be shorter, or two may lead at the same time.
     pub renew_deadline: Duration,
-}
-
-/// Runs `task` whenever this process leads, until it does no more or `task` ends. Returns when the store is closed.
-pub async fn while_leading<F: Future<Output = ()>>(
-    mut leadership: watch::Receiver<Leadership>,
-    task: impl Fn(Leadership) -> F,
-) {
-    while let Ok(now) = leadership.wait_for(|now| now.leads).await.map(|now| *now) {
-        let mut changes = leadership.clone();
-        tokio::select! {
-            () = task(now) => {}
-            _ = changes.wait_for(|later| *later != now) => {}
-        }
-        // The task may have ended by itself: it starts anew in the next term only.
-        if leadership.wait_for(|later| *later != now).await.is_err() {
-            return;
-        }
-    }
 }
 
 /// The Lease as it is stored.

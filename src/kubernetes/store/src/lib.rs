@@ -15,7 +15,7 @@ mod store;
 
 pub use access::KubernetesStoreError;
 pub use conversion::{ObjectConversion, ObjectConversionError};
-pub use lease::{ElectionSettings, while_leading};
+pub use lease::ElectionSettings;
 pub use location::ObjectNameError;
 pub use policy_status::{PolicyObject, StatusWriteError};
 pub use store::KubernetesStore;

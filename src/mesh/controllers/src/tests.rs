@@ -48,7 +48,8 @@ impl World {
             json!({"selector": {"meshService": {"matchLabels": {"kuma.io/origin": "zone"}}},
                    "template": "{{ .DisplayName }}.svc.mesh.local"}),
         );
-        tokio::spawn(run(world.store.clone(), settings, world.stop.clone()));
+        let term = world.store.leadership().borrow().term;
+        tokio::spawn(world.stop.clone().run_until_cancelled_owned(run(world.store.clone(), settings, term)));
         world
     }
 
@@ -400,13 +401,13 @@ fn subscriptions_of_a_control_plane_are_closed_together_when_none_moves() {
     let mut reconcile_state = ReconcileState::default();
     let mut pass = |state: &mut State, second: i64| {
         let mut work_set = WorkSet::default();
-        let index = Index::of(state, &settings, &mut work_set);
+        let index = Index::from_state(state, &settings, &mut work_set);
         let now = Timestamp::from_second(second).unwrap();
         let mut pass = Pass::new(Arc::new(state.clone()), index, WorkSet::default(), now);
         reconcile_all(&mut pass, true, &settings, &mut reconcile_state);
         let online = |r: &&Arc<Resource>| r.spec::<DataplaneInsight>().is_some_and(DataplaneInsight::is_online);
         *state = pass.state().clone();
-        state.of_kind(DATAPLANE_INSIGHT).filter(online).map(|r| r.key.name.to_string()).collect::<Vec<_>>()
+        state.list_kind(DATAPLANE_INSIGHT).filter(online).map(|r| r.key.name.to_string()).collect::<Vec<_>>()
     };
     let start = 1_600_000_000;
     assert_eq!(pass(&mut state, start), ["a1", "a2", "b1", "b2"]);

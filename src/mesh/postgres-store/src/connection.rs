@@ -69,14 +69,14 @@ impl Connection {
             .await?;
         let (wake, own_process) = (Arc::new(Notify::new()), Arc::new(std::sync::OnceLock::new()));
         let (woken, own) = (Arc::clone(&wake), Arc::clone(&own_process));
-        let driver = tokio::spawn(async move {
+        let driver = tokio::spawn(background::named("PostgreSQL connection", async move {
             while let Some(Ok(message)) = std::future::poll_fn(|context| socket.poll_message(context)).await {
                 if matches!(message, AsyncMessage::Notification(sent) if own.get() != Some(&sent.process_id())) {
                     woken.notify_one();
                 }
             }
             woken.notify_one();
-        });
+        }));
         let connection = Self { client, wake, _driver: AbortOnDropHandle::new(driver) };
         connection.run(SESSION).await?;
         own_process.set(connection.row("SELECT pg_backend_pid()").await?.try_get::<_, i32>(0)?).ok();

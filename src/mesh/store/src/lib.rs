@@ -8,6 +8,7 @@
 mod draft;
 mod feed;
 mod history;
+mod leadership;
 mod memory;
 mod query;
 mod quota;
@@ -20,6 +21,7 @@ use async_trait::async_trait;
 pub use draft::DraftState;
 pub use feed::{ChangeBatch, Event, Feed, KindFilter, Watch};
 pub use history::memory_of;
+pub use leadership::{Leadership, while_leading};
 pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
@@ -66,15 +68,6 @@ pub enum CommitError {
     /// The transaction is too large, or the store cannot keep such a resource. Nothing was written.
     #[error("transaction refused: {0}")]
     Refused(String),
-}
-
-/// Which process runs the tasks that must run only once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    /// Raft's term. A task that started in an earlier term must not write.
-    pub term: u64,
-    /// Whether this process is the leader in that term.
-    pub leads: bool,
 }
 
 /// Why a consistent read failed.

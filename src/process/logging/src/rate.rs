@@ -65,8 +65,8 @@ where
     N: for<'a> FormatFields<'a> + 'static,
 {
     fn format_event(&self, context: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
-        let mut fields = Fields::of(event);
-        crate::spans::add(&mut fields, context.event_scope());
+        let mut fields = Fields::from_event(event);
+        crate::spans::add(&mut fields, *event.metadata().level(), context.event_scope());
         if *event.metadata().level() >= Level::DEBUG || fields.rest.contains_key(AUTHOR) {
             return fields.write_line(event, &mut out);
         }
@@ -118,7 +118,30 @@ mod tests {
             tracing::info!(author = "one", "committed");
             tracing::debug!("frame");
         }
+        tracing::info_span!("task", name = "gossip").in_scope(|| {
+            tracing::info!("sent");
+            tracing::warn!("lost");
+        });
+        tracing::info_span!("request", method = "PUT", user = "bob").in_scope(|| {
+            tracing::info!("audited");
+            tracing::warn!("slow");
+        });
+        tracing::info_span!("xds", dataplane = "web").in_scope(|| {
+            tracing::info!("admitted");
+            tracing::warn!(proxy = "web", "rejected");
+            tracing::warn!("late");
+        });
         let text = std::fs::read_to_string(file.path()).unwrap();
+        for (message, fields) in [
+            ("audited", r#"{"request":{"method":"PUT"}}"#),
+            ("slow", r#"{"request":{"method":"PUT","user":"bob"}}"#),
+            ("rejected", r#"{"proxy":"web"}"#),
+            ("late", r#"{"xds":{"dataplane":"web"}}"#),
+        ] {
+            assert!(text.contains(&format!("\t{message}\t{fields}\n")), "{message}");
+        }
+        assert!(text.contains("\tadmitted\n"));
+        assert!(text.contains("\tsent\n") && text.contains("\tlost\t{\"task\":{\"name\":\"gossip\"}}\n"));
         let lines =
             |message| text.split_inclusive('\n').filter(move |line| line.split_whitespace().nth(3) == Some(message));
         for message in ["failed", "reconnected", "ping", "alert", "disk"] {

@@ -19,7 +19,6 @@ use anyhow::Result;
 use model::Key;
 use model::registry::ZONE;
 use store::{KindFilter, Leadership, Put, State, Store, Txn};
-use tokio_util::sync::CancellationToken;
 
 use crate::readiness::Part;
 use crate::settings::{GroupSettings, Mode, Settings};
@@ -27,58 +26,43 @@ use crate::settings::{GroupSettings, Mode, Settings};
 /// Pause before a retry.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// Creates missing default resources each time this replica becomes the leader, until `stop`. `ready` is
-/// set when they exist; a follower waits until the leader has sent the first data. Keys from `ahead` are
-/// used first.
+/// Creates the missing default resources, and later releases old virtual ranges. Run it on the leader. Never returns.
+///
+/// `ready` is set when the resources exist. Keys from `ahead` are used first.
 pub(crate) async fn run(
-    store: Arc<dyn Store>,
-    settings: Arc<Settings>,
-    ahead: Keys,
-    ready: Part,
-    stop: CancellationToken,
+    store: &Arc<dyn Store>,
+    settings: &Arc<Settings>,
+    ahead: &Arc<Keys>,
+    leadership: Leadership,
+    ready: &Part,
 ) {
-    let ahead = Arc::new(ahead);
-    if settings.skip_tenant_resources {
-        ready.set(true);
-        return;
-    }
-    let mut leadership = store.leadership();
-    let mut done_in_term = None;
-    let mut changes = store.watch(None, KindFilter::All);
-    loop {
-        let now = *leadership.borrow_and_update();
-        let failed = now.leads && done_in_term != Some(now.term) && {
-            match ensure(&store, &settings, &ahead, now, &ready).await {
-                Ok(created) => {
-                    tracing::info!(created, term = now.term, "default resources exist");
-                    done_in_term = Some(now.term);
-                    false
-                }
-                Err(error) => {
-                    tracing::warn!(error = format!("{error:#}"), "could not create default resources, will retry");
-                    true
-                }
+    let created = loop {
+        match ensure(store, settings, ahead, leadership, ready).await {
+            Ok(created) => break created,
+            Err(error) => {
+                tracing::warn!(error = format!("{error:#}"), "could not create default resources, will retry")
             }
-        };
-        let precedes_defaults = |key: &Key| *key == GroupSettings::key() || api::control_plane_ca::is_key(key);
-        let follows_empty = !now.leads && store.snapshot().iter().all(|stored| precedes_defaults(&stored.key));
-        if !now.leads && !follows_empty {
-            ready.set(true);
         }
-        let next = async {
-            if failed {
-                tokio::time::sleep(RETRY_PAUSE).await;
-                return true;
-            }
-            tokio::select! {
-                changed = leadership.changed() => changed.is_ok(),
-                event = changes.next(), if follows_empty => event.is_some(),
-                () = virtual_ranges::release_later(&*store, &settings, now), if now.leads => true,
-            }
-        };
-        if stop.run_until_cancelled(next).await != Some(true) {
+        tokio::time::sleep(RETRY_PAUSE).await;
+    };
+    tracing::info!(created, term = leadership.term, "default resources exist");
+    loop {
+        virtual_ranges::release_later(&**store, settings, leadership).await;
+    }
+}
+
+/// Sets `ready` once this replica is a follower that has received the first resources.
+pub(crate) async fn await_from_leader(store: Arc<dyn Store>, ready: Part) {
+    let precedes_defaults = |key: &Key| *key == GroupSettings::key() || status::control_plane_ca::is_key(key);
+    let mut changes = store.watch(None, KindFilter::All);
+    while store.snapshot().iter().all(|stored| precedes_defaults(&stored.key)) {
+        if changes.next().await.is_none() {
             return;
         }
+    }
+    drop(changes);
+    if store.leadership().wait_for(|now| !now.leads).await.is_ok() {
+        ready.set(true);
     }
 }
 
@@ -100,10 +84,10 @@ async fn ensure(
         store.commit(zones.iter().cloned().fold(txn(), Txn::delete)).await?;
     }
     let with_ranges = virtual_ranges::record(txn(), &store.snapshot(), settings)?;
-    let needed = write(store, settings, ahead, with_ranges, missing::that_is_needed).await?;
+    let needed = write(store, settings, ahead, with_ranges, missing::build_required).await?;
     ready.set(true);
     policy_upgrade::run(&**store, settings, leadership.term).await?;
-    Ok(needed + write(store, settings, ahead, txn(), missing::that_may_wait).await?)
+    Ok(needed + write(store, settings, ahead, txn(), missing::build_deferred).await?)
 }
 
 /// Adds the missing resources to a transaction, commits it and returns their number.
@@ -133,7 +117,7 @@ fn other_zones(state: &State, mode: &Mode) -> Vec<Key> {
     match mode {
         Mode::Global => Vec::new(),
         Mode::Zone { name, .. } => {
-            state.of_kind(ZONE).map(|zone| zone.key.clone()).filter(|key| *key.name != **name).collect()
+            state.list_kind(ZONE).map(|zone| zone.key.clone()).filter(|key| *key.name != **name).collect()
         }
     }
 }
@@ -144,6 +128,7 @@ mod tests {
 
     use model::registry::{GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_TIMEOUT, SECRET};
     use store::MemoryStore;
+    use tokio_util::sync::CancellationToken;
 
     use super::*;
     use crate::settings::load;
@@ -161,7 +146,7 @@ mod tests {
     }
 
     fn names(state: &State, kind: model::Kind) -> BTreeSet<String> {
-        state.of_kind(kind).map(|r| r.key.name.to_string()).collect()
+        state.list_kind(kind).map(|r| r.key.name.to_string()).collect()
     }
 
     #[tokio::test]
@@ -211,7 +196,7 @@ mod tests {
     fn a_global_control_plane_that_is_ready_can_make_tokens_for_zones() {
         let variable = |name: &str| (name == "KUMA_MODE").then(|| "global".to_owned());
         let settings = load(None, &variable).unwrap().settings;
-        let made = missing::that_is_needed(&State::default(), &settings, &Arc::default()).unwrap();
+        let made = missing::build_required(&State::default(), &settings, &Arc::default()).unwrap();
         assert!(made.iter().any(|put| *put.key.name == *"zone-token-signing-key-1"));
     }
 
@@ -253,13 +238,13 @@ mod tests {
         let mut readiness = crate::readiness::Readiness::default();
         let part = readiness.register("default resources");
         let stop = CancellationToken::new();
-        let running = tokio::spawn(run(Arc::clone(&store), settings, Keys::default(), part, stop.clone()));
-        let ready = async {
-            while !readiness.missing().is_empty() {
-                tokio::task::yield_now().await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(30), ready).await.unwrap();
+        let running = tokio::spawn(stop.clone().run_until_cancelled_owned({
+            let store = Arc::clone(&store);
+            async move { run(&store, &settings, &Arc::default(), Leadership { term: 1, leads: true }, &part).await }
+        }));
+        test_support::until("it is ready", async || Ok(readiness.missing()), |missing| missing.is_empty())
+            .await
+            .unwrap();
         let state = store.snapshot();
         assert_eq!(names(&state, MESH), ["default".to_owned()].into());
         assert_eq!(state.count(SECRET), 1);

@@ -1,4 +1,22 @@
 //! `kuma-cp`, the control plane: configuration, wiring and servers. The logic is in the other crates.
+//!
+//! `run.rs` starts and stops it.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `adoption` | takes over the resources of Kuma, and reports what then differs; also for a start on Kuma's database |
+//! | `defaults` | the resources that a new control plane creates |
+//! | `dp_server` | the server for proxies: bootstrap and gRPC |
+//! | `import` | `kuma-cp import`: reads Kuma's API, database or export, and fills a new store |
+//! | `kubernetes` | the cluster that keeps the resources: admission, events, the status of policies, tokens of Pods |
+//! | `mads` | the discovery service for Prometheus |
+//! | `metrics` | gauges that are read for each scrape, and the timing of the store |
+//! | `peers` | how replicas without Raft find and ask each other |
+//! | `replica` | the store, its Raft group, backup and recovery; the process of an ingress replica |
+//! | `server` | all servers: their ports, certificates, limits and balancing |
+//! | `settings` | the settings as checked types |
+//! | `tasks` | the list of all background tasks, and their owner |
+//! | `zones` | the server for zones, and the connection to the global control plane |
 
 mod adoption;
 mod cli;
@@ -16,7 +34,9 @@ mod readiness;
 mod replica;
 mod run;
 mod server;
+mod services;
 mod settings;
+mod tasks;
 mod zones;
 
 use std::io::Write;

@@ -39,7 +39,7 @@ impl Readiness {
 
     /// Keeps the status in systemd current, forever. As for `/ready`, a replica that serves its last state is ready.
     pub(crate) async fn report_to_systemd(self: Arc<Self>, store: Arc<dyn Store>) {
-        while SystemdState::is_watched() {
+        loop {
             let missing = self.missing();
             let (state, text) = if !missing.is_empty() {
                 (SystemdState::Waiting, format!("Waiting for: {}", missing.join(", ")))

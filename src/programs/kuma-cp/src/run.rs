@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use actors::ControlPlane;
 use anyhow::{Context, Result, bail};
-use api::{ApiState, DirectAdmin};
 use futures::FutureExt;
 use logging::SystemdState;
 use metric_catalog::{MetricRegistry, MetricSource};
@@ -16,17 +15,15 @@ use zones::zone::GlobalStatus;
 
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
-use crate::readiness::Part;
 use crate::replica::store::OpenStore;
-use crate::replica::{gossip_payload, group_settings, replica_admin};
+use crate::replica::{group_settings, replica_admin};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
 use crate::server::startup::StartupServer;
 use crate::settings::{Loaded, Mode, Settings};
-use crate::zones::gone_instances::close_gone;
-use crate::zones::{connections, zone_connection};
-use crate::{defaults, kubernetes, peers, server};
+use crate::tasks::{self, TaskInputs};
+use crate::{defaults, server, services};
 
 /// What the process does after the control plane has shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,42 +54,36 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let settings = Arc::clone(&open.settings);
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
+    let mut admitted_writes = None;
     if let Some(cluster) = &open.cluster {
-        let webhooks = signals.interrupt(Box::pin(cluster.webhooks(&settings, &context))).await?;
-        context.serve_webhooks(webhooks, &settings)?;
+        let (webhooks, writes) = signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?;
+        context.add_webhooks(webhooks, &settings)?;
+        admitted_writes = Some(writes);
     }
     let default_resources = context.readiness.register("default resources");
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
-    let api = api_state(&settings, &open, proxies.as_ref(), &context, global_status.subscribe())?;
-    let api = start_status(&settings, &open, api, &mut context);
-    signals.interrupt(Box::pin(context.start_group_certificate(&api, &settings))).await?;
-    let mut servers = server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
-    zone_connection::start(&settings, &context.instance_id, &api, global_status, &context.tasks, context.drain.clone());
+    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe())?);
+    signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
+    server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     startup.stop().await;
-    let diagnostics = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context);
-    servers.push(diagnostics.await?);
-    start_controllers(&settings, &open, &context, keys, default_resources)?;
-    if let Some(cluster) = &open.cluster {
-        cluster.start(&settings, &context.tasks, context.drain.clone());
-    }
+    let readiness = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context).await?;
     if let Some(replica) = open.replica() {
-        replica_admin::respond(&replica, api);
-        let (of_proxies, stop) = (context.of_proxies.clone(), context.drain.clone());
-        context.tasks.spawn(gossip_payload::run(
-            replica,
-            context.instance_id.clone(),
-            proxies.clone(),
-            of_proxies,
-            settings.store.spreads_proxies(),
-            stop,
-        ));
+        replica_admin::respond(&replica, Arc::clone(&api.status));
     }
-    let ServerContext { drain, tasks, .. } = context;
-    for server in servers {
-        tasks.spawn(server);
-    }
-    let outcome = until_the_end(&open, &mut signals).await;
+    let drain = context.drain.clone();
+    let inputs = TaskInputs {
+        status: Arc::clone(&api.status),
+        inspector: Arc::new(api.inspector.clone()),
+        proxies: proxies.clone(),
+        readiness,
+        default_resources,
+        keys,
+        global_status,
+        admitted_writes,
+    };
+    let tasks = tasks::start(&open, context, inputs)?;
+    let outcome = wait_for_shutdown(&open, &mut signals).await;
     if let (Ok(Next::Exit), Some(replica)) = (&outcome, open.replica()) {
         replica_admin::transfer_leadership(&replica).await;
     }
@@ -100,8 +91,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     if let Some(proxies) = proxies {
         proxies.drain(settings.dp_server.graceful_shutdown_timeout).await;
     }
-    tasks.close();
-    tasks.wait().await;
+    tasks.join().await;
     // A restart would lose a signal that has arrived meanwhile.
     if matches!(outcome, Ok(Next::Restart)) && signals.next().now_or_never().is_none() {
         return restart();
@@ -130,85 +120,6 @@ fn log_settings(settings: &Settings) {
     tracing::info!(version = VERSION, config = %settings.tree.masked(), "starting");
 }
 
-/// The components that the API uses.
-fn api_state(
-    settings: &Settings,
-    open: &OpenStore,
-    proxies: Option<&ControlPlane>,
-    context: &ServerContext,
-    global_status: watch::Receiver<GlobalStatus>,
-) -> Result<ApiState> {
-    let store = &open.store;
-    let mut state = ApiState::new(Arc::clone(store), settings.api(&context.instance_id, &hostname()));
-    if let Some(cluster) = &open.cluster {
-        cluster.report_to(&mut state);
-        state.preview.objects = Some(Arc::new(kubernetes::DraftAdmission::new(settings)?));
-    }
-    if let Some(postgres) = &open.postgres {
-        crate::replica::postgres::report_to(Arc::clone(postgres), &mut state);
-    }
-    if let Some(group) = &open.group {
-        state.group = Some(group.clone());
-        state.peers = Some(group.clone());
-    }
-    if let Some(zone) = state.settings.zone().filter(|_| settings.is_federated_zone()) {
-        let status = global_status.clone();
-        state.expiry_sources.push(Arc::new(move || Vec::from_iter(status.borrow().token.clone())));
-        state.unapplied_sources.push(zone_connection::unapplied(zone, Arc::clone(store), global_status));
-    }
-    if settings.zone_server.is_some() {
-        let (store, zones) = (Arc::clone(store), context.zones.clone());
-        let connections = Arc::new(connections::Connections { store, zones: zones.clone() });
-        state.zones = Some(connections.clone());
-        state.preview.global = Some(Arc::new(settings.of_global(&context.instance_id)));
-        state.unapplied_sources.push(Arc::new(move || connections.zones.lockouts(&connections.store.snapshot())));
-        state
-            .expiry_sources
-            .push(Arc::new(move || zones.status().into_values().filter_map(|zone| zone.token).collect()));
-    }
-    context.certificate_status.report_to(&mut state);
-    state.preview.controllers = Some(settings.controllers()?);
-    state.view_settings = Arc::new(settings.view(&state.view_settings));
-    if let Some(proxies) = proxies {
-        let (refusing, serving) = (proxies.clone(), proxies.clone());
-        state.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
-        state.expiry_sources.push(Arc::new(move || serving.token_expiries()));
-        let stored = Arc::clone(store);
-        state.expiry_sources.push(Arc::new(move || controllers::identities::rotation::expiries(&stored.snapshot())));
-        state.running = Some(Arc::new(proxies.clone()));
-        state.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));
-    }
-    Ok(state)
-}
-
-/// Starts what reports unapplied resources: the waits of new CAs, the link between replicas without Raft, and Kubernetes events.
-fn start_status(
-    settings: &Arc<Settings>,
-    open: &OpenStore,
-    api: ApiState,
-    context: &mut ServerContext,
-) -> Arc<ApiState> {
-    let api = match &open.cluster {
-        Some(cluster) => {
-            let api = peers::start(settings, api, context);
-            let (store, problem) = (cluster.store.clone(), cluster.status_problem.clone());
-            let events = Box::pin(kubernetes::events::run(cluster.api.clone(), store, problem, Arc::clone(&api)));
-            context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(events));
-            api
-        }
-        None if open.postgres.is_some() => peers::start(settings, api, context),
-        None => Arc::new(api),
-    };
-    let state = Arc::clone(&api);
-    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(async move {
-        tokio::join!(
-            kubernetes_store::while_leading(state.store.leadership(), |_| api::acknowledge_trusts(&state)),
-            kubernetes_store::while_leading(state.store.leadership(), |_| api::admit_joining_endpoints(&state)),
-        );
-    }));
-    api
-}
-
 /// Starts the part that serves proxies. A global control plane has none.
 fn start_proxies(settings: &Settings, open: &OpenStore, instance_id: &str) -> Result<Option<ControlPlane>> {
     if settings.mode == Mode::Global {
@@ -217,36 +128,6 @@ fn start_proxies(settings: &Settings, open: &OpenStore, instance_id: &str) -> Re
     let reviewer = open.cluster.as_ref().map(|cluster| cluster.token_reviewer());
     let proxies = ControlPlane::start(Arc::clone(&open.store), settings.proxies(instance_id, reviewer)?);
     proxies.map(Some).context("could not start the actors of proxies")
-}
-
-/// Starts what a control plane does besides serving: default resources and the controllers of the leader.
-fn start_controllers(
-    settings: &Arc<Settings>,
-    open: &OpenStore,
-    context: &ServerContext,
-    keys: defaults::Keys,
-    ready: Part,
-) -> Result<()> {
-    let (store, stop) = (&open.store, context.drain.clone());
-    if settings.zone_server.is_some() {
-        let idle_timeout = settings.of_global(&context.instance_id).idle_timeout;
-        let instances = Arc::clone(&context.instances);
-        context.tasks.spawn(close_gone(Arc::clone(store), instances, idle_timeout, stop.clone()));
-    }
-    context.tasks.spawn(defaults::run(Arc::clone(store), Arc::clone(settings), keys, ready, stop.clone()));
-    if open.group.is_some() || open.postgres.is_some() {
-        let servers = [context.of_proxies.clone(), context.of_zones.clone()];
-        context
-            .tasks
-            .spawn(stop.clone().run_until_cancelled_owned(context.quorum.clone().run(Arc::clone(store), servers)));
-    }
-    context.tasks.spawn(stop.clone().run_until_cancelled_owned(api::joining::collect_expired(Arc::clone(store))));
-    let pruned = Arc::clone(store);
-    context.tasks.spawn(stop.clone().run_until_cancelled_owned(async move {
-        kubernetes_store::while_leading(pruned.leadership(), |_| api::prune_history(&*pruned)).await;
-    }));
-    context.tasks.spawn(controllers::run(Arc::clone(store), settings.controllers()?, stop));
-    Ok(())
 }
 
 /// The signals that stop the process.
@@ -279,7 +160,7 @@ impl StopSignals {
 }
 
 /// Waits for a reason to shut down.
-async fn until_the_end(open: &OpenStore, signals: &mut StopSignals) -> Result<Next> {
+async fn wait_for_shutdown(open: &OpenStore, signals: &mut StopSignals) -> Result<Next> {
     tokio::select! {
         name = signals.next() => {
             tracing::info!("{name}: draining");

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use background::Backoff;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -59,14 +60,14 @@ pub(crate) struct Components {
 }
 
 impl Components {
-    /// What the parts watch.
+    /// The token that stops all parts of the agent.
     pub(crate) fn stop_token(&self) -> CancellationToken {
         self.stop.clone()
     }
 
     /// Adds a part that must run as long as kuma-dp does.
     pub(crate) fn add(&mut self, name: &'static str, part: impl Future<Output = Result<()>> + Send + 'static) {
-        self.running.spawn(async move { (name, part.await) });
+        self.running.spawn(async move { (name, background::named(name, part).await) });
     }
 
     /// Adds a part that is started again, after a growing pause, when it fails.
@@ -77,7 +78,7 @@ impl Components {
     {
         let stop = self.stop.clone();
         self.add(name, async move {
-            let mut pause = base;
+            let mut backoff = Backoff::new(base, max);
             loop {
                 let started = tokio::time::Instant::now();
                 let outcome = make().await;
@@ -86,14 +87,14 @@ impl Components {
                 }
                 let Err(error) = outcome else { continue };
                 if started.elapsed() > max {
-                    pause = base;
+                    backoff.reset();
                 }
+                let pause = backoff.next_pause();
                 tracing::warn!(component = name, error = format!("{error:#}"), retry_in = ?pause, "component failed");
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
                     () = stop.cancelled() => return Ok(()),
                 }
-                pause = (pause * 2).min(max);
             }
         });
     }

@@ -242,7 +242,10 @@ fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
     let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?;
-    Ok((AbortOnDropHandle::new(tokio::spawn(server.run(CancellationToken::new()))), records))
+    Ok((
+        AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", server.run(CancellationToken::new())))),
+        records,
+    ))
 }
 
 async fn request(
@@ -302,7 +305,7 @@ async fn request(
 
 impl Proxy {
     async fn run(self, signals: Signals) -> Result<()> {
-        let admin_address = AdminAddress::of(&self.bootstrap.value);
+        let admin_address = AdminAddress::from_bootstrap(&self.bootstrap.value);
         let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
         let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
         let mut components = Components::default();

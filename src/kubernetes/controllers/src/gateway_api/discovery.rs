@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kubernetes_client::{ApiError, Backoff, KubernetesApi};
+use kubernetes_client::{API_BACKOFF, ApiError, KubernetesApi};
 use kubernetes_convert::controllers::gateway_api::GatewayRouteKind;
 use serde_json::Value;
 
@@ -22,12 +22,12 @@ pub(super) struct ServedKinds {
 impl ServedKinds {
     /// Waits until the cluster serves something else, and returns that.
     pub(super) async fn changed(&self, api: &KubernetesApi) -> Self {
-        let mut backoff = Backoff::default();
+        let mut backoff = API_BACKOFF;
         loop {
             let pause = match Self::discover(api).await {
                 Ok(served) if served != *self => return served,
                 Ok(_) => INTERVAL,
-                Err(error) => backoff.failed(error.retry_after()),
+                Err(error) => backoff.next_pause_after(error.retry_after()),
             };
             tokio::time::sleep(pause).await;
         }

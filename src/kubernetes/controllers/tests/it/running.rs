@@ -13,7 +13,8 @@ use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::Resource;
 use model::labels::Site;
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::eventually;
 use tokio::sync::mpsc;
 
 pub(crate) const KUMA: &str = "/apis/kuma.io/v1alpha1/namespaces/shop";
@@ -96,7 +97,9 @@ pub(crate) async fn start_as(
     let store = KubernetesStore::open(api.clone(), "kuma-system", election).await.unwrap();
     let (names, asked) = mpsc::unbounded_channel();
     let sidecars = Arc::new(AskedSidecars { names, has_answered: AtomicBool::new(false) });
-    tokio::spawn(kubernetes_controllers::run(api, store.clone(), sidecars, settings));
+    let (leadership, controlled) = (store::Store::leadership(&store), store.clone());
+    let run = move |_| kubernetes_controllers::run(api.clone(), controlled.clone(), sidecars.clone(), settings.clone());
+    tokio::spawn(store::while_leading(leadership, run));
     (store, asked)
 }
 
@@ -107,11 +110,11 @@ pub(crate) async fn request(cluster: &TestCluster, method: Method, path: &str, o
 /// Waits until an object is there and has what is expected at a place.
 pub(crate) async fn until(cluster: &TestCluster, path: &str, pointer: &str, expected: Value) {
     let what = format!("{path} has {expected} at {pointer}");
-    let holds = eventually(&what, async || {
+    let read = async || {
         let object = cluster.request(Method::GET, path, &Value::Null).await.unwrap_or_default();
-        object.pointer(pointer).unwrap_or(&Value::Null) == &expected
-    });
-    holds.await.unwrap();
+        Ok(object.pointer(pointer).cloned().unwrap_or_default())
+    };
+    test_support::until(&what, read, |found| *found == expected).await.unwrap();
 }
 
 /// Defines a type of others, without its schema. Waits until it is served.

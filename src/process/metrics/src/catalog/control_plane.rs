@@ -32,7 +32,7 @@ pub(super) const STATUS: MetricGroup = MetricGroup {
             .by(&[("setting", ANY), ("tenant", ANY)])
             .zeroed(),
         counter("actor_panics_total", "Panics of a component. Each is a bug.")
-            .by(&[("actor", &["dataplane", "mesh", "controllers"])])
+            .by(&[("actor", &["dataplane", "mesh", "controllers", "task"])])
             .zeroed(),
     ],
 };

@@ -5,25 +5,25 @@ use std::time::Duration;
 
 use actors::TokenReviewer;
 use anyhow::{Context, Result};
-use api::{ApiState, DirectAdmin};
+use inspection::DirectAdmin;
 use kubernetes_client::KubernetesApi;
 use kubernetes_controllers::{GenerationErrors, KubernetesControllerSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::{Key, Unapplied, UnappliedReason, registry};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use settings::keys;
+use status::StatusService;
 use webhooks::ControlPlaneWebhooks;
 
+use super::admission;
 use super::admitted_writes::AdmittedWrites;
 use super::policy_status::StatusProblem;
 use super::sidecars::SidecarAdmin;
 use super::token_review::ClusterReviewer;
-use super::{admission, mesh_defaults};
 use crate::server::certificates::hostname;
-use crate::server::context::ServerContext;
 use crate::settings::Settings;
 
 /// The cluster that the control plane runs in.
+#[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) api: KubernetesApi,
     pub(crate) store: KubernetesStore,
@@ -58,30 +58,28 @@ impl Cluster {
         opening.await.context("could not open the store in Kubernetes (store.type)")
     }
 
-    /// Binds the port at which the API server asks whether objects may be written, and gets sidecars for Pods. The writes
-    /// that are allowed there go into the history.
+    /// Binds the port at which the API server asks whether objects may be written, and gets sidecars for Pods. Also
+    /// returns the writes that are allowed there, for the history.
     ///
     /// # Errors
     /// If the port is taken, or there is no certificate.
-    pub(crate) async fn webhooks(&self, settings: &Settings, context: &ServerContext) -> Result<ControlPlaneWebhooks> {
+    pub(crate) async fn webhooks(&self, settings: &Settings) -> Result<(ControlPlaneWebhooks, Arc<AdmittedWrites>)> {
         let (store, tree) = (Arc::new(self.store.clone()), &settings.tree);
-        let (namespace, allowed_users) =
-            (tree.text("store.kubernetes.systemNamespace"), tree.list("runtime.kubernetes.allowedUsers"));
+        let (namespace, allowed_users) = (tree.get(keys::SYSTEM_NAMESPACE), tree.get(keys::KUBERNETES_ALLOWED_USERS));
         let writes = Arc::new(AdmittedWrites::new(store.clone(), namespace, allowed_users));
-        context.tasks.spawn(Arc::clone(&writes).record(context.drain.clone()));
-        admission::bind(&self.api, store, settings, writes).await
+        Ok((admission::bind(&self.api, store, settings, writes.clone()).await?, writes))
     }
 
-    /// Makes the API report what the controllers cannot generate or write, and that this replica gets no changes.
-    pub(crate) fn report_to(&self, api: &mut ApiState) {
+    /// Makes the service report what the controllers cannot generate or write, and that this replica gets no changes.
+    pub(crate) fn report_to(&self, status: &mut StatusService) {
         let (errors, store, replica) = (self.errors.clone(), self.store.clone(), hostname());
-        let zone = Key::global(registry::ZONE, api.settings.zone().unwrap_or("global"));
-        api.unapplied_sources.push(Arc::new(move || errors.unapplied()));
+        let zone = Key::global(registry::ZONE, status.zone().unwrap_or("global"));
+        status.unapplied_sources.push(Arc::new(move || errors.unapplied()));
         let (problem, key) = (self.status_problem.subscribe(), zone.clone());
-        api.unapplied_sources.push(Arc::new(move || {
+        status.unapplied_sources.push(Arc::new(move || {
             problem.borrow().iter().map(|why| Unapplied::new(&key, UnappliedReason::StatusNotWritten, why)).collect()
         }));
-        api.unapplied_sources.push(Arc::new(move || {
+        status.unapplied_sources.push(Arc::new(move || {
             let message = store.outage().map(|why| {
                 format!("replica {replica} {why}; its proxies miss changes. Check the Kubernetes API server")
             });
@@ -96,24 +94,14 @@ impl Cluster {
         Arc::new(ClusterReviewer::new(self.api.clone()))
     }
 
-    /// Starts what follows the objects of the cluster.
-    pub(crate) fn start(&self, settings: &Arc<Settings>, tasks: &TaskTracker, stop: CancellationToken) {
-        let admin = DirectAdmin::new(Arc::new(self.store.clone()), settings.admin_port());
-        let controllers = kubernetes_controllers::run(
-            self.api.clone(),
-            self.store.clone(),
-            Arc::new(SidecarAdmin(admin)),
-            KubernetesControllerSettings {
-                errors: self.errors.clone(),
-                ..settings.kubernetes_controllers(&hostname())
-            },
-        );
-        let until = stop.clone();
-        let controllers = Box::pin(controllers);
-        tasks.spawn(async move { until.run_until_cancelled(controllers).await });
-        if !settings.is_federated_zone() && !settings.skip_tenant_resources {
-            tasks.spawn(mesh_defaults::run(self.api.clone(), self.store.clone(), Arc::clone(settings), stop));
-        }
+    /// Keeps the resources of Pods, Services and routes up to date. Run it on the leader.
+    pub(crate) async fn run_controllers(&self, settings: &Settings) {
+        let admin = Arc::new(SidecarAdmin(DirectAdmin::new(Arc::new(self.store.clone()), settings.admin_port())));
+        let settings = KubernetesControllerSettings {
+            errors: self.errors.clone(),
+            ..settings.kubernetes_controllers(&hostname())
+        };
+        Box::pin(kubernetes_controllers::run(self.api.clone(), self.store.clone(), admin, settings)).await;
     }
 }
 

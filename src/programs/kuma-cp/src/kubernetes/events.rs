@@ -2,18 +2,19 @@
 //! Policies also show it in their status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
-use api::{ApiState, UnappliedList};
+use api_types::UnappliedList;
 use kubernetes_client::{ApiError, KubernetesApi};
-use kubernetes_store::KubernetesStore;
 use model::registry::DATAPLANE;
 use model::{Key, Timestamp, UnappliedReason, crd};
 use serde_json::{Value, json};
+use status::StatusService;
 use tokio::time::Instant;
 
-use super::policy_status::{PolicyStatusWriter, StatusProblem};
+use super::Cluster;
+use super::policy_status::PolicyStatusWriter;
+use crate::server::certificates::hostname;
 
 /// How often the leader asks all replicas. An error gets an event when it is seen twice, because new resources are briefly
 /// incomplete.
@@ -26,24 +27,20 @@ const NOTE_LEN_MAX: usize = 1024;
 /// An object, and why it is not applied.
 type Cause = (Key, UnappliedReason);
 
-/// Writes events and conditions whenever this replica leads.
-pub(crate) async fn run(cluster: KubernetesApi, store: KubernetesStore, problem: StatusProblem, api: Arc<ApiState>) {
-    let lead = |_| report(&cluster, &api, PolicyStatusWriter::new(&store, &problem));
-    kubernetes_store::while_leading(api.store.leadership(), lead).await;
-}
-
-async fn report(cluster: &KubernetesApi, api: &ApiState, mut statuses: PolicyStatusWriter<'_>) {
+/// Writes events and conditions. Run it on the leader.
+pub(crate) async fn run(cluster: &Cluster, status: &StatusService) {
+    let mut statuses = PolicyStatusWriter::new(&cluster.store, &cluster.status_problem);
     let (mut previous, mut reported) = (BTreeMap::new(), BTreeMap::<Cause, Instant>::new());
-    let instance = &api.settings.hostname;
+    let instance = &hostname();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let list = UnappliedList::of_all_replicas(api).await;
+        let list = status.collect_replica_faults().await;
         let (current, is_complete) = (causes(&list), list.is_complete());
-        statuses.update(api, list).await;
+        statuses.update(status, list).await;
         for (cause, note) in &current {
             let is_due =
                 previous.contains_key(cause) && reported.get(cause).is_none_or(|at| at.elapsed() > REPEAT_AFTER);
-            if is_due && is_done(write(cluster, instance, &cause.0, Some(cause.1), note).await) {
+            if is_due && is_done(write(&cluster.api, instance, &cause.0, Some(cause.1), note).await) {
                 reported.insert(cause.clone(), Instant::now());
             }
         }
@@ -51,7 +48,7 @@ async fn report(cluster: &KubernetesApi, api: &ApiState, mut statuses: PolicySta
         let mut fixed: BTreeSet<_> = reported.keys().map(|(key, _)| key.clone()).collect();
         fixed.retain(|key| is_complete && !failing.contains(key));
         for key in fixed {
-            if is_done(write(cluster, instance, &key, None, "the earlier error is no longer reported").await) {
+            if is_done(write(&cluster.api, instance, &key, None, "the earlier error is no longer reported").await) {
                 reported.retain(|(other, _), _| *other != key);
             }
         }

@@ -6,11 +6,12 @@ mod cluster;
 mod draft_admission;
 pub(crate) mod events;
 mod ipv6_ranges;
-mod mesh_defaults;
+pub(crate) mod mesh_defaults;
 mod policy_status;
 mod sidecars;
 mod token_review;
 
+pub(crate) use admitted_writes::AdmittedWrites;
 pub(crate) use cluster::Cluster;
 pub(crate) use draft_admission::DraftAdmission;
 pub(crate) use ipv6_ranges::with_ipv6_ranges;

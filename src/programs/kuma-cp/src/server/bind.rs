@@ -16,11 +16,12 @@ use crate::diagnostics::{self, Diagnostics};
 use crate::dp_server::{self, BootstrapService, ServerNames};
 use crate::log_levels::LogLevels;
 use crate::mads;
+use crate::readiness::Readiness;
 use crate::server::certificates::server_config;
 use crate::server::client_limits::Server;
-use crate::server::context::{BoundServer, ServerContext, bind, serve};
+use crate::server::context::{ServerContext, bind, serve};
 use crate::server::join_server;
-use crate::settings::{Settings, ZoneServerSettings};
+use crate::settings::{Settings, TlsSection, ZoneServerSettings};
 use crate::zones::global_server;
 
 /// How long requests of the API may take during shutdown.
@@ -62,37 +63,35 @@ pub(crate) async fn all(
     state: &Arc<ApiState>,
     proxies: Option<&ControlPlane>,
     context: &mut ServerContext,
-) -> Result<Vec<BoundServer>> {
-    let mut servers = api(settings, state, context).await?;
-    let store = &state.store;
+) -> Result<()> {
+    api(settings, state, context).await?;
     if let Some(conf) = &settings.zone_server {
-        servers.push(zones(settings, conf, state, context).await?);
+        zones(settings, conf, state, context).await?;
     }
     if let Some(proxies) = proxies {
-        servers.push(dataplanes(settings, state, proxies, context).await?);
-        servers.extend(monitoring(settings, store, proxies, context).await?);
+        dataplanes(settings, state, proxies, context).await?;
+        monitoring(settings, &state.store, proxies, context).await?;
     }
-    Ok(servers)
+    Ok(())
 }
 
 /// Binds the REST API. The plain and the TLS server share their limits.
-async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerContext) -> Result<Vec<BoundServer>> {
-    let mut servers = Vec::new();
+async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerContext) -> Result<()> {
     let router = api::router(Arc::clone(state));
     let versions = HttpVersions::Http1(settings.api.client_timeouts);
     let plain = context.http_settings("API server (HTTP)", Server::Api, versions, API_DRAIN_TIMEOUT);
     if let Some(listener) = &settings.api.http {
         let bound = bind(listener, plain.clone()).await?;
-        servers.push(context.serve(bound, router.clone()));
+        context.add_server(bound, router.clone());
     }
     if let Some(listener) = &settings.api.https {
         let certificate = context.certificate(settings.api.tls.as_ref(), settings)?;
         let clients = settings.api.client_ca_file.as_deref();
-        let tls = Some(Arc::new(server_config(certificate, clients, settings, "apiServer.https")?));
+        let tls = Some(Arc::new(server_config(certificate, clients, settings, TlsSection::API)?));
         let bound = bind(listener, HttpServerSettings { name: "API server (HTTPS)", tls, ..plain }).await?;
-        servers.push(context.serve(bound, router));
+        context.add_server(bound, router);
     }
-    Ok(servers)
+    Ok(())
 }
 
 /// Binds the server of monitoring assignments. It is optional: if its port is in use, the other servers still
@@ -102,18 +101,18 @@ async fn monitoring(
     store: &Arc<dyn Store>,
     proxies: &ControlPlane,
     context: &mut ServerContext,
-) -> Result<Option<BoundServer>> {
-    let Some(conf) = settings.mads.as_ref().filter(|_| !settings.kubernetes) else { return Ok(None) };
+) -> Result<()> {
+    let Some(conf) = settings.mads.as_ref().filter(|_| !settings.kubernetes) else { return Ok(()) };
     let mut http =
         context.http_settings("monitoring assignment server", Server::Monitoring, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT);
     if conf.tls_enabled {
-        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "monitoringAssignmentServer")?);
+        http.tls = Some(context.tls(conf.tls.as_ref(), settings, TlsSection::MONITORING)?);
     }
     let bound = match bind(&conf.listener, http).await {
         Ok(bound) => bound,
         Err(error) => {
             tracing::error!(error = format!("{error:#}"), "Prometheus cannot discover proxies here");
-            return Ok(None);
+            return Ok(());
         }
     };
     let mads = mads::Mads {
@@ -122,7 +121,8 @@ async fn monitoring(
         fetch_timeout: conf.fetch_timeout,
         refresh_interval: conf.refresh_interval,
     };
-    Ok(Some(context.serve(bound, HttpMetrics::MADS.measure_all(mads::router(mads)))))
+    context.add_server(bound, HttpMetrics::MADS.measure_all(mads::router(mads)));
+    Ok(())
 }
 
 /// Binds the server for zones.
@@ -131,21 +131,22 @@ async fn zones(
     conf: &ZoneServerSettings,
     api: &Arc<ApiState>,
     context: &mut ServerContext,
-) -> Result<BoundServer> {
+) -> Result<()> {
     let versions = HttpVersions::Http1And2(ZONES);
     let mut http = context.http_settings("zone server", Server::Zones, versions, global_server::DRAIN_TIMEOUT);
-    http.connections = context.of_zones.clone();
+    http.connections = context.zone_connections.clone();
     let (store, mut joining) = (&api.store, axum::Router::new());
     if conf.tls_enabled {
         let certificate = context.certificate(conf.tls.as_ref(), settings)?;
         joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
-        http.tls = Some(Arc::new(server_config(certificate, None, settings, "multizone.global.kds")?));
+        http.tls = Some(Arc::new(server_config(certificate, None, settings, TlsSection::ZONES)?));
     }
     let bound = bind(&conf.listener, http).await?;
-    let of_global = settings.of_global(&context.instance_id);
+    let global = settings.global(&context.instance_id);
     let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
-    let router = global_server::router(Arc::clone(store), of_global, zones, instances, drain)?;
-    Ok(context.serve(bound, count_grpc_calls(router).merge(joining)))
+    let router = global_server::router(Arc::clone(store), global, zones, instances, drain)?;
+    context.add_server(bound, count_grpc_calls(router).merge(joining));
+    Ok(())
 }
 
 /// Binds the server for proxies.
@@ -154,11 +155,11 @@ async fn dataplanes(
     api: &Arc<ApiState>,
     proxies: &ControlPlane,
     context: &mut ServerContext,
-) -> Result<BoundServer> {
+) -> Result<()> {
     let (conf, store) = (&settings.dp_server, &api.store);
     let certificate = context.certificate(conf.tls.as_ref(), settings)?;
     let params = settings.bootstrap_params();
-    let names = ServerNames::of_pem(&certificate.pem());
+    let names = ServerNames::from_pem(&certificate.pem());
     if !params.xds_host.is_empty() && !names.hold_for(&params.xds_host) {
         let (host, listed) = (&params.xds_host, names.listed());
         bail!(
@@ -167,8 +168,8 @@ async fn dataplanes(
     }
     let versions = HttpVersions::Http1And2(Http2Settings { read_header_timeout: conf.read_header_timeout, ..PROXIES });
     let http = HttpServerSettings {
-        tls: Some(Arc::new(server_config(Arc::clone(&certificate), None, settings, "dpServer")?)),
-        connections: context.of_proxies.clone(),
+        tls: Some(Arc::new(server_config(Arc::clone(&certificate), None, settings, TlsSection::PROXIES)?)),
+        connections: context.proxy_connections.clone(),
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
     let bound = bind(&conf.listener, http).await?;
@@ -186,31 +187,31 @@ async fn dataplanes(
     }
     let router = dp_server::router(
         Arc::new(bootstrap),
-        dp_server::of_proxies(proxies.clone(), count_grpc_calls(grpc.into_axum_router())),
+        dp_server::connected_routes(proxies.clone(), count_grpc_calls(grpc.into_axum_router())),
     );
     let router = router.merge(joining).merge(dp_server::ca_update::router(Arc::clone(store), proxies.clone()));
-    Ok(context.serve(bound, HttpMetrics::PROXIES.measure_all(router)))
+    context.add_server(bound, HttpMetrics::PROXIES.measure_all(router));
+    Ok(())
 }
 
-/// Binds the diagnostics server. Its readiness covers all parts registered so far.
+/// Binds the diagnostics server. Returns its readiness, which covers all parts registered so far.
 pub(crate) async fn diagnostics(
     settings: &Settings,
     metrics: MetricRegistry,
     log_levels: LogLevels,
     api: Arc<ApiState>,
     context: &mut ServerContext,
-) -> Result<BoundServer> {
+) -> Result<Arc<Readiness>> {
     let conf = &settings.diagnostics;
     let mut http = context.http_settings("diagnostics server", Server::Diagnostics, PROGRAMS, PROGRAMS_DRAIN_TIMEOUT);
     if conf.tls_enabled {
-        http.tls = Some(context.tls(conf.tls.as_ref(), settings, "diagnostics")?);
+        http.tls = Some(context.tls(conf.tls.as_ref(), settings, TlsSection::DIAGNOSTICS)?);
     }
     let bound = bind(&conf.listener, http).await?;
-    let own = context.readiness.register(bound.name());
+    let (name, ready) = (bound.name(), context.readiness.register(bound.name()));
     let readiness = Arc::new(std::mem::take(&mut context.readiness));
-    let reports = Arc::clone(&readiness).report_to_systemd(Arc::clone(&api.store));
-    context.tasks.spawn(context.drain.clone().run_until_cancelled_owned(reports));
     let zone = settings.zone_of_metrics().into();
-    let diagnostics = Diagnostics { readiness, metrics, zone, log_levels: Arc::new(log_levels) };
-    Ok(Box::pin(serve(bound, diagnostics::router(diagnostics, api), own, context.drain.clone())))
+    let state = Diagnostics { readiness: Arc::clone(&readiness), metrics, zone, log_levels: Arc::new(log_levels) };
+    context.servers.push((name, Box::pin(serve(bound, diagnostics::router(state, api), ready, context.drain.clone()))));
+    Ok(readiness)
 }

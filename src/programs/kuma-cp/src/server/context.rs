@@ -11,8 +11,8 @@ use raft::RaftStore;
 use rustls::ServerConfig;
 use server::http::{HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use server::tls_files::{ServedCertificate, TlsFiles};
+use status::StatusService;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use webhooks::ControlPlaneWebhooks;
 use zones::global::{ConnectedZones, GlobalInstances};
 
@@ -22,11 +22,8 @@ use crate::server::certificates::{self, server_config};
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::server::group_certificate::GroupCertificate;
 use crate::server::quorum::QuorumWatch;
-use crate::settings::{Listener, Settings, StoreSettings};
+use crate::settings::{Listener, Settings, StoreSettings, TlsSection};
 use crate::zones::gone_instances::Instances;
-
-/// A server with a bound port. It serves when it is polled.
-pub(crate) type BoundServer = BoxFuture<'static, ()>;
 
 /// What the servers share.
 pub(crate) struct ServerContext {
@@ -35,14 +32,19 @@ pub(crate) struct ServerContext {
     pub(crate) readiness: Readiness,
     /// Cancelled when the control plane stops.
     pub(crate) drain: CancellationToken,
-    pub(crate) tasks: TaskTracker,
+    /// The servers by name. Each serves from when it is polled until `drain`.
+    pub(crate) servers: Vec<(&'static str, BoxFuture<'static, ()>)>,
+    /// The certificates whose files may change.
+    pub(crate) certificate_files: Vec<Arc<ServedCertificate>>,
+    /// The certificate from the CA of the group, and its issuer.
+    pub(crate) group_certificate: Option<(GroupCertificate, Arc<ServedCertificate>)>,
     /// The certificate of all servers that have none of their own, once one of them needs it.
     general: Option<Arc<ServedCertificate>>,
     pub(crate) certificate_status: CertificateStatus,
     /// Connections to the dataplane server.
-    pub(crate) of_proxies: OpenConnections,
+    pub(crate) proxy_connections: OpenConnections,
     /// Connections to the zone server.
-    pub(crate) of_zones: OpenConnections,
+    pub(crate) zone_connections: OpenConnections,
     pub(crate) quorum: QuorumWatch,
     /// The zones that are connected to this instance.
     pub(crate) zones: ConnectedZones,
@@ -58,12 +60,14 @@ impl ServerContext {
             limits,
             readiness: Readiness::default(),
             drain: CancellationToken::new(),
-            tasks: TaskTracker::new(),
+            servers: Vec::new(),
+            certificate_files: Vec::new(),
+            group_certificate: None,
             general: None,
             certificate_status: CertificateStatus::default(),
-            of_zones: OpenConnections::default(),
+            zone_connections: OpenConnections::default(),
             quorum: QuorumWatch::default(),
-            of_proxies: OpenConnections::default(),
+            proxy_connections: OpenConnections::default(),
             zones: ConnectedZones::default(),
         }
     }
@@ -92,7 +96,7 @@ impl ServerContext {
         &mut self,
         own: Option<&TlsFiles>,
         settings: &Settings,
-        section: &str,
+        section: TlsSection,
     ) -> Result<Arc<ServerConfig>> {
         let certificate = self.certificate(own, settings)?;
         Ok(Arc::new(server_config(certificate, None, settings, section)?))
@@ -105,53 +109,54 @@ impl ServerContext {
         settings: &Settings,
     ) -> Result<Arc<ServedCertificate>> {
         if let Some(files) = own {
-            return self.watched(files.clone());
+            return self.load_certificate(files.clone());
         }
         if let Some(general) = &self.general {
             return Ok(Arc::clone(general));
         }
-        let general = self.watched(certificates::general(settings)?)?;
+        let general = self.load_certificate(certificates::general(settings)?)?;
         self.general = Some(Arc::clone(&general));
         Ok(general)
     }
 
-    fn watched(&self, files: TlsFiles) -> Result<Arc<ServedCertificate>> {
+    fn load_certificate(&mut self, files: TlsFiles) -> Result<Arc<ServedCertificate>> {
         let certificate = ServedCertificate::load(files)?;
         self.certificate_status.add(&certificate, REPLACE);
-        self.tasks.spawn(Arc::clone(&certificate).keep_fresh(self.drain.clone()));
+        self.certificate_files.push(Arc::clone(&certificate));
         Ok(certificate)
     }
 
-    /// Makes a certificate from the CA of the group that of all servers, unless another one is set.
-    pub(crate) async fn start_group_certificate(
+    /// Issues the general certificate with the CA of the group, unless another one is set.
+    pub(crate) async fn issue_group_certificate(
         &mut self,
-        api: &api::ApiState,
+        status: &StatusService,
         settings: &Arc<Settings>,
     ) -> Result<()> {
         let is_supplied = settings.general_tls.is_some() || matches!(settings.store, StoreSettings::Kubernetes { .. });
-        let Some(group) = api.peers.clone().filter(|_| !is_supplied) else { return Ok(()) };
-        let (own, served) = GroupCertificate::open(Arc::clone(&api.store), group, Arc::clone(settings)).await?;
-        self.tasks.spawn(self.drain.clone().run_until_cancelled_owned(own.run(Arc::clone(&served))));
+        let Some(group) = status.peers.clone().filter(|_| !is_supplied) else { return Ok(()) };
+        let (own, served) = GroupCertificate::open(Arc::clone(&status.store), group, Arc::clone(settings)).await?;
+        self.group_certificate = Some((own, Arc::clone(&served)));
         self.certificate_status.add(&served, ROTATE);
         self.general = Some(served);
         Ok(())
     }
 
-    /// Serves the webhooks of Kubernetes. Their certificate is that of all servers, unless another one is set.
-    pub(crate) fn serve_webhooks(&mut self, webhooks: ControlPlaneWebhooks, settings: &Settings) -> Result<()> {
+    /// Adds the webhooks of Kubernetes. Their certificate is that of all servers, unless another one is set.
+    pub(crate) fn add_webhooks(&mut self, webhooks: ControlPlaneWebhooks, settings: &Settings) -> Result<()> {
         if settings.general_tls.is_none() {
-            self.general = Some(self.watched(webhooks.certificate().clone())?);
+            self.general = Some(self.load_certificate(webhooks.certificate().clone())?);
         }
         let (part, stop) = (self.readiness.register("admission webhooks"), self.drain.clone());
         part.set(true);
-        self.tasks.spawn(webhooks.run(stop));
+        self.servers.push(("admission webhooks", Box::pin(webhooks.run(stop))));
         Ok(())
     }
 
-    /// A server whose readiness is a part of that of the control plane.
-    pub(crate) fn serve(&mut self, server: HttpServer, router: Router) -> BoundServer {
-        let part = self.readiness.register(server.name());
-        Box::pin(serve(server, self.quorum.mark_responses(router), part, self.drain.clone()))
+    /// Adds a server whose readiness is a part of that of the control plane.
+    pub(crate) fn add_server(&mut self, server: HttpServer, router: Router) {
+        let (name, router) = (server.name(), self.quorum.mark_responses(router));
+        let part = self.readiness.register(name);
+        self.servers.push((name, Box::pin(serve(server, router, part, self.drain.clone()))));
     }
 }
 
@@ -216,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_taken_port_is_told_with_its_key() {
+    async fn the_error_for_a_used_port_names_its_setting() {
         let first = bind(&anywhere(), settings()).await.unwrap();
         let port = first.address().unwrap().port();
         let taken = Listener { port, ..anywhere() };

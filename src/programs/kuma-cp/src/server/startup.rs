@@ -17,7 +17,7 @@ use crate::server::bind::{PROGRAMS, PROGRAMS_DRAIN_TIMEOUT};
 use crate::server::certificates::server_config;
 use crate::server::client_limits::{Server, SharedLimits};
 use crate::server::context;
-use crate::settings::Settings;
+use crate::settings::{Settings, TlsSection};
 
 /// A server that is alive and not ready.
 #[derive(Default)]
@@ -39,7 +39,9 @@ impl StartupServer {
             (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {why}\n"))
         });
         match bind(settings, limits).await {
-            Ok(server) => drop(startup.task.spawn(server.run(router, startup.stop.clone()))),
+            Ok(server) => {
+                drop(startup.task.spawn(background::named(server.name(), server.run(router, startup.stop.clone()))))
+            }
             Err(error) => tracing::warn!(error = format!("{error:#}"), "probes get no answer until the store is open"),
         }
         startup
@@ -58,7 +60,12 @@ async fn bind(settings: &Settings, limits: &SharedLimits) -> Result<HttpServer> 
     let tls = || {
         let files =
             conf.tls.as_ref().or(settings.general_tls.as_ref()).context("diagnostics.tlsCertFile is not set")?;
-        anyhow::Ok(Arc::new(server_config(ServedCertificate::load(files.clone())?, None, settings, "diagnostics")?))
+        anyhow::Ok(Arc::new(server_config(
+            ServedCertificate::load(files.clone())?,
+            None,
+            settings,
+            TlsSection::DIAGNOSTICS,
+        )?))
     };
     let http = HttpServerSettings {
         name: "startup server",

@@ -41,7 +41,7 @@ impl Backend {
     pub(super) fn start(address: &str) -> Self {
         let (queue, lines) = mpsc::unbounded_channel();
         let drops = Arc::new(Drops { address: address.to_owned(), warnings: LogLimit::once_a_minute() });
-        tokio::spawn(send_all(lines, Arc::clone(&drops)));
+        tokio::spawn(background::named("access-log-backend", send_all(lines, Arc::clone(&drops))));
         Self { queue, room: Arc::new(Semaphore::new(QUEUE_BYTES)), used_at: Instant::now(), drops }
     }
 

@@ -107,10 +107,10 @@ impl DnsServer {
     pub(crate) async fn run(self, stop: CancellationToken) -> Result<()> {
         let mut loops = JoinSet::new();
         for socket in self.udp {
-            loops.spawn(serve_udp(socket, self.resolver.clone()));
+            loops.spawn(background::named("dns-udp", serve_udp(socket, self.resolver.clone())));
         }
         for listener in self.tcp {
-            loops.spawn(serve_tcp(listener, self.resolver.clone()));
+            loops.spawn(background::named("dns-tcp", serve_tcp(listener, self.resolver.clone())));
         }
         tokio::select! {
             Some(ended) = loops.join_next() => ended.context("the DNS server panicked")?,

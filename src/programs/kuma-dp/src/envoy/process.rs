@@ -92,9 +92,9 @@ impl Invocation {
         let stderr = child.stderr.take().context("could not read the log of Envoy")?;
         let stdout = child.stdout.take();
         let access_log = async move { tokio::io::copy(&mut stdout?, &mut tokio::io::stdout()).await.ok() };
-        let log = tokio::spawn(async move {
+        let log = tokio::spawn(background::named("envoy-log", async move {
             tokio::join!(log::pass_on(stderr, tokio::io::stderr(), streams), access_log);
-        });
+        }));
         Ok(EnvoyProcess { child, log })
     }
 }

@@ -145,7 +145,10 @@ impl LocalReplica {
                     command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
                 // It exits when this pipe closes, so also when kuma-dp is killed.
                 let input = child.stdin.take().context("the replica has no input")?;
-                let _input = AbortOnDropHandle::new(tokio::spawn(send_addresses(input, self.learned_url.clone())));
+                let _input = AbortOnDropHandle::new(tokio::spawn(background::named(
+                    "replica-addresses",
+                    send_addresses(input, self.learned_url.clone()),
+                )));
                 let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
                 while let Ok(Some(line)) = states.next_line().await {
                     let (code, message) = line.split_once(' ').unwrap_or_default();

@@ -63,7 +63,10 @@ pub(crate) async fn start(settings: &Settings, address: Option<&str>) -> Result<
     let server = super::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).await.with_context(|| {
         format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
     })?;
-    Ok(Some(AbortOnDropHandle::new(tokio::spawn(serve(server, dialer, Probes::read(&settings.application_probes))))))
+    Ok(Some(AbortOnDropHandle::new(tokio::spawn(background::named(
+        "application-probes",
+        serve(server, dialer, Probes::read(&settings.application_probes)),
+    )))))
 }
 
 async fn serve(server: HttpServer, dialer: Dialer, probes: Probes) -> bool {

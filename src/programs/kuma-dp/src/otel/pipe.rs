@@ -46,7 +46,7 @@ pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: Cancellat
             }
             let own = stop.child_token();
             running.insert(backend.name.clone(), (backend.clone(), own.clone()));
-            tasks.spawn(serve_backend(backend.clone(), Arc::clone(&scraper), own));
+            tasks.spawn(background::named("otel-backend", serve_backend(backend.clone(), Arc::clone(&scraper), own)));
         }
         let exports = metrics.borrow_and_update().exports();
         direct.retain(|target, stop| keep_if(exports.contains(target), stop));
@@ -54,7 +54,9 @@ pub(crate) async fn run(plan: SharedPlan, scraper: Arc<Scraper>, stop: Cancellat
             direct.entry((socket.clone(), interval)).or_insert_with(|| {
                 let (own, scraper) = (stop.child_token(), Arc::clone(&scraper));
                 let ended = own.clone();
-                tasks.spawn(async move { export(&scraper, &Channel::to_socket(&socket), interval, ended).await });
+                tasks.spawn(background::named("otel-export", async move {
+                    export(&scraper, &Channel::to_socket(&socket), interval, ended).await
+                }));
                 own
             });
         }

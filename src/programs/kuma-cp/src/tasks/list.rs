@@ -1,0 +1,178 @@
+//! Every background task that the control plane starts. The store and the actors of proxies start their own.
+//!
+//! A task waits for changes of the store, unless its comment gives an interval.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use actors::ControlPlane;
+use anyhow::Result;
+use futures::FutureExt;
+use inspection::Inspector;
+use logging::SystemdState;
+use status::StatusService;
+use tokio::sync::watch;
+use zones::zone::GlobalStatus;
+
+use super::owner::Tasks;
+use crate::defaults;
+use crate::kubernetes::{AdmittedWrites, Cluster, events, mesh_defaults};
+use crate::readiness::{Part, Readiness};
+use crate::replica::gossip_payload;
+use crate::replica::store::OpenStore;
+use crate::server::context::ServerContext;
+use crate::settings::Settings;
+use crate::zones::gone_instances::close_gone;
+use crate::zones::zone_connection;
+
+/// What the start of the control plane has prepared for its tasks.
+pub(crate) struct TaskInputs {
+    pub(crate) status: Arc<StatusService>,
+    pub(crate) inspector: Arc<Inspector>,
+    /// `None` on a global control plane.
+    pub(crate) proxies: Option<ControlPlane>,
+    pub(crate) readiness: Arc<Readiness>,
+    /// Set when the default resources exist.
+    pub(crate) default_resources: Part,
+    pub(crate) keys: defaults::Keys,
+    pub(crate) global_status: watch::Sender<GlobalStatus>,
+    /// The writes that the webhook has allowed; `None` without Kubernetes.
+    pub(crate) admitted_writes: Option<Arc<AdmittedWrites>>,
+}
+
+/// Starts all tasks. They run until `context.drain` is cancelled.
+///
+/// # Errors
+/// If the settings of the controllers are invalid.
+pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskInputs) -> Result<Tasks> {
+    let (settings, store) = (&open.settings, &open.store);
+    let tasks = Tasks::new(store.leadership(), context.drain.clone());
+    start_leader_tasks(&tasks, settings, &inputs.status)?;
+    start_servers(&tasks, &mut context);
+    start_replica_tasks(&tasks, open, &context, &inputs);
+    start_zone_tasks(&tasks, settings, &context, &inputs);
+    if let Some(cluster) = &open.cluster {
+        start_kubernetes_tasks(&tasks, settings, cluster, &context, &inputs);
+    }
+    let ready = inputs.default_resources;
+    if settings.skip_tenant_resources {
+        ready.set(true);
+    } else {
+        let follower = defaults::await_from_leader(Arc::clone(store), ready.clone());
+        tasks.always("readiness of a follower", follower.then(|()| pending()));
+        let input = (Arc::clone(store), Arc::clone(settings), Arc::new(inputs.keys), ready);
+        tasks.on_leader("default resources", input, |(store, settings, keys, ready), now| async move {
+            defaults::run(&store, &settings, &keys, now, &ready).await;
+        });
+    }
+    Ok(tasks)
+}
+
+fn start_leader_tasks(tasks: &Tasks, settings: &Settings, status: &Arc<StatusService>) -> Result<()> {
+    let store = &status.store;
+    tasks.on_leader("controllers", (Arc::clone(store), settings.controllers()?), |(store, settings), now| {
+        controllers::run(store, settings, now.term)
+    });
+    // Polls the proxies while a stage of a new CA is pending.
+    tasks.on_leader(
+        "CA stages",
+        Arc::clone(status),
+        |status, _| async move { status::acknowledge_trusts(&status).await },
+    );
+    // Polls the proxies while an endpoint is joining.
+    tasks.on_leader("joining endpoints", Arc::clone(status), |status, _| async move {
+        status::admit_joining_endpoints(&status).await;
+    });
+    // After new records, and every hour.
+    tasks.on_leader("history", Arc::clone(store), |store, _| async move { history::prune(&*store).await });
+    // Every hour.
+    tasks.on_leader("expired members", Arc::clone(store), |store, _| async move {
+        joining::delete_expired(&*store).await;
+    });
+    Ok(())
+}
+
+fn start_servers(tasks: &Tasks, context: &mut ServerContext) {
+    // The replica server also writes a heartbeat (`interCp.catalog.heartbeatInterval`).
+    for (name, server) in context.servers.drain(..) {
+        tasks.graceful(name, server);
+    }
+    // Every 10 seconds.
+    for certificate in context.certificate_files.drain(..) {
+        tasks.graceful("certificate reload", certificate.keep_fresh(context.drain.clone()));
+    }
+    // After changes of the CA, and every 10 seconds.
+    if let Some((certificate, served)) = context.group_certificate.take() {
+        tasks.always("group certificate", certificate.run(served));
+    }
+}
+
+fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext, inputs: &TaskInputs) {
+    // Every 2 seconds.
+    if open.group.is_some() || open.postgres.is_some() {
+        let servers = [context.proxy_connections.clone(), context.zone_connections.clone()];
+        tasks.always("quorum probe", context.quorum.clone().run(Arc::clone(&open.store), servers));
+    }
+    // Every 2 seconds.
+    if let Some(replica) = open.replica() {
+        let (instance, connections) = (context.instance_id.clone(), context.proxy_connections.clone());
+        let spreads = open.settings.store.spreads_proxies();
+        tasks.always(
+            "proxy balance",
+            gossip_payload::run(replica, instance, inputs.proxies.clone(), connections, spreads),
+        );
+    }
+    // See `SystemdState::check_interval`.
+    if SystemdState::is_watched() {
+        tasks.always("systemd status", Arc::clone(&inputs.readiness).report_to_systemd(Arc::clone(&open.store)));
+    }
+}
+
+fn start_zone_tasks(tasks: &Tasks, settings: &Settings, context: &ServerContext, inputs: &TaskInputs) {
+    let store = &inputs.status.store;
+    match settings.zone(&context.instance_id) {
+        // Only the leader connects. Every replica reads its token and CA files every second.
+        Some(zone) => {
+            let connection = zone_connection::run(zone, Arc::clone(&inputs.inspector), inputs.global_status.clone());
+            tasks.always("global connection", connection);
+        }
+        None => tasks.on_leader("former global", Arc::clone(store), |store, now| async move {
+            zones::zone::forget_global(&*store, now.term).await;
+            pending().await
+        }),
+    }
+    // Once per `metrics.zone.idleTimeout`.
+    if settings.zone_server.is_some() {
+        let idle_timeout = settings.global(&context.instance_id).idle_timeout;
+        tasks.always("gone instances", close_gone(Arc::clone(store), Arc::clone(&context.instances), idle_timeout));
+    }
+}
+
+fn start_kubernetes_tasks(
+    tasks: &Tasks,
+    settings: &Arc<Settings>,
+    cluster: &Cluster,
+    context: &ServerContext,
+    inputs: &TaskInputs,
+) {
+    let input = (cluster.clone(), Arc::clone(settings));
+    tasks.on_leader("Kubernetes controllers", input.clone(), |(cluster, settings), _| async move {
+        cluster.run_controllers(&settings).await;
+    });
+    if !settings.is_federated_zone() && !settings.skip_tenant_resources {
+        tasks.on_leader("mesh defaults", input, |(cluster, settings), now| async move {
+            mesh_defaults::run(&cluster.api, &cluster.store, &settings, now).await;
+        });
+    }
+    // Asks all replicas every 5 seconds.
+    tasks.on_leader(
+        "Kubernetes events",
+        (cluster.clone(), Arc::clone(&inputs.status)),
+        |(cluster, status), _| async move {
+            events::run(&cluster, &status).await;
+        },
+    );
+    if let Some(writes) = &inputs.admitted_writes {
+        tasks.graceful("admitted writes", Arc::clone(writes).record(context.drain.clone()));
+    }
+}
