@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use controllers::LocalSources;
 use model::labels::Site;
+use settings::{SettingsTree, keys};
 use xds::ViewSettings;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
@@ -73,6 +74,43 @@ pub struct ActorSettings {
 }
 
 impl ActorSettings {
+    /// Reads the settings of a control plane. The caller adds the instance id, the quotas, and other ways to authenticate than
+    /// tokens that the signing keys in the store verify.
+    pub fn from_tree(tree: &SettingsTree) -> Self {
+        let view = ViewSettings::from_tree(tree);
+        let use_secrets = tree.get(keys::DP_TOKEN_USE_SECRETS);
+        Self {
+            instance_id: "kuma-cp".into(),
+            zone: view.zone,
+            kubernetes: view.kubernetes,
+            internal_addresses: view.internal_addresses,
+            virtual_ranges: view.virtual_ranges,
+            restricts_outbound: view.restricts_outbound,
+            trusts_producers: view.trusts_producers,
+            resolves_backends_anywhere: view.resolves_backends_anywhere,
+            allows_local_endpoints: view.allows_local_endpoints,
+            resumes_tls12_sessions: view.resumes_tls12_sessions,
+            spire_socket_path: view.spire_socket_path,
+            authentication: Authentication::Token { public_keys: Vec::new(), use_secrets, in_memory: false },
+            trust_inline_dataplanes: tree.get(keys::DP_TOKEN_TRUST_INLINE_DATAPLANES),
+            expired_token_grace_period: Some(tree.get(keys::DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD))
+                .filter(|period| !period.is_zero()),
+            deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
+            status_flush_interval: tree.get(keys::XDS_DATAPLANE_STATUS_FLUSH_INTERVAL),
+            idle_timeout: tree.dataplane_idle_timeout(),
+            backoff_base: tree.get(keys::GENERAL_CERT_GENERATION_BASE_BACKOFF),
+            backoff_max: tree.get(keys::GENERAL_CERT_GENERATION_MAX_BACKOFF),
+            health: tree.get(keys::HDS_ENABLED).then(|| HealthSettings::from_tree(tree)),
+            names: Arc::new(SystemResolver),
+            names_ttl: tree.get(keys::GENERAL_DNS_CACHE_TTL),
+            quotas: store::QuotaTracker::default(),
+            local_sources: LocalSources::from_tree(tree),
+            issuers: None,
+            arbiters: None,
+            verify_views: tree.get(keys::XDS_VERIFY_VIEWS),
+        }
+    }
+
     /// The zone that resources are written in.
     pub(crate) fn site(&self) -> Site {
         Site::Zone { name: self.zone.to_string(), federated: false, kubernetes: self.kubernetes }
@@ -81,35 +119,6 @@ impl ActorSettings {
 
 impl Default for ActorSettings {
     fn default() -> Self {
-        let view = ViewSettings::default();
-        Self {
-            instance_id: "kuma-cp".into(),
-            zone: "default".into(),
-            kubernetes: false,
-            internal_addresses: view.internal_addresses,
-            virtual_ranges: view.virtual_ranges,
-            restricts_outbound: view.restricts_outbound,
-            trusts_producers: false,
-            resolves_backends_anywhere: false,
-            allows_local_endpoints: false,
-            resumes_tls12_sessions: false,
-            spire_socket_path: view.spire_socket_path,
-            authentication: Authentication::Token { public_keys: Vec::new(), use_secrets: true, in_memory: false },
-            trust_inline_dataplanes: false,
-            expired_token_grace_period: Some(Duration::from_hours(7 * 24)),
-            deregistration_delay: Duration::from_secs(10),
-            status_flush_interval: Duration::from_secs(10),
-            idle_timeout: Duration::from_secs(30),
-            backoff_base: Duration::from_secs(5),
-            backoff_max: Duration::from_secs(300),
-            health: Some(HealthSettings::default()),
-            names: Arc::new(SystemResolver),
-            names_ttl: Duration::from_secs(10),
-            quotas: store::QuotaTracker::new(&Site::universal_zone("default"), Default::default(), Default::default()),
-            local_sources: LocalSources::default(),
-            issuers: None,
-            arbiters: None,
-            verify_views: false,
-        }
+        Self::from_tree(SettingsTree::defaults())
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use openraft::SnapshotPolicy;
 use server::limits::GateLimits;
+use settings::{SettingsTree, keys};
 
 use crate::errors::OpenError;
 
@@ -104,25 +105,26 @@ pub struct RaftSettings {
 impl RaftSettings {
     /// The default settings with this data directory.
     pub fn new(data_dir: impl Into<PathBuf>) -> Self {
+        let defaults = SettingsTree::defaults();
         Self {
             data_dir: data_dir.into(),
             key_file: None,
             listen: None,
             advertise: None,
             limits: GateLimits::default(),
-            tls_timeout: Duration::from_secs(10),
+            tls_timeout: defaults.get(keys::CLIENT_LIMITS_TLS_TIMEOUT),
             join: None,
-            non_voting: false,
+            non_voting: defaults.get(keys::RAFT_NON_VOTING),
             peers: None,
             start_check: None,
             certificate_renewal: Duration::from_secs(120 * 24 * 60 * 60),
-            heartbeat: Duration::from_millis(80),
-            election_timeout_min: Duration::from_millis(250),
+            heartbeat: defaults.get(keys::RAFT_HEARTBEAT),
+            election_timeout_min: defaults.get(keys::RAFT_ELECTION_TIMEOUT),
             election_timeout_max: Duration::from_millis(400),
-            commit_timeout: Duration::from_secs(5),
-            snapshot_after_entries: 5000,
+            commit_timeout: defaults.get(keys::RAFT_COMMIT_TIMEOUT),
+            snapshot_after_entries: defaults.get(keys::RAFT_SNAPSHOT_AFTER_ENTRIES),
             snapshot_after_bytes: 256 << 20,
-            entries_kept: 1000,
+            entries_kept: defaults.get(keys::RAFT_ENTRIES_KEPT),
         }
     }
 

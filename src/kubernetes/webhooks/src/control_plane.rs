@@ -8,7 +8,7 @@ use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::admission::ResourceValidator;
 use model::labels::Site;
 use server::tls_files::TlsFiles;
-use settings::{SettingsError, SettingsTree};
+use settings::{SettingsError, SettingsTree, keys};
 use store::{QuotaTracker, Store};
 use tokio_util::sync::CancellationToken;
 
@@ -60,7 +60,7 @@ impl ControlPlaneWebhooks {
         let mut settings = WebhookSettings::read(tree, site, validate)?;
         let address = server_address(tree)?;
         settings.read_cluster_version(api).await?;
-        let (certificate, keeper) = match tree.text("runtime.kubernetes.admissionServer.certDir") {
+        let (certificate, keeper) = match tree.get(keys::ADMISSION_CERT_DIR) {
             "" => {
                 let of_secret = CertificateSettings::read(tree, work_dir.join("tls"));
                 let keeper = CertificateKeeper::start(api.clone(), of_secret).await?;
@@ -104,34 +104,29 @@ impl ControlPlaneWebhooks {
 /// Where `runtime.kubernetes.admissionServer` listens.
 ///
 /// # Errors
-/// When it is no address or port.
+/// If the address is not an IP address.
 pub fn server_address(tree: &SettingsTree) -> Result<SocketAddr, SettingsError> {
-    const SERVER: &str = "runtime.kubernetes.admissionServer";
-    let (address, port) = (tree.text(&format!("{SERVER}.address")), tree.number(&format!("{SERVER}.port")));
-    let interface = match address {
-        "" => Ok(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
-        text => text.parse(),
+    let interface = match tree.get(keys::ADMISSION_ADDRESS) {
+        "" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+        text => text.parse().map_err(|_| {
+            SettingsError::Invalid(format!("{}: expected an IP address, got {text:?}", keys::ADMISSION_ADDRESS))
+        })?,
     };
-    let interface = interface
-        .map_err(|_| SettingsError::Invalid(format!("{SERVER}.address: expected an IP address, got {address:?}")))?;
-    let port = u16::try_from(port)
-        .map_err(|_| SettingsError::Invalid(format!("{SERVER}.port: expected a port, got {port}")))?;
-    Ok(SocketAddr::new(interface, port))
+    Ok(SocketAddr::new(interface, tree.get(keys::ADMISSION_PORT)))
 }
 
 impl CertificateSettings {
     /// Reads `runtime.kubernetes.admissionServer.certificate`.
     fn read(tree: &SettingsTree, dir: PathBuf) -> Self {
-        let of_certificate = |key: &str| format!("runtime.kubernetes.admissionServer.certificate.{key}");
-        let namespace = tree.text("store.kubernetes.systemNamespace").to_owned();
-        let service = format!("{}.{namespace}", tree.text("runtime.kubernetes.controlPlaneServiceName"));
+        let namespace = tree.get(keys::SYSTEM_NAMESPACE).to_owned();
+        let service = format!("{}.{namespace}", tree.get(keys::KUBERNETES_CONTROL_PLANE_SERVICE_NAME));
         let mut hosts = vec!["localhost".to_owned(), "127.0.0.1".to_owned(), format!("{service}.svc"), service];
-        hosts.extend(tree.list(&of_certificate("hosts")));
+        hosts.extend(tree.get(keys::ADMISSION_CERTIFICATE_HOSTS));
         Self {
             namespace,
-            secret: tree.text(&of_certificate("secret")).to_owned(),
+            secret: tree.get(keys::ADMISSION_CERTIFICATE_SECRET).to_owned(),
             hosts,
-            webhooks: tree.list(&of_certificate("webhooks")),
+            webhooks: tree.get(keys::ADMISSION_CERTIFICATE_WEBHOOKS),
             dir,
         }
     }

@@ -7,8 +7,7 @@ use kubernetes_client::{ApiError, KubernetesApi};
 use kubernetes_convert::admission::{AdmissionSettings, ResourceValidator};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults, has_native_sidecars};
 use model::labels::Site;
-use serde::Deserialize as _;
-use settings::{SettingsError, SettingsTree};
+use settings::{SettingsError, SettingsTree, keys};
 
 use crate::webhook::WebhookSettings;
 
@@ -18,37 +17,33 @@ impl WebhookSettings {
     /// # Errors
     /// [`SettingsError`] for a value that the injector cannot use.
     pub fn read(tree: &SettingsTree, site: Site, validate: ResourceValidator) -> Result<Self, SettingsError> {
-        const INJECTOR: &str = "runtime.kubernetes.injector";
-        let injector = InjectorSettings::deserialize(tree.get(INJECTOR))
-            .map_err(|error| SettingsError::Invalid(format!("{INJECTOR}: {error}")))?;
-        let of_kubernetes = |key: &str| format!("runtime.kubernetes.{key}");
-        let system_namespace = tree.text("store.kubernetes.systemNamespace").to_owned();
-        let service = tree.text(&of_kubernetes("controlPlaneServiceName"));
-        let port = |key: &str| u16::try_from(tree.number(key)).unwrap_or_default();
+        let injector = InjectorSettings::from_tree(tree)?;
+        let system_namespace = tree.get(keys::SYSTEM_NAMESPACE).to_owned();
+        let service = tree.get(keys::KUBERNETES_CONTROL_PLANE_SERVICE_NAME);
         let proxies = ProxyDefaults {
-            control_plane_url: format!("https://{service}.{system_namespace}:{}", tree.number("dpServer.port")),
+            control_plane_url: format!("https://{service}.{system_namespace}:{}", tree.get(keys::DP_SERVER_PORT)),
             ca_cert: String::new(),
-            admin_port: port("bootstrapServer.params.adminPort"),
-            readiness_port: port("bootstrapServer.params.readinessPort"),
+            admin_port: tree.get(keys::BOOTSTRAP_ADMIN_PORT),
+            readiness_port: tree.get(keys::BOOTSTRAP_READINESS_PORT),
             has_native_sidecars: true,
         };
         Ok(Self {
             admission: AdmissionSettings {
                 site,
                 system_namespace,
-                allowed_users: tree.list(&of_kubernetes("allowedUsers")),
-                allows_unsafe_delete: tree.flag("store.unsafeDelete"),
-                allows_user_addresses: tree.flag(&of_kubernetes("allowUserAddresses")),
-                trusts_producers: tree.flag("policies.trustProducers"),
-                skips_mesh_owner: tree.flag(&of_kubernetes("skipMeshOwnerReference")),
-                one_mesh_a_namespace: tree.flag(&of_kubernetes("disallowMultipleMeshesPerNamespace")),
+                allowed_users: tree.get(keys::KUBERNETES_ALLOWED_USERS),
+                allows_unsafe_delete: tree.get(keys::STORE_UNSAFE_DELETE),
+                allows_user_addresses: tree.get(keys::KUBERNETES_ALLOW_USER_ADDRESSES),
+                trusts_producers: tree.get(keys::POLICIES_TRUST_PRODUCERS),
+                skips_mesh_owner: tree.get(keys::KUBERNETES_SKIP_MESH_OWNER_REFERENCE),
+                one_mesh_a_namespace: tree.get(keys::KUBERNETES_DISALLOW_MULTIPLE_MESHES_PER_NAMESPACE),
                 validate,
             },
             injector,
             proxies,
-            ca_file: Some(PathBuf::from(tree.text(&of_kubernetes("injector.caCertFile"))))
+            ca_file: Some(PathBuf::from(tree.get(keys::INJECTOR_CA_CERT_FILE)))
                 .filter(|file| !file.as_os_str().is_empty()),
-            transparent_proxy_config_map: tree.text(&of_kubernetes("injector.transparentProxyConfigMap")).to_owned(),
+            transparent_proxy_config_map: tree.get(keys::INJECTOR_TRANSPARENT_PROXY_CONFIG_MAP).to_owned(),
         })
     }
 
@@ -72,12 +67,21 @@ mod tests {
         let read =
             |tree: SettingsTree| WebhookSettings::read(&tree, site, |kind, document| (kind.codec.validate)(document));
         let (settings, _) = settings::load(None, &|_| None, read).unwrap();
-        let mut expected = InjectorSettings::default();
-        // Kubernetes allows only 1 for these probes, so it is no setting.
-        expected.sidecar_container.liveness_probe.success_threshold = 0;
-        expected.sidecar_container.startup_probe.success_threshold = 0;
+        let expected = InjectorSettings::default();
         assert_eq!(format!("{:#?}", settings.injector), format!("{expected:#?}"));
         assert_eq!(settings.proxies.control_plane_url, "https://kuma-control-plane.kuma-system:5678");
         assert_eq!((settings.proxies.admin_port, settings.proxies.readiness_port), (9901, 9902));
+    }
+
+    #[test]
+    fn excluded_ports_are_read_as_numbers() {
+        let read = |ports: &str| {
+            let name = "KUMA_RUNTIME_KUBERNETES_SIDECAR_TRAFFIC_EXCLUDE_INBOUND_PORTS";
+            settings::load(None, &|it| (it == name).then(|| ports.to_owned()), |tree| {
+                InjectorSettings::from_tree(&tree)
+            })
+        };
+        assert_eq!(read("80,443").unwrap().0.sidecar_traffic.exclude_inbound_ports, [80, 443]);
+        assert!(read("http").unwrap_err().to_string().ends_with("expected a port, got \"http\""));
     }
 }

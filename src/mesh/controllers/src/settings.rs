@@ -5,6 +5,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use model::Kind;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use settings::{Setting, SettingsError, SettingsTree, keys};
 
 use crate::identities::local_sources::LocalSources;
 
@@ -44,25 +45,39 @@ pub struct LabelPropagation {
 
 impl Default for ControllerSettings {
     fn default() -> Self {
-        let block = |first| IpNet::new_assert([first, 0, 0, 0].into(), 8);
-        Self {
-            zone: "default".to_owned(),
-            global: false,
-            kubernetes: false,
-            mesh_service_cidr: block(241),
-            mesh_external_service_cidr: block(242),
-            mesh_multi_zone_service_cidr: block(243),
-            deletion_grace_period: Duration::from_secs(3600),
-            label_propagation: None,
-            dataplane_cleanup_age: Duration::from_secs(72 * 3600),
-            deregistration_delay: Duration::from_secs(10),
-            dataplane_idle_timeout: Duration::from_secs(300),
-            local_sources: LocalSources::default(),
-        }
+        Self::from_tree(SettingsTree::defaults()).expect("the default ranges are valid")
     }
 }
 
 impl ControllerSettings {
+    /// Reads the settings of a control plane.
+    ///
+    /// # Errors
+    /// If a range of virtual addresses is invalid.
+    pub fn from_tree(tree: &SettingsTree) -> Result<Self, SettingsError> {
+        let range = |key: Setting<str>| {
+            let text = tree.get(key);
+            text.parse::<IpNet>()
+                .map_err(|_| SettingsError::Invalid(format!("{key}: expected a range in CIDR notation, got {text:?}")))
+        };
+        Ok(Self {
+            zone: tree.zone_name().to_owned(),
+            global: tree.is_global(),
+            kubernetes: tree.is_on_kubernetes(),
+            mesh_service_cidr: range(keys::IPAM_MESH_SERVICE_CIDR)?,
+            mesh_external_service_cidr: range(keys::IPAM_MESH_EXTERNAL_SERVICE_CIDR)?,
+            mesh_multi_zone_service_cidr: range(keys::IPAM_MESH_MULTI_ZONE_SERVICE_CIDR)?,
+            deletion_grace_period: tree.get(keys::MESH_SERVICE_DELETION_GRACE_PERIOD),
+            label_propagation: tree
+                .get(keys::LABEL_PROPAGATION_ENABLED)
+                .then(|| LabelPropagation { allowed_keys: tree.get(keys::LABEL_PROPAGATION_ALLOWED_LABEL_KEYS) }),
+            dataplane_cleanup_age: tree.get(keys::UNIVERSAL_DATAPLANE_CLEANUP_AGE),
+            deregistration_delay: tree.get(keys::XDS_DATAPLANE_DEREGISTRATION_DELAY),
+            dataplane_idle_timeout: tree.dataplane_idle_timeout(),
+            local_sources: LocalSources::from_tree(tree),
+        })
+    }
+
     /// The address block for virtual addresses of a kind; `None` for kinds that have none.
     pub fn cidr(&self, kind: Kind) -> Option<IpNet> {
         if kind == MESH_SERVICE {

@@ -1,5 +1,7 @@
 //! Permissions: the static access rules (`access.static` in the settings).
 
+use model::{Key, Kind};
+
 use crate::user::{ADMIN, AUTHENTICATED, UNAUTHENTICATED, User};
 
 /// The user lacks a permission: status 403, title `Access Denied`.
@@ -44,7 +46,7 @@ impl Allowed {
     }
 }
 
-/// All rules. The defaults are Kuma's, except for writes: in Kuma everybody may write.
+/// The rules of `access.static`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessRules {
     /// Kinds that only administrators may read and write (`Descriptor::admin_only`).
@@ -70,48 +72,56 @@ pub struct AccessRules {
     pub control_plane_metadata: Allowed,
 }
 
-impl Default for AccessRules {
-    fn default() -> Self {
-        Self {
-            admin_resources: Allowed::admin(),
-            write_resources: Allowed::authenticated(),
-            reference_secrets: Allowed::admin(),
-            generate_dp_token: Allowed::admin(),
-            generate_user_token: Allowed::admin(),
-            generate_zone_token: Allowed::admin(),
-            view_config_dump: Allowed::everybody(),
-            view_stats: Allowed::everybody(),
-            view_clusters: Allowed::everybody(),
-            control_plane_metadata: Allowed::everybody(),
-        }
+/// The resources that an action applies to.
+///
+/// The static rules look only at the kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccessTarget<'a> {
+    pub kind: Kind,
+    /// Empty for all meshes, and for kinds that belong to no mesh.
+    pub mesh: &'a str,
+    /// The stored name; empty for all names.
+    pub name: &'a str,
+}
+
+/// All resources of the kind.
+impl From<Kind> for AccessTarget<'_> {
+    fn from(kind: Kind) -> Self {
+        Self { kind, mesh: "", name: "" }
+    }
+}
+
+impl<'a> From<&'a Key> for AccessTarget<'a> {
+    fn from(key: &'a Key) -> Self {
+        Self { kind: key.kind, mesh: &key.mesh, name: &key.name }
     }
 }
 
 /// An action that needs a permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action<'a> {
-    /// Read resources of this kind.
-    Resource(model::Kind),
-    /// Create, replace or delete a resource of this kind.
-    Write(model::Kind),
+    /// Read resources.
+    Read(AccessTarget<'a>),
+    /// Create, replace or delete resources.
+    Write(AccessTarget<'a>),
     /// Write a resource in which this field refers to a Secret.
     ReferenceSecret(&'a str),
     /// Write a Dataplane of a zone egress. It receives the client keys of external services.
     WriteZoneEgress,
     /// Write a resource in which this field refers to a file or environment variable of the control plane.
     ReferenceLocal(&'a str),
-    /// Issue a dataplane token.
-    GenerateDataplaneToken,
+    /// Issue a dataplane token for this mesh.
+    GenerateDataplaneToken(&'a str),
     /// Issue a user token.
     GenerateUserToken,
     /// Issue a token for this zone.
     GenerateZoneToken(&'a str),
-    /// Read an Envoy configuration.
-    ViewConfigDump,
-    /// Read Envoy statistics.
-    ViewStats,
-    /// Read Envoy clusters.
-    ViewClusters,
+    /// Read the Envoy configuration of these Dataplanes.
+    ViewConfigDump(AccessTarget<'a>),
+    /// Read the Envoy statistics of these Dataplanes.
+    ViewStats(AccessTarget<'a>),
+    /// Read the Envoy clusters of these Dataplanes.
+    ViewClusters(AccessTarget<'a>),
     /// Read the configuration of the control plane.
     ViewControlPlaneMetadata,
     /// See and change the Raft group, and take backups. This gives access to all secrets.
@@ -138,15 +148,18 @@ impl AccessRules {
     pub fn check(&self, user: &User, action: Action<'_>) -> Result<(), AccessDenied> {
         let envoy = || format!("user \"{user}\" cannot access envoy proxy info");
         match action {
-            Action::Resource(kind) | Action::Write(kind) if kind.admin_only => self
-                .admin_resources
-                .check(user, || format!("user \"{user}\" cannot access the resource of type \"{kind}\"")),
-            Action::Resource(_) => Ok(()),
+            Action::Read(AccessTarget { kind, .. }) | Action::Write(AccessTarget { kind, .. }) if kind.admin_only => {
+                self.admin_resources
+                    .check(user, || format!("user \"{user}\" cannot access the resource of type \"{kind}\""))
+            }
+            Action::Read(_) => Ok(()),
             Action::Write(_) if self.writes_are_open() || self.admin_resources.admits(user) => Ok(()),
-            Action::Write(kind) => self.write_resources.check(user, || match user.is_anonymous() {
-                true => HOW_TO_WRITE.to_owned(),
-                false => format!("user \"{user}\" cannot write resources of type \"{kind}\""),
-            }),
+            Action::Write(AccessTarget { kind, .. }) => {
+                self.write_resources.check(user, || match user.is_anonymous() {
+                    true => HOW_TO_WRITE.to_owned(),
+                    false => format!("user \"{user}\" cannot write resources of type \"{kind}\""),
+                })
+            }
             Action::ReferenceSecret(field) => {
                 self.reference_secrets.check(user, || format!("user \"{user}\" cannot have {field} read from a Secret"))
             }
@@ -156,16 +169,16 @@ impl AccessRules {
             Action::ReferenceLocal(field) => self.admin_resources.check(user, || {
                 format!("user \"{user}\" cannot have {field} read from a file or a variable of the control plane")
             }),
-            Action::GenerateDataplaneToken => {
+            Action::GenerateDataplaneToken(_) => {
                 self.generate_dp_token.check(user, || format!("user \"{user}\" cannot access generate dataplane token"))
             }
             Action::GenerateUserToken => self.generate_user_token.check(user, || "action not allowed".to_owned()),
             Action::GenerateZoneToken(zone) => self
                 .generate_zone_token
                 .check(user, || format!("user \"{user}\" cannot access generate zone token for zone '{zone}'")),
-            Action::ViewConfigDump => self.view_config_dump.check(user, envoy),
-            Action::ViewStats => self.view_stats.check(user, envoy),
-            Action::ViewClusters => self.view_clusters.check(user, envoy),
+            Action::ViewConfigDump(_) => self.view_config_dump.check(user, envoy),
+            Action::ViewStats(_) => self.view_stats.check(user, envoy),
+            Action::ViewClusters(_) => self.view_clusters.check(user, envoy),
             Action::ViewControlPlaneMetadata => self
                 .control_plane_metadata
                 .check(user, || format!("user \"{user}\" cannot access control-plane metadata")),
@@ -181,27 +194,42 @@ impl AccessRules {
 
 #[cfg(test)]
 mod tests {
-    use model::registry::{GLOBAL_SECRET, MESH, SECRET};
+    use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH, SECRET};
 
     use super::*;
 
+    fn usual_rules() -> AccessRules {
+        AccessRules {
+            admin_resources: Allowed::admin(),
+            write_resources: Allowed::authenticated(),
+            reference_secrets: Allowed::admin(),
+            generate_dp_token: Allowed::admin(),
+            generate_user_token: Allowed::admin(),
+            generate_zone_token: Allowed::admin(),
+            view_config_dump: Allowed::everybody(),
+            view_stats: Allowed::everybody(),
+            view_clusters: Allowed::everybody(),
+            control_plane_metadata: Allowed::everybody(),
+        }
+    }
+
     #[test]
-    fn defaults_reserve_secrets_and_tokens_for_administrators() {
-        let rules = AccessRules::default();
+    fn the_usual_rules_reserve_secrets_and_tokens_for_administrators() {
+        let rules = usual_rules();
         let anonymous = User::anonymous();
         for (action, reason) in [
-            (Action::Resource(MESH), None),
-            (Action::ViewConfigDump, None),
+            (Action::Read(MESH.into()), None),
+            (Action::ViewConfigDump(DATAPLANE.into()), None),
             (Action::ViewControlPlaneMetadata, None),
-            (Action::Resource(SECRET), Some("cannot access the resource of type \"Secret\"")),
-            (Action::Resource(GLOBAL_SECRET), Some("cannot access the resource of type \"GlobalSecret\"")),
+            (Action::Read(SECRET.into()), Some("cannot access the resource of type \"Secret\"")),
+            (Action::Read(GLOBAL_SECRET.into()), Some("cannot access the resource of type \"GlobalSecret\"")),
             (Action::WriteZoneEgress, Some("cannot write a zone egress, which is sent keys from Secrets")),
             (Action::ReferenceSecret("spec.x"), Some("cannot have spec.x read from a Secret")),
             (
                 Action::ReferenceLocal("spec.x"),
                 Some("cannot have spec.x read from a file or a variable of the control plane"),
             ),
-            (Action::GenerateDataplaneToken, Some("cannot access generate dataplane token")),
+            (Action::GenerateDataplaneToken("default"), Some("cannot access generate dataplane token")),
             (Action::GenerateZoneToken("east"), Some("cannot access generate zone token for zone 'east'")),
             (Action::GenerateUserToken, Some("action not allowed")),
         ] {
@@ -214,6 +242,7 @@ mod tests {
             assert_eq!(rules.check(&User::admin().authenticated(), action), Ok(()), "{action:?}");
         }
     }
+
     #[test]
     fn writing_needs_a_name_unless_it_is_opened() {
         let john = User { name: "john".to_owned(), groups: vec!["ops".to_owned()] }.authenticated();
@@ -229,11 +258,11 @@ mod tests {
             (groups(&["ops"]), [false, true, true]),
             (groups(&["dev"]), [false, false, true]),
         ] {
-            let rules = AccessRules { write_resources, ..AccessRules::default() };
-            let seen = users.each_ref().map(|user| rules.check(user, Action::Write(MESH)).is_ok());
+            let rules = AccessRules { write_resources, ..usual_rules() };
+            let seen = users.each_ref().map(|user| rules.check(user, Action::Write(MESH.into())).is_ok());
             assert_eq!(seen, may, "{:?}", rules.write_resources);
             assert_eq!(rules.writes_are_open(), may[0]);
-            let secrets = users.each_ref().map(|user| rules.check(user, Action::Write(SECRET)).is_ok());
+            let secrets = users.each_ref().map(|user| rules.check(user, Action::Write(SECRET.into())).is_ok());
             assert_eq!(secrets, [false, false, true]);
         }
     }

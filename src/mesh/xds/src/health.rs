@@ -9,6 +9,7 @@ use envoy_types::pb::envoy::service::health::v3::{
     ClusterEndpointsHealth, ClusterHealthCheck, HealthCheckSpecifier, LocalityEndpoints,
 };
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState, ListenerState, ServiceProbe};
+use settings::{SettingsTree, keys};
 
 use crate::bootstrap::ProxyMetadata;
 use crate::envoy::{UInt32Value, core::Address, duration, endpoint::Endpoint, pipe, socket_address};
@@ -38,17 +39,23 @@ pub struct HealthSettings {
     pub unhealthy_threshold: u32,
 }
 
-impl Default for HealthSettings {
-    /// Kuma's defaults.
-    fn default() -> Self {
+impl HealthSettings {
+    /// Reads `dpServer.hds`.
+    pub fn from_tree(tree: &SettingsTree) -> Self {
         Self {
-            report_interval: Duration::from_secs(5),
-            timeout: Duration::from_secs(2),
-            interval: Duration::from_secs(1),
-            no_traffic_interval: Duration::from_secs(1),
-            healthy_threshold: 1,
-            unhealthy_threshold: 1,
+            report_interval: tree.get(keys::HDS_INTERVAL),
+            timeout: tree.get(keys::HDS_CHECK_TIMEOUT),
+            interval: tree.get(keys::HDS_CHECK_INTERVAL),
+            no_traffic_interval: tree.get(keys::HDS_CHECK_NO_TRAFFIC_INTERVAL),
+            healthy_threshold: tree.get(keys::HDS_CHECK_HEALTHY_THRESHOLD),
+            unhealthy_threshold: tree.get(keys::HDS_CHECK_UNHEALTHY_THRESHOLD),
         }
+    }
+}
+
+impl Default for HealthSettings {
+    fn default() -> Self {
+        Self::from_tree(SettingsTree::defaults())
     }
 }
 

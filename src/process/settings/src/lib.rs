@@ -1,16 +1,21 @@
 //! The settings of control planes: their names, variables and defaults, and how files and the environment change them.
 //!
-//! What a setting means is not known here.
+//! Each setting is a typed constant in [`keys`], declared in `table/`: `tree.get(keys::RAFT_NON_VOTING)` is a `bool`. Components
+//! convert the tree to their own structs, and take their `Default` from [`SettingsTree::defaults`].
 
+mod derived;
 mod error;
+pub mod keys;
 mod load;
 #[cfg(test)]
 mod reference;
+mod setting;
 mod table;
 mod tree;
 mod warnings;
 
 pub use error::SettingsError;
 pub use load::load;
+pub use setting::{Setting, SettingValue, StringMap, Strings, Structs};
 pub use tree::SettingsTree;
 pub use warnings::{has_effect, unknown_variables};

@@ -5,6 +5,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::error::SettingsError;
+use crate::setting::Entry;
+use crate::table::entries;
 use crate::tree::SettingsTree;
 use crate::warnings;
 
@@ -12,17 +14,21 @@ use crate::warnings;
 /// and warnings for the operator, such as unknown keys in the file. `variable` returns the value of a variable.
 ///
 /// # Errors
-/// [`SettingsError`], also the one of `check`, with the name of the file.
+/// [`SettingsError`], also the one of `check`, with the name of the file. A negative duration, and a number that its type
+/// cannot hold, are errors too.
 pub fn load<T>(
     file: Option<&Path>,
     variable: &dyn Fn(&str) -> Option<String>,
     check: impl FnOnce(SettingsTree) -> Result<T, SettingsError>,
 ) -> Result<(T, Vec<String>), SettingsError> {
-    let mut tree = SettingsTree::defaults();
+    let mut tree = SettingsTree::defaults().clone();
     let finish = |mut tree: SettingsTree, mut found: Vec<String>| {
         tree.overlay_env(variable)?;
         found.extend(warnings::without_effect(&tree));
-        check(tree).map(|checked| (checked, found))
+        // `check` comes first, because it has Kuma's messages for some of these.
+        let out_of_range = check_ranges(&tree);
+        let checked = check(tree)?;
+        out_of_range.map(|()| (checked, found))
     };
     let Some(path) = file else { return finish(tree, Vec::new()) };
     let name = path.display().to_string();
@@ -38,6 +44,34 @@ pub fn load<T>(
     finish(tree, found).map_err(|e| in_file(&e))
 }
 
+fn check_ranges(tree: &SettingsTree) -> Result<(), SettingsError> {
+    let check = |entry: &Entry| entry.check_range(tree.json(entry.path)).filter(|_| warnings::has_effect(entry.path));
+    let violations: Vec<_> = entries().filter_map(check).collect();
+    if violations.is_empty() { Ok(()) } else { Err(SettingsError::Invalid(violations.join("; "))) }
+}
+
 fn read(text: &str) -> Result<Value, model::yaml::BadYaml> {
     if text.trim().is_empty() { Ok(Value::Null) } else { model::yaml::read(text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_outside_the_range_of_their_type_are_refused() {
+        let load_one = |variable: &str, text: &str| load(None, &|name| (name == variable).then(|| text.to_owned()), Ok);
+        for (variable, text, expected) in [
+            ("KUMA_INTER_CP_SERVER_PORT", "65536", "interCp.server.port: expected a port, got 65536"),
+            ("KUMA_QUOTAS_ZONE_BYTES", "-1", "quotas.zone.bytes: expected 0 or more, got -1"),
+            ("KUMA_DP_SERVER_HDS_CHECK_HEALTHY_THRESHOLD", "4294967296", "expected a number from 0 to 4294967295"),
+            ("KUMA_GENERAL_DNS_CACHE_TTL", "-1s", "general.dnsCacheTTL: expected 0s or more, got \"-1s\""),
+        ] {
+            let error = load_one(variable, text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        assert!(load_one("KUMA_INTER_CP_SERVER_PORT", "65535").is_ok());
+        assert!(load_one("KUMA_EVENT_BUS_BUFFER_SIZE", "-1").is_ok(), "it has no effect");
+        check_ranges(SettingsTree::defaults()).unwrap();
+    }
 }

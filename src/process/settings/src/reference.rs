@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::table::{Entry, Holds, OTHER_SPELLINGS, keys};
+use crate::setting::{Entry, Holds};
+use crate::table::{OTHER_SPELLINGS, entries};
 use crate::warnings::{WITHOUT_EFFECT, has_effect};
 
 /// The file, title and key prefixes of each page. A setting is on the last page that has a prefix of its key.
@@ -36,12 +37,12 @@ fn item(entry: &Entry) -> String {
         Holds::Time(text) => ("Duration", text.to_owned()),
         Holds::Structs(json) => ("Only in the file", json.to_owned()),
         Holds::Flag(flag) => ("Boolean", flag.to_string()),
-        Holds::Number(number) => ("Integer", number.to_string()),
+        Holds::Number { default, .. } => ("Integer", default.to_string()),
         Holds::List(items) => ("List", items.join(",")),
         Holds::Map(pairs) => ("Map", pairs.iter().map(|(k, v)| format!("{k}:{v}")).collect::<Vec<_>>().join(",")),
     };
     let default = if default.is_empty() { "empty by default".to_owned() } else { format!("default `{default}`") };
-    format!("\n- {}<br>\n  {kind}, {default}. {}\n", names(entry), entry.description)
+    format!("\n- {}<br>\n  {kind}, {default}. {}\n", names(entry), entry.description.trim())
 }
 
 #[test]
@@ -49,7 +50,7 @@ fn settings_reference_is_current() {
     let page_of = |path: &str| PAGES.iter().rposition(|(.., prefixes)| prefixes.iter().any(|it| path.starts_with(it)));
     for (index, (file, title, _)) in PAGES.iter().enumerate() {
         let mut sections = BTreeMap::<_, String>::new();
-        for entry in keys().filter(|entry| has_effect(entry.path) && page_of(entry.path) == Some(index)) {
+        for entry in entries().filter(|entry| has_effect(entry.path) && page_of(entry.path) == Some(index)) {
             let section = entry.path.split_once('.').map_or("Top level", |(section, _)| section);
             sections.entry(section).or_default().push_str(&item(entry));
         }
@@ -61,7 +62,7 @@ fn settings_reference_is_current() {
         );
     }
     let rows =
-        keys().filter_map(|entry| Some(format!("| {} | {} |\n", names(entry), WITHOUT_EFFECT.find(entry.path)?)));
+        entries().filter_map(|entry| Some(format!("| {} | {} |\n", names(entry), WITHOUT_EFFECT.find(entry.path)?)));
     let start = "These settings of Kuma 3.0 are accepted, so that its configuration files keep working. If one differs from its \
         default, the control plane logs a warning.\n\n| Key and variable | Reason |\n|---|---|\n";
     check_page("without-effect", "Settings without effect", &format!("{start}{}", rows.collect::<String>()));
@@ -69,6 +70,6 @@ fn settings_reference_is_current() {
 
 #[test]
 fn exactly_the_settings_with_an_effect_have_a_description() {
-    let wrong = keys().filter(|entry| has_effect(entry.path) == entry.description.is_empty());
+    let wrong = entries().filter(|entry| has_effect(entry.path) == entry.description.is_empty());
     assert_eq!(wrong.map(|entry| entry.path).collect::<Vec<_>>(), [""; 0]);
 }

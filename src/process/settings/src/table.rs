@@ -6,80 +6,56 @@
 //! `policies.resumeTls12Sessions`, `runtime.kubernetes.namespaceAllowList`,
 //! `runtime.kubernetes.allowUserAddresses` and `runtime.kubernetes.admissionServer.certificate`.
 
-mod access;
-mod client_limits;
-mod general;
-mod resources;
-mod runtime;
-mod servers;
-mod store;
+use crate::setting::Entry;
 
-/// The type of a setting, with its default.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Holds {
-    Text(&'static str),
-    Flag(bool),
-    Number(i64),
-    /// A duration in Go's format.
-    Time(&'static str),
-    /// Strings; separated by commas in a variable.
-    List(&'static [&'static str]),
-    /// Pairs of strings; `k:v,k:v` in a variable.
-    Map(&'static [(&'static str, &'static str)]),
-    /// Structures, with the default as JSON. They cannot be set by a variable.
-    Structs(&'static str),
+/// Declares a constant for each setting, and `ENTRIES` with all of them.
+///
+/// An entry is `NAME: type = default, "path in the file", "variable without KUMA_";`. Its doc comment is its text in the
+/// manual. Only a setting without effect has none.
+macro_rules! settings {
+    (@holds str $default:expr) => { $crate::setting::Holds::Text($default) };
+    (@holds bool $default:expr) => { $crate::setting::Holds::Flag($default) };
+    (@holds Duration $default:expr) => { $crate::setting::Holds::Time($default) };
+    (@holds Strings $default:expr) => { $crate::setting::Holds::List($default) };
+    (@holds StringMap $default:expr) => { $crate::setting::Holds::Map($default) };
+    (@holds Structs $default:expr) => { $crate::setting::Holds::Structs($default) };
+    (@holds $integer:ident $default:expr) => {
+        $crate::setting::Holds::Number { default: $default, max: $integer::MAX as u64 }
+    };
+    ($($(#[doc = $text:literal])* $name:ident: $type:ident = $default:expr, $path:literal, $env:literal;)*) => {
+        $(
+            $(#[doc = $text])*
+            pub const $name: $crate::Setting<$type> = $crate::Setting::new(&$crate::setting::Entry {
+                path: $path,
+                env: $env,
+                holds: settings!(@holds $type $default),
+                #[cfg(test)]
+                description: concat!($($text),*),
+            });
+        )*
+        pub(super) const ENTRIES: &[&$crate::setting::Entry] = &[$($name.entry),*];
+    };
 }
 
-/// One setting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
-    /// Its path in the configuration file.
-    pub(crate) path: &'static str,
-    /// Its environment variable without `KUMA_`; empty if it has none.
-    pub(crate) env: &'static str,
-    pub(crate) holds: Holds,
-    /// Markdown for the manual; empty only if the setting has no effect.
-    pub(crate) description: &'static str,
-}
+pub(crate) mod access;
+pub(crate) mod client_limits;
+pub(crate) mod general;
+pub(crate) mod resources;
+pub(crate) mod runtime;
+pub(crate) mod servers;
+pub(crate) mod store;
 
-impl Entry {
-    const fn about(self, description: &'static str) -> Self {
-        Self { description, ..self }
-    }
-}
-
-const fn text(path: &'static str, env: &'static str, default: &'static str) -> Entry {
-    Entry { path, env, holds: Holds::Text(default), description: "" }
-}
-
-const fn flag(path: &'static str, env: &'static str, default: bool) -> Entry {
-    Entry { path, env, holds: Holds::Flag(default), description: "" }
-}
-
-const fn number(path: &'static str, env: &'static str, default: i64) -> Entry {
-    Entry { path, env, holds: Holds::Number(default), description: "" }
-}
-
-const fn time(path: &'static str, env: &'static str, default: &'static str) -> Entry {
-    Entry { path, env, holds: Holds::Time(default), description: "" }
-}
-
-const fn list(path: &'static str, env: &'static str, default: &'static [&'static str]) -> Entry {
-    Entry { path, env, holds: Holds::List(default), description: "" }
-}
-
-const fn map(path: &'static str, env: &'static str, default: &'static [(&'static str, &'static str)]) -> Entry {
-    Entry { path, env, holds: Holds::Map(default), description: "" }
-}
-
-const fn structs(path: &'static str, default: &'static str) -> Entry {
-    Entry { path, env: "", holds: Holds::Structs(default), description: "" }
-}
-
-pub(crate) fn keys() -> impl Iterator<Item = &'static Entry> {
-    [store::KEYS, servers::KEYS, runtime::KEYS, resources::KEYS, access::KEYS, general::KEYS, client_limits::KEYS]
-        .into_iter()
-        .flatten()
+pub(crate) fn entries() -> impl Iterator<Item = &'static Entry> {
+    let tables = [
+        store::ENTRIES,
+        servers::ENTRIES,
+        runtime::ENTRIES,
+        resources::ENTRIES,
+        access::ENTRIES,
+        general::ENTRIES,
+        client_limits::ENTRIES,
+    ];
+    tables.into_iter().flatten().copied()
 }
 
 /// Environment variables whose names in Kuma's documentation and code differ. Both are accepted.
@@ -95,18 +71,19 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::setting::Holds;
 
     #[test]
-    fn no_key_and_no_variable_stands_twice() {
+    fn keys_and_variables_are_unique() {
         let mut seen = BTreeSet::new();
-        for entry in keys() {
+        for entry in entries() {
             assert!(seen.insert(entry.path.to_lowercase()), "{}", entry.path);
             let has_none = matches!(entry.holds, Holds::Structs(_));
             assert_eq!(entry.env.is_empty(), has_none, "{}", entry.path);
             assert!(has_none || seen.insert(entry.env.to_owned()), "{}", entry.env);
         }
         for (env, _) in OTHER_SPELLINGS {
-            assert!(keys().any(|entry| entry.env == *env), "{env}");
+            assert!(entries().any(|entry| entry.env == *env), "{env}");
         }
     }
 }

@@ -1,13 +1,16 @@
 //! The effective configuration as one JSON document: defaults, then the file, then the environment.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use model::go::boolean;
 use model::kinds::duration::GoDuration;
 use serde_json::{Map, Value};
 
 use crate::error::SettingsError;
-use crate::table::{Entry, Holds, OTHER_SPELLINGS, keys};
+use crate::keys;
+use crate::setting::{Entry, Holds, Setting, SettingValue};
+use crate::table::{OTHER_SPELLINGS, entries};
 
 /// The configuration. It has every key, each with a value of the right type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,13 +24,19 @@ pub struct SettingsTree {
 const MASK: &str = "*****";
 
 impl SettingsTree {
-    pub(crate) fn defaults() -> Self {
+    /// The defaults of the table.
+    pub fn defaults() -> &'static Self {
+        static DEFAULTS: LazyLock<SettingsTree> = LazyLock::new(SettingsTree::build_defaults);
+        &DEFAULTS
+    }
+
+    fn build_defaults() -> Self {
         let mut tree = Self { values: Value::Object(Map::new()), configured: BTreeSet::new() };
-        for entry in keys() {
+        for entry in entries() {
             let value = match entry.holds {
                 Holds::Text(text) => Value::from(text),
                 Holds::Flag(flag) => Value::from(flag),
-                Holds::Number(number) => Value::from(number),
+                Holds::Number { default, .. } => Value::from(default),
                 Holds::Time(text) => {
                     Value::from(text.parse::<GoDuration>().map_or_else(|_| text.to_owned(), |d| d.to_string()))
                 }
@@ -35,7 +44,7 @@ impl SettingsTree {
                 Holds::Map(pairs) => pairs.iter().map(|(k, v)| ((*k).to_owned(), Value::from(*v))).collect(),
                 Holds::Structs(json) => serde_json::from_str(json).unwrap_or(Value::Null),
             };
-            tree.set(entry.path, value);
+            tree.set_json(entry.path, value);
         }
         tree
     }
@@ -56,16 +65,16 @@ impl SettingsTree {
         if value.is_null() {
             return Ok(());
         }
-        if let Some(entry) = keys().find(|entry| entry.path.eq_ignore_ascii_case(at)) {
+        if let Some(entry) = entries().find(|entry| entry.path.eq_ignore_ascii_case(at)) {
             let value = from_file(entry, value)?;
-            self.set(entry.path, value);
+            self.set_json(entry.path, value);
             self.configured.insert(entry.path);
             return Ok(());
         }
         let is_branch = |path: &str| {
             let inside = |entry: &&Entry| entry.path.len() > path.len() && entry.path.is_char_boundary(path.len());
             path.is_empty()
-                || keys().filter(inside).any(|entry| {
+                || entries().filter(inside).any(|entry| {
                     entry.path[..path.len()].eq_ignore_ascii_case(path) && entry.path[path.len()..].starts_with('.')
                 })
         };
@@ -86,14 +95,14 @@ impl SettingsTree {
     /// # Errors
     /// If a value cannot be parsed.
     pub(crate) fn overlay_env(&mut self, variable: &dyn Fn(&str) -> Option<String>) -> Result<(), SettingsError> {
-        for entry in keys().filter(|entry| !entry.env.is_empty()) {
+        for entry in entries().filter(|entry| !entry.env.is_empty()) {
             let name = format!("KUMA_{}", entry.env);
             let other = OTHER_SPELLINGS.iter().find(|(env, _)| *env == entry.env).map(|(_, other)| {
                 if other.starts_with("kuma_") { (*other).to_owned() } else { format!("KUMA_{other}") }
             });
             let Some(text) = variable(&name).or_else(|| other.and_then(|other| variable(&other))) else { continue };
             let value = from_env(entry, &name, &text)?;
-            self.set(entry.path, value);
+            self.set_json(entry.path, value);
             self.configured.insert(entry.path);
         }
         Ok(())
@@ -102,22 +111,21 @@ impl SettingsTree {
     /// The configuration without secrets, for the log and the API.
     pub fn masked(&self) -> Value {
         let mut tree = self.clone();
-        tree.set("store.postgres.password", Value::from(MASK));
-        for token in ["multizone.zone.kds.auth.tokenInline", "multizone.zone.joinToken"] {
-            if !tree.text(token).is_empty() {
-                tree.set(token, Value::from(MASK));
+        tree.set(keys::POSTGRES_PASSWORD, MASK);
+        for token in [keys::ZONE_KDS_AUTH_TOKEN_INLINE, keys::ZONE_JOIN_TOKEN] {
+            if !tree.get(token).is_empty() {
+                tree.set(token, MASK);
             }
         }
-        for kind in ["apiServer.authn.tokens", "dpServer.authn.dpProxy.dpToken", "multizone.global.kds.auth.zoneToken"]
-        {
-            if let Some(Value::Array(public_keys)) = tree.get_mut(&format!("{kind}.validator.publicKeys")) {
+        for setting in [keys::USER_TOKEN_PUBLIC_KEYS, keys::DP_TOKEN_PUBLIC_KEYS, keys::ZONE_TOKEN_PUBLIC_KEYS] {
+            if let Some(Value::Array(public_keys)) = tree.json_mut(setting.path()) {
                 let fields = public_keys.iter_mut().filter_map(Value::as_object_mut).flatten();
                 fields
                     .filter(|(name, _)| name.eq_ignore_ascii_case("key"))
                     .for_each(|(_, key)| *key = Value::from(MASK));
             }
         }
-        if let Some(Value::Object(variables)) = tree.get_mut("runtime.kubernetes.injector.sidecarContainer.envVars") {
+        if let Some(Value::Object(variables)) = tree.json_mut(keys::SIDECAR_ENV_VARS.path()) {
             variables.values_mut().for_each(|value| *value = Value::from(MASK));
         }
         mask_credentials(&mut tree.values);
@@ -134,12 +142,30 @@ impl SettingsTree {
     /// # Errors
     /// If the key is unknown, or the value cannot be parsed.
     pub fn parse(path: &str, text: &str) -> Result<Value, SettingsError> {
-        let entry = keys().find(|entry| entry.path == path);
+        let entry = entries().find(|entry| entry.path == path);
         from_env(entry.ok_or_else(|| SettingsError::Invalid(format!("unknown key {path}")))?, path, text)
     }
 
-    /// Sets a value.
-    pub fn set(&mut self, path: &str, value: Value) {
+    /// The value of a setting.
+    pub fn get<T: SettingValue + ?Sized>(&self, key: Setting<T>) -> T::Output<'_> {
+        T::read(self.json(key.path()))
+    }
+
+    /// Whether the type of a number or duration can hold its value. See [`SettingValue`].
+    pub fn is_in_range<T>(&self, key: Setting<T>) -> bool {
+        key.entry.check_range(self.json(key.path())).is_none()
+    }
+
+    /// Changes a setting. It does not count as configured.
+    pub fn set<'a, T: SettingValue + ?Sized>(&mut self, key: Setting<T>, value: T::Output<'a>)
+    where
+        T::Output<'a>: Into<Value>,
+    {
+        self.set_json(key.path(), value.into());
+    }
+
+    /// Changes a setting whose path is only known at run time.
+    pub fn set_json(&mut self, path: &str, value: Value) {
         let mut at = &mut self.values;
         for segment in path.split('.') {
             if !at.is_object() {
@@ -151,49 +177,18 @@ impl SettingsTree {
     }
 
     /// A section or a setting, as JSON.
-    pub fn get(&self, path: &str) -> &Value {
+    pub fn json(&self, path: &str) -> &Value {
         let found = path.split('.').try_fold(&self.values, |at, segment| at.get(segment));
         debug_assert!(found.is_some(), "the table has no key {path}");
         found.unwrap_or(&Value::Null)
     }
 
-    fn get_mut(&mut self, path: &str) -> Option<&mut Value> {
+    fn json_mut(&mut self, path: &str) -> Option<&mut Value> {
         path.split('.').try_fold(&mut self.values, |at, segment| at.get_mut(segment))
-    }
-
-    /// A text; empty when it is none.
-    pub fn text(&self, path: &str) -> &str {
-        self.get(path).as_str().unwrap_or_default()
-    }
-
-    /// Whether something is on.
-    pub fn flag(&self, path: &str) -> bool {
-        self.get(path).as_bool().unwrap_or_default()
-    }
-
-    /// A whole number.
-    pub fn number(&self, path: &str) -> i64 {
-        self.get(path).as_i64().unwrap_or_default()
-    }
-
-    /// A duration.
-    pub fn time(&self, path: &str) -> GoDuration {
-        self.text(path).parse().unwrap_or_else(|_| GoDuration::from_secs(0))
-    }
-
-    /// Texts.
-    pub fn list(&self, path: &str) -> Vec<String> {
-        let items = self.get(path).as_array().into_iter().flatten();
-        items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
-    }
-
-    /// Structures, as they stand in the file.
-    pub fn structs(&self, path: &str) -> &[Value] {
-        self.get(path).as_array().map_or(&[], Vec::as_slice)
     }
 }
 
-/// Masks private keys, and the user and password of URLs, in whichever setting they stand.
+/// Masks private keys, and the user and password of URLs, in whichever setting they are.
 fn mask_credentials(value: &mut Value) {
     match value {
         Value::String(text) if text.contains("PRIVATE KEY") => MASK.clone_into(text),
@@ -228,7 +223,7 @@ fn from_file(entry: &Entry, value: &Value) -> Result<Value, SettingsError> {
             Value::String(text) => text.parse::<bool>().map(Value::from).map_err(|_| bad("true or false")),
             _ => Err(bad("true or false")),
         },
-        Holds::Number(_) => {
+        Holds::Number { .. } => {
             let whole = scalar(value).and_then(|text| text.parse::<i64>().ok());
             whole.map(Value::from).ok_or_else(|| bad("a whole number"))
         }
@@ -260,7 +255,7 @@ fn from_env(entry: &Entry, name: &str, text: &str) -> Result<Value, SettingsErro
     Ok(match entry.holds {
         Holds::Text(_) => Value::from(text),
         Holds::Flag(_) => Value::from(boolean::parse(text).ok_or_else(|| bad("bool"))?),
-        Holds::Number(_) => Value::from(text.parse::<i64>().map_err(|_| bad("int"))?),
+        Holds::Number { .. } => Value::from(text.parse::<i64>().map_err(|_| bad("int"))?),
         Holds::Time(_) => Value::from(text.parse::<GoDuration>().map_err(|_| bad("time.Duration"))?.to_string()),
         Holds::List(_) => split().map(Value::from).collect(),
         Holds::Map(_) => {

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use model::input::{self, Successors};
 
-use crate::table::{OTHER_SPELLINGS, keys};
+use crate::keys;
+use crate::table::{OTHER_SPELLINGS, entries};
 use crate::tree::SettingsTree;
 
 /// Settings of Kuma 2.x.
@@ -58,7 +59,7 @@ pub fn unknown_variables() -> Vec<String> {
 }
 
 fn unknown_among(names: &BTreeSet<String>) -> Vec<String> {
-    let known = keys().map(|entry| entry.env).chain(OTHER_SPELLINGS.iter().map(|(_, other)| *other));
+    let known = entries().map(|entry| entry.env).chain(OTHER_SPELLINGS.iter().map(|(_, other)| *other));
     let known: Vec<_> = known.filter(|name| !name.is_empty()).map(|name| format!("KUMA_{name}")).collect();
     input::unknown_variables(names, &known, REMOVED)
 }
@@ -66,23 +67,23 @@ fn unknown_among(names: &BTreeSet<String>) -> Vec<String> {
 /// The successor of an unknown key, or the nearest key in its section.
 pub(crate) fn key_hint(path: &str) -> String {
     let (section, name) = path.split_at(path.rfind('.').map_or(0, |dot| dot + 1));
-    let siblings = keys().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
+    let siblings = entries().filter_map(|entry| entry.path.strip_prefix(section)?.split('.').next());
     input::hint(name, REMOVED.find(path), siblings)
 }
 
 /// Whether a setting is read.
 pub fn has_effect(path: &str) -> bool {
-    keys().any(|entry| entry.path == path) && WITHOUT_EFFECT.find(path).is_none()
+    entries().any(|entry| entry.path == path) && WITHOUT_EFFECT.find(path).is_none()
 }
 
 /// A warning for each setting that differs from its default, but is not read.
 pub(crate) fn without_effect(tree: &SettingsTree) -> Vec<String> {
     let defaults = SettingsTree::defaults();
-    let changed = keys().filter(|entry| tree.get(entry.path) != defaults.get(entry.path));
+    let changed = entries().filter(|entry| tree.json(entry.path) != defaults.json(entry.path));
     let unread = changed.filter_map(|entry| {
         Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.find(entry.path)?))
     });
-    let experiments = tree.get("experimental").as_object().into_iter().flatten().map(|(name, _)| {
+    let experiments = tree.json(keys::EXPERIMENTAL.path()).as_object().into_iter().flatten().map(|(name, _)| {
         let path = format!("experimental.{name}");
         format!("setting {path} has no effect{}", key_hint(&path))
     });
@@ -105,9 +106,9 @@ mod tests {
 
     #[test]
     fn a_changed_setting_that_is_not_read_gets_a_warning() {
-        let mut tree = SettingsTree::defaults();
-        tree.set("mode", "global".into());
-        tree.set("reports.enabled", true.into());
+        let mut tree = SettingsTree::defaults().clone();
+        tree.set(keys::MODE, "global");
+        tree.set(keys::REPORTS_ENABLED, true);
         assert_eq!(without_effect(&tree), ["setting reports.enabled has no effect: no usage reports are sent"]);
     }
 }

@@ -37,8 +37,8 @@ pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Route
         .fallback(not_found)
 }
 
-/// The routes of connected proxies: their gRPC services, and the last word of those that stop.
-pub(crate) fn of_proxies(proxies: ControlPlane, grpc: Router) -> Router {
+/// The routes of connected proxies: their gRPC services, and the notice of those that stop.
+pub(crate) fn connected_routes(proxies: ControlPlane, grpc: Router) -> Router {
     Router::new()
         .route("/stopping", post(stop_notice::answer))
         .route("/token-check", post(token_check::answer))

@@ -6,6 +6,7 @@ mod from_tree;
 mod group;
 mod load;
 mod postgres;
+mod tls;
 mod typed;
 mod validate;
 
@@ -13,6 +14,7 @@ pub(crate) use client_limits::ClientLimits;
 pub(crate) use group::GroupSettings;
 pub(crate) use load::{Loaded, checked, load};
 pub(crate) use postgres::postgres;
+pub(crate) use tls::TlsSection;
 pub(crate) use typed::{Listener, Mode, Settings, StoreSettings, ZoneServerSettings};
 
 #[cfg(test)]

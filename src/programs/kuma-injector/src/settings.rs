@@ -4,10 +4,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use model::Violations;
 use model::labels::Site;
 use server::tls_files::TlsFiles;
-use settings::{SettingsError, SettingsTree};
+use settings::{SettingsError, SettingsTree, keys};
 use webhooks::WebhookSettings;
 
 /// The settings of the injector.
@@ -19,7 +18,7 @@ pub(crate) struct InjectorConfig {
     pub(crate) address: SocketAddr,
     /// The certificate of that address.
     pub(crate) certificate: TlsFiles,
-    /// Where it tells how it fares.
+    /// The address of metrics and probes.
     pub(crate) diagnostics: SocketAddr,
 }
 
@@ -34,22 +33,21 @@ impl InjectorConfig {
     }
 
     fn read(tree: SettingsTree) -> Result<Self, SettingsError> {
-        const CERT_DIR: &str = "runtime.kubernetes.admissionServer.certDir";
-        let dir = PathBuf::from(tree.text(CERT_DIR));
+        let dir = PathBuf::from(tree.get(keys::ADMISSION_CERT_DIR));
         if dir.as_os_str().is_empty() {
-            return Err(SettingsError::Invalid(format!("{CERT_DIR}: expected a directory with tls.crt and tls.key")));
+            return Err(SettingsError::Invalid(format!(
+                "{}: expected a directory with tls.crt and tls.key",
+                keys::ADMISSION_CERT_DIR
+            )));
         }
         let address = webhooks::server_address(&tree)?;
-        let port = tree.number("diagnostics.serverPort");
-        let port = u16::try_from(port)
-            .map_err(|_| SettingsError::Invalid(format!("diagnostics.serverPort: expected a port, got {port}")))?;
         // Only resources depend on the zone, and the injector writes none.
         let site = Site::Zone { name: String::new(), federated: false, kubernetes: true };
         Ok(Self {
-            webhooks: WebhookSettings::read(&tree, site, |_| Violations::new())?,
+            webhooks: WebhookSettings::read(&tree, site, |kind, document| (kind.codec.validate)(document))?,
             address,
             certificate: TlsFiles::in_dir(&dir),
-            diagnostics: SocketAddr::new(address.ip(), port),
+            diagnostics: SocketAddr::new(address.ip(), tree.get(keys::DIAGNOSTICS_SERVER_PORT)),
         })
     }
 }

@@ -8,6 +8,7 @@ use kubernetes_convert::injector::{
     ContainerPatchSpec, INJECTED_CONTAINERS, Injection, InjectionFacts, InjectorSettings, ProxyDefaults, inject,
 };
 use serde_json::{Value, json};
+use settings::{SettingsTree, keys};
 
 use crate::objects::{document, same, with_ending};
 
@@ -17,7 +18,7 @@ const TRANSPARENT_PROXY: &str = "{kumaDPUser: '5678', ipFamilyMode: dualstack}";
 /// Kuma's settings for these cases; what they do not name is off.
 fn settings(case: &str) -> InjectorSettings {
     let resources = json!({"requests": {"cpu": "20m", "memory": "20M"}, "limits": {"cpu": "0", "memory": "50M"}});
-    let mut settings = json!({
+    let common = json!({
         "applicationProbeProxyPort": 0,
         "exceptions": {"labels": {"openshift.io/deployer-pod-for.name": "*"}},
         "builtinDNS": {"enabled": false, "port": 0},
@@ -27,7 +28,7 @@ fn settings(case: &str) -> InjectorSettings {
                 "successThreshold": 11, "failureThreshold": 112},
             "livenessProbe": {"initialDelaySeconds": 260, "timeoutSeconds": 23, "periodSeconds": 25,
                 "failureThreshold": 212},
-            "startupProbe": {},
+            "startupProbe": {"initialDelaySeconds": 0, "timeoutSeconds": 0, "periodSeconds": 0, "failureThreshold": 0},
             "resources": {"requests": {"cpu": "150m", "memory": "164Mi"}, "limits": {"cpu": "1100m", "memory": "1512Mi"}},
         },
         "initContainer": {"image": "kuma/kuma-init:latest", "resources": resources},
@@ -55,6 +56,9 @@ fn settings(case: &str) -> InjectorSettings {
                 "sidecarContainer": {"startupProbe": startup}})
         }
     };
+    let mut settings = SettingsTree::defaults().json(keys::INJECTOR_SECTION).clone();
+    settings["exceptions"]["labels"] = json!({});
+    json_merge(&mut settings, common);
     json_merge(&mut settings, change);
     serde_json::from_value(settings).expect("settings")
 }

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use model::kinds::duration::GoDuration;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use settings::{SettingsError, SettingsTree, keys};
 
 use crate::objects::Quantity;
 
 /// `runtime.kubernetes.injector`.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(rename_all = "camelCase")]
 pub struct InjectorSettings {
     /// Whether a CNI plugin redirects traffic, instead of an init container.
     pub cni_enabled: bool,
@@ -35,51 +36,41 @@ pub struct InjectorSettings {
     pub spire: SpireSettings,
 }
 
+impl InjectorSettings {
+    /// Reads the section from the settings of a control plane.
+    ///
+    /// # Errors
+    /// If the injector cannot use a value.
+    pub fn from_tree(tree: &SettingsTree) -> Result<Self, SettingsError> {
+        Self::deserialize(tree.json(keys::INJECTOR_SECTION))
+            .map_err(|error| SettingsError::Invalid(format!("{}: {error}", keys::INJECTOR_SECTION)))
+    }
+}
+
 impl Default for InjectorSettings {
     fn default() -> Self {
-        Self {
-            cni_enabled: false,
-            application_probe_proxy_port: 9001,
-            container_patches: Vec::new(),
-            exceptions: InjectionExceptions::default(),
-            sidecar_container: SidecarSettings::default(),
-            init_container: InitContainerSettings::default(),
-            validation_container: ValidationContainerSettings::default(),
-            sidecar_traffic: SidecarTrafficSettings::default(),
-            builtin_dns: BuiltinDnsSettings::default(),
-            spire: SpireSettings::default(),
-        }
+        Self::from_tree(SettingsTree::defaults()).expect("the defaults are valid")
     }
 }
 
 /// Labels of Pods that get no sidecar.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default)]
 pub struct InjectionExceptions {
     /// Values by key; `*` stands for any.
     pub labels: BTreeMap<String, String>,
 }
 
-impl Default for InjectionExceptions {
-    fn default() -> Self {
-        // The Pods by which OpenShift builds images and rolls out.
-        let keys = ["openshift.io/build.name", "openshift.io/deployer-pod-for.name"];
-        Self { labels: keys.map(|key| (key.to_owned(), "*".to_owned())).into() }
-    }
-}
-
 /// The sidecar.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(rename_all = "camelCase")]
 pub struct SidecarSettings {
     pub image: String,
-    /// As whom it runs; traffic of this user is not redirected.
+    /// The user ID. Traffic of this user is not redirected.
     pub uid: i64,
-    /// Its group.
     pub gid: i64,
-    /// How long it serves after the end of its Pod was asked for.
+    /// How long it drains connections when its Pod is deleted.
     pub drain_time: GoDuration,
-    /// More variables of its environment.
+    /// Additional environment variables.
     pub env_vars: BTreeMap<String, String>,
     /// Port to which inbound traffic is redirected.
     pub redirect_port_inbound: u16,
@@ -89,62 +80,28 @@ pub struct SidecarSettings {
     pub ip_family_mode: String,
     /// Whether the application starts after the proxy is ready.
     pub wait_for_dataplane_ready: bool,
-    /// Whether it takes requests.
     pub readiness_probe: ProbeSettings,
-    /// Whether it has to be restarted.
     pub liveness_probe: ProbeSettings,
-    /// Whether it has started.
     pub startup_probe: ProbeSettings,
     /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
-impl Default for SidecarSettings {
-    fn default() -> Self {
-        let soon = ProbeSettings {
-            initial_delay_seconds: 1,
-            timeout_seconds: 3,
-            period_seconds: 5,
-            success_threshold: 1,
-            failure_threshold: 12,
-        };
-        Self {
-            image: "kuma/kuma-dp:latest".to_owned(),
-            uid: 5678,
-            gid: 5678,
-            drain_time: GoDuration::from_secs(30),
-            env_vars: BTreeMap::new(),
-            redirect_port_inbound: 15006,
-            redirect_port_outbound: 15001,
-            ip_family_mode: "dualstack".to_owned(),
-            wait_for_dataplane_ready: false,
-            liveness_probe: ProbeSettings { initial_delay_seconds: 60, ..soon.clone() },
-            startup_probe: ProbeSettings { failure_threshold: 360, ..soon.clone() },
-            readiness_probe: soon,
-            resources: ContainerResources::new(["50m", "64Mi"], ["0", "512Mi"]),
-        }
-    }
-}
-
-/// How often a probe asks, and what its answers mean.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+/// The timing and thresholds of a probe, as in Kubernetes.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct ProbeSettings {
-    /// Seconds before the first.
     pub initial_delay_seconds: u32,
-    /// Seconds that an answer may take.
     pub timeout_seconds: u32,
-    /// Seconds between two.
     pub period_seconds: u32,
-    /// Successes after which a container is ready.
+    /// Successes after which a container is ready. Only the readiness probe has this setting.
+    #[serde(default)]
     pub success_threshold: u32,
-    /// Failures after which it is not.
     pub failure_threshold: u32,
 }
 
-/// What a container is promised, and what it may use.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+/// The resource requests and limits of a container.
+#[derive(Clone, Debug, Deserialize)]
 pub struct ContainerResources {
     /// The amounts that are reserved for the container.
     pub requests: ResourceAmounts,
@@ -152,65 +109,38 @@ pub struct ContainerResources {
     pub limits: ResourceAmounts,
 }
 
-impl ContainerResources {
-    fn new([cpu, memory]: [&str; 2], [cpu_max, memory_max]: [&str; 2]) -> Self {
-        let amounts = |cpu: &str, memory: &str| ResourceAmounts {
-            cpu: Quantity(cpu.to_owned()),
-            memory: Quantity(memory.to_owned()),
-        };
-        Self { requests: amounts(cpu, memory), limits: amounts(cpu_max, memory_max) }
-    }
-}
-
-/// Processors and memory.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+/// Amounts of CPU and memory.
+#[derive(Clone, Debug, Deserialize)]
 pub struct ResourceAmounts {
-    /// Processors; 0 for no limit.
+    /// As a limit, 0 means none.
     pub cpu: Quantity,
-    /// Memory.
     pub memory: Quantity,
 }
 
 /// The container that redirects traffic.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default)]
 pub struct InitContainerSettings {
     pub image: String,
     /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
-impl Default for InitContainerSettings {
-    fn default() -> Self {
-        Self {
-            image: "kuma/kuma-init:latest".to_owned(),
-            resources: ContainerResources::new(["20m", "20M"], ["0", "50M"]),
-        }
-    }
-}
-
 /// The container that checks what the CNI plugin did.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default)]
 pub struct ValidationContainerSettings {
     /// Its requests and limits.
     pub resources: ContainerResources,
 }
 
-impl Default for ValidationContainerSettings {
-    fn default() -> Self {
-        Self { resources: ContainerResources::new(["20m", "20M"], ["0", "50M"]) }
-    }
-}
-
 /// Traffic that is left alone where neither the Pod nor the ConfigMap says so.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct SidecarTrafficSettings {
     /// Ports of the workload.
+    #[serde(deserialize_with = "read_ports")]
     pub exclude_inbound_ports: Vec<u16>,
     /// Ports that the workload calls.
+    #[serde(deserialize_with = "read_ports")]
     pub exclude_outbound_ports: Vec<u16>,
     /// Addresses that call the workload.
     #[serde(rename = "excludeInboundIPs")]
@@ -220,35 +150,30 @@ pub struct SidecarTrafficSettings {
     pub exclude_outbound_ips: Vec<String>,
 }
 
+/// Reads ports from numbers, or from strings: the settings keep every list as strings.
+fn read_ports<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u16>, D::Error> {
+    let parse = |item: Value| {
+        let port = item.as_str().map_or_else(|| item.to_string().parse(), str::parse::<u16>);
+        port.map_err(|_| serde::de::Error::custom(format_args!("sidecarTraffic: expected a port, got {item}")))
+    };
+    Vec::<Value>::deserialize(deserializer)?.into_iter().map(parse).collect()
+}
+
 /// The name server in the sidecar.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default)]
 pub struct BuiltinDnsSettings {
-    /// Whether there is one.
     pub enabled: bool,
     pub port: u16,
 }
 
-impl Default for BuiltinDnsSettings {
-    fn default() -> Self {
-        Self { enabled: true, port: 15053 }
-    }
-}
-
 /// Identities of SPIRE.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[serde(rename_all = "camelCase")]
 pub struct SpireSettings {
     /// Whether sidecars reach its agent where their Pods do not say.
     pub enabled: bool,
     /// Where the socket of the agent appears.
     pub mount_path: String,
-}
-
-impl Default for SpireSettings {
-    fn default() -> Self {
-        Self { enabled: false, mount_path: "/run/spire/sockets".to_owned() }
-    }
 }
 
 /// Whether the cluster runs native sidecars: containers that start before the others of their Pod, and end after them.

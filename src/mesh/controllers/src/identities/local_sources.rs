@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use settings::{SettingsTree, keys};
 use tracing::warn;
 
 /// Maximum size of a file, in bytes.
@@ -47,6 +48,14 @@ enum File {
 }
 
 impl LocalSources {
+    /// Reads `general.dataSourceDirectory`.
+    pub fn from_tree(tree: &SettingsTree) -> Self {
+        match tree.get(keys::GENERAL_DATA_SOURCE_DIRECTORY) {
+            "" => Self::default(),
+            directory => Self::below(directory),
+        }
+    }
+
     /// Reads files below `directory` only.
     pub fn below(directory: impl Into<PathBuf>) -> Self {
         Self { directory: Some(directory.into().into()), files: Arc::default() }

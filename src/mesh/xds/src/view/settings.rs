@@ -7,6 +7,7 @@ use ipnet::IpNet;
 use model::Kri;
 use model::address::is_remote;
 use policy::backend::Referrer;
+use settings::{SettingsTree, keys};
 
 use crate::generators::internal_addresses::InternalAddresses;
 
@@ -50,6 +51,33 @@ pub struct ViewSettings {
 }
 
 impl ViewSettings {
+    /// Reads the settings of a control plane. They must be validated: invalid ranges are left out.
+    pub fn from_tree(tree: &SettingsTree) -> Self {
+        let ranges = [
+            keys::IPAM_MESH_SERVICE_CIDR,
+            keys::IPAM_MESH_EXTERNAL_SERVICE_CIDR,
+            keys::IPAM_MESH_MULTI_ZONE_SERVICE_CIDR,
+        ];
+        Self {
+            zone: tree.zone_name().into(),
+            mode: if tree.is_global() { Mode::Global } else { Mode::Zone },
+            kubernetes: tree.is_on_kubernetes(),
+            internal_addresses: if tree.get(keys::IPAM_TRUST_FORWARDED_FOR) {
+                InternalAddresses::parse(&tree.get(keys::IPAM_KNOWN_INTERNAL_CIDRS))
+            } else {
+                InternalAddresses::none()
+            },
+            spire_socket_path: tree.get(keys::UNIVERSAL_SPIRE_SOCKET_PATH).to_owned(),
+            virtual_ranges: ranges.into_iter().filter_map(|key| tree.get(key).parse().ok()).collect(),
+            reserved_ranges: Vec::new(),
+            restricts_outbound: tree.get(keys::DEFAULTS_RESTRICT_OUTBOUND),
+            trusts_producers: tree.get(keys::POLICIES_TRUST_PRODUCERS),
+            resolves_backends_anywhere: tree.get(keys::POLICIES_RESOLVE_BACKENDS_ANYWHERE),
+            allows_local_endpoints: tree.get(keys::POLICIES_ALLOW_LOCAL_ENDPOINTS),
+            resumes_tls12_sessions: tree.get(keys::POLICIES_RESUME_TLS12_SESSIONS),
+        }
+    }
+
     pub(crate) fn referrer<'a>(&self, namespace: &'a str, called: Option<&'a Kri>) -> Referrer<'a> {
         Referrer { namespace, called, anywhere: self.resolves_backends_anywhere }
     }
@@ -70,22 +98,8 @@ impl ViewSettings {
     }
 }
 
-/// The shipped defaults.
 impl Default for ViewSettings {
     fn default() -> Self {
-        Self {
-            zone: "default".into(),
-            mode: Mode::Zone,
-            kubernetes: false,
-            internal_addresses: InternalAddresses::none(),
-            virtual_ranges: [241, 242, 243].map(|first| IpNet::new_assert([first, 0, 0, 0].into(), 8)).into(),
-            reserved_ranges: Vec::new(),
-            restricts_outbound: true,
-            trusts_producers: false,
-            resolves_backends_anywhere: false,
-            allows_local_endpoints: false,
-            resumes_tls12_sessions: false,
-            spire_socket_path: "/tmp/spire-agent/public/api.sock".to_owned(),
-        }
+        Self::from_tree(SettingsTree::defaults())
     }
 }

@@ -1,53 +1,54 @@
 //! Settings of the process, its metrics and traces, and of the DNS names of the mesh.
 
-use super::{Entry, flag, list, number, structs, text, time};
+use std::time::Duration;
 
-#[rustfmt::skip]
-pub(super) const KEYS: &[Entry] = &[
-    number("metrics.dataplane.subscriptionLimit", "METRICS_DATAPLANE_SUBSCRIPTION_LIMIT", 2),
-    time("metrics.dataplane.idleTimeout", "METRICS_DATAPLANE_IDLE_TIMEOUT", "5m")
-        .about("Time after which the proxies of a lost replica count as disconnected. On machines it is 30 seconds unless you set it."),
-    number("metrics.zone.subscriptionLimit", "METRICS_ZONE_SUBSCRIPTION_LIMIT", 10)
-        .about("Number of connections that a ZoneInsight remembers."),
-    time("metrics.zone.idleTimeout", "METRICS_ZONE_IDLE_TIMEOUT", "5m")
-        .about("Time after which the zones of a lost global replica count as disconnected."),
-    flag("metrics.zone.compactFinishedSubscriptions", "METRICS_ZONE_COMPACT_FINISHED_SUBSCRIPTIONS", false),
-    time("metrics.mesh.minResyncInterval", "METRICS_MESH_MIN_RESYNC_INTERVAL", "1s"),
-    time("metrics.mesh.fullResyncInterval", "METRICS_MESH_FULL_RESYNC_INTERVAL", "20s"),
-    number("metrics.mesh.bufferSize", "METRICS_MESH_BUFFER_SIZE", 1000),
-    number("metrics.mesh.eventProcessors", "METRICS_MESH_EVENT_PROCESSORS", 1),
-    flag("metrics.controlPlane.reportResourcesCount", "METRICS_CONTROL_PLANE_REPORT_RESOURCES_COUNT", true),
-    flag("metrics.openTelemetry.enabled", "METRICS_OPENTELEMETRY_ENABLED", true),
-    text("general.workDir", "GENERAL_WORK_DIR", "")
-        .about("Directory of the store and of generated certificates. If empty, `~/.kuma`."),
-    text("general.dataSourceDirectory", "GENERAL_DATA_SOURCE_DIRECTORY", "")
-        .about("Directory whose files resources may refer to, such as the CA of a MeshIdentity. If empty, none can be read."),
-    text("general.tlsCertFile", "GENERAL_TLS_CERT_FILE", "")
-        .about("PEM certificate of all servers that have none of their own. If empty, one is generated."),
-    text("general.tlsKeyFile", "GENERAL_TLS_KEY_FILE", "")
-        .about("PEM file with the private key of `tlsCertFile`."),
-    text("general.tlsMinVersion", "GENERAL_TLS_MIN_VERSION", "TLSv1_2")
-        .about("Lowest TLS version of all servers: `TLSv1_2` or `TLSv1_3`."),
-    text("general.tlsMaxVersion", "GENERAL_TLS_MAX_VERSION", "")
-        .about("Highest TLS version of servers that set none. If empty, TLS 1.3."),
-    list("general.tlsCipherSuites", "GENERAL_TLS_CIPHER_SUITES", &[])
-        .about("Cipher suites of TLS 1.2, by their IANA names. If set, it replaces the list of each server."),
-    time("general.dnsCacheTTL", "GENERAL_DNS_CACHE_TTL", "10s")
-        .about("How long the control plane caches the IP address of a DNS name in a resource."),
-    time("general.resilientComponentBaseBackoff", "GENERAL_RESILIENT_COMPONENT_BASE_BACKOFF", "5s")
-        .about("Maximum pause before a zone reconnects to the global control plane."),
-    time("general.resilientComponentMaxBackoff", "GENERAL_RESILIENT_COMPONENT_MAX_BACKOFF", "1m"),
-    time("general.certGenerationBaseBackoff", "GENERAL_CERT_GENERATION_BASE_BACKOFF", "5s")
-        .about("Pause after the first failure to issue a workload certificate. It doubles with each failure."),
-    time("general.certGenerationMaxBackoff", "GENERAL_CERT_GENERATION_MAX_BACKOFF", "5m")
-        .about("Maximum pause after failures to issue a workload certificate."),
-    number("general.certGenerationCircuitBreakerMinProxies", "GENERAL_CERT_GENERATION_CIRCUIT_BREAKER_MIN_PROXIES", 10),
-    text("dnsServer.domain", "DNS_SERVER_DOMAIN", "mesh"),
-    number("dnsServer.serviceVipPort", "DNS_SERVER_SERVICE_VIP_PORT", 80),
-    flag("reports.enabled", "REPORTS_ENABLED", false),
-    structs("experimental", "{}")
-        .about("Accepts the experimental settings of Kuma with a warning. None has an effect."),
-    flag("tracing.openTelemetry.enabled", "TRACING_OPENTELEMETRY_ENABLED", false),
-    text("tracing.openTelemetry.endpoint", "TRACING_OPENTELEMETRY_ENDPOINT", ""),
-    number("eventBus.bufferSize", "EVENT_BUS_BUFFER_SIZE", 100),
-];
+use crate::setting::{Strings, Structs};
+
+settings! {
+    METRICS_DATAPLANE_SUBSCRIPTION_LIMIT: u32 = 2, "metrics.dataplane.subscriptionLimit", "METRICS_DATAPLANE_SUBSCRIPTION_LIMIT";
+    /// Time after which the proxies of a lost replica count as disconnected. On machines it is 30 seconds unless you set it.
+    METRICS_DATAPLANE_IDLE_TIMEOUT: Duration = "5m", "metrics.dataplane.idleTimeout", "METRICS_DATAPLANE_IDLE_TIMEOUT";
+    /// Number of connections that a ZoneInsight remembers.
+    METRICS_ZONE_SUBSCRIPTION_LIMIT: usize = 10, "metrics.zone.subscriptionLimit", "METRICS_ZONE_SUBSCRIPTION_LIMIT";
+    /// Time after which the zones of a lost global replica count as disconnected.
+    METRICS_ZONE_IDLE_TIMEOUT: Duration = "5m", "metrics.zone.idleTimeout", "METRICS_ZONE_IDLE_TIMEOUT";
+    METRICS_ZONE_COMPACT_FINISHED_SUBSCRIPTIONS: bool = false, "metrics.zone.compactFinishedSubscriptions", "METRICS_ZONE_COMPACT_FINISHED_SUBSCRIPTIONS";
+    METRICS_MESH_MIN_RESYNC_INTERVAL: Duration = "1s", "metrics.mesh.minResyncInterval", "METRICS_MESH_MIN_RESYNC_INTERVAL";
+    METRICS_MESH_FULL_RESYNC_INTERVAL: Duration = "20s", "metrics.mesh.fullResyncInterval", "METRICS_MESH_FULL_RESYNC_INTERVAL";
+    METRICS_MESH_BUFFER_SIZE: u32 = 1000, "metrics.mesh.bufferSize", "METRICS_MESH_BUFFER_SIZE";
+    METRICS_MESH_EVENT_PROCESSORS: u32 = 1, "metrics.mesh.eventProcessors", "METRICS_MESH_EVENT_PROCESSORS";
+    METRICS_CONTROL_PLANE_REPORT_RESOURCES_COUNT: bool = true, "metrics.controlPlane.reportResourcesCount", "METRICS_CONTROL_PLANE_REPORT_RESOURCES_COUNT";
+    METRICS_OPEN_TELEMETRY_ENABLED: bool = true, "metrics.openTelemetry.enabled", "METRICS_OPENTELEMETRY_ENABLED";
+    /// Directory of the store and of generated certificates. If empty, `~/.kuma`.
+    GENERAL_WORK_DIR: str = "", "general.workDir", "GENERAL_WORK_DIR";
+    /// Directory whose files resources may refer to, such as the CA of a MeshIdentity. If empty, none can be read.
+    GENERAL_DATA_SOURCE_DIRECTORY: str = "", "general.dataSourceDirectory", "GENERAL_DATA_SOURCE_DIRECTORY";
+    /// PEM certificate of all servers that have none of their own. If empty, one is generated.
+    GENERAL_TLS_CERT_FILE: str = "", "general.tlsCertFile", "GENERAL_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    GENERAL_TLS_KEY_FILE: str = "", "general.tlsKeyFile", "GENERAL_TLS_KEY_FILE";
+    /// Lowest TLS version of all servers: `TLSv1_2` or `TLSv1_3`.
+    GENERAL_TLS_MIN_VERSION: str = "TLSv1_2", "general.tlsMinVersion", "GENERAL_TLS_MIN_VERSION";
+    /// Highest TLS version of servers that set none. If empty, TLS 1.3.
+    GENERAL_TLS_MAX_VERSION: str = "", "general.tlsMaxVersion", "GENERAL_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If set, it replaces the list of each server.
+    GENERAL_TLS_CIPHER_SUITES: Strings = &[], "general.tlsCipherSuites", "GENERAL_TLS_CIPHER_SUITES";
+    /// How long the control plane caches the IP address of a DNS name in a resource.
+    GENERAL_DNS_CACHE_TTL: Duration = "10s", "general.dnsCacheTTL", "GENERAL_DNS_CACHE_TTL";
+    /// Maximum pause before a zone reconnects to the global control plane.
+    GENERAL_RESILIENT_COMPONENT_BASE_BACKOFF: Duration = "5s", "general.resilientComponentBaseBackoff", "GENERAL_RESILIENT_COMPONENT_BASE_BACKOFF";
+    GENERAL_RESILIENT_COMPONENT_MAX_BACKOFF: Duration = "1m", "general.resilientComponentMaxBackoff", "GENERAL_RESILIENT_COMPONENT_MAX_BACKOFF";
+    /// Pause after the first failure to issue a workload certificate. It doubles with each failure.
+    GENERAL_CERT_GENERATION_BASE_BACKOFF: Duration = "5s", "general.certGenerationBaseBackoff", "GENERAL_CERT_GENERATION_BASE_BACKOFF";
+    /// Maximum pause after failures to issue a workload certificate.
+    GENERAL_CERT_GENERATION_MAX_BACKOFF: Duration = "5m", "general.certGenerationMaxBackoff", "GENERAL_CERT_GENERATION_MAX_BACKOFF";
+    GENERAL_CERT_GENERATION_CIRCUIT_BREAKER_MIN_PROXIES: u32 = 10, "general.certGenerationCircuitBreakerMinProxies", "GENERAL_CERT_GENERATION_CIRCUIT_BREAKER_MIN_PROXIES";
+    DNS_SERVER_DOMAIN: str = "mesh", "dnsServer.domain", "DNS_SERVER_DOMAIN";
+    DNS_SERVER_SERVICE_VIP_PORT: u16 = 80, "dnsServer.serviceVipPort", "DNS_SERVER_SERVICE_VIP_PORT";
+    REPORTS_ENABLED: bool = false, "reports.enabled", "REPORTS_ENABLED";
+    /// Accepts the experimental settings of Kuma with a warning. None has an effect.
+    EXPERIMENTAL: Structs = "{}", "experimental", "";
+    TRACING_OPEN_TELEMETRY_ENABLED: bool = false, "tracing.openTelemetry.enabled", "TRACING_OPENTELEMETRY_ENABLED";
+    TRACING_OPEN_TELEMETRY_ENDPOINT: str = "", "tracing.openTelemetry.endpoint", "TRACING_OPENTELEMETRY_ENDPOINT";
+    EVENT_BUS_BUFFER_SIZE: u32 = 100, "eventBus.bufferSize", "EVENT_BUS_BUFFER_SIZE";
+}

@@ -1,241 +1,266 @@
 //! Settings of the servers: API, dataplane server, diagnostics, monitoring, zones, instances.
 
-use super::{Entry, flag, list, number, structs, text, time};
+use std::time::Duration;
 
-const TLS_ENABLED: &str = "Serves this port with TLS.";
-const TLS_CERT: &str = "PEM certificate of this server. If empty, `general.tlsCertFile` applies.";
-const TLS_KEY: &str = "PEM file with the private key of `tlsCertFile`.";
-const TLS_MIN: &str = "Lowest TLS version: `TLSv1_2` or `TLSv1_3`.";
-const TLS_MAX: &str = "Highest TLS version. If empty, `general.tlsMaxVersion` applies.";
-const TLS_CIPHERS: &str = "Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.";
+use crate::setting::{Strings, Structs};
 
-#[rustfmt::skip]
-pub(super) const KEYS: &[Entry] = &[
-    text("bootstrapServer.params.adminAddress", "BOOTSTRAP_SERVER_PARAMS_ADMIN_ADDRESS", "127.0.0.1")
-        .about("IP address of Envoy's admin API, if it does not use a Unix socket."),
-    number("bootstrapServer.params.adminPort", "BOOTSTRAP_SERVER_PARAMS_ADMIN_PORT", 9901)
-        .about("Admin port of proxies whose Dataplane sets none."),
-    flag("bootstrapServer.params.envoyAdminUnixSocket", "BOOTSTRAP_SERVER_PARAMS_ENVOY_ADMIN_UNIX_SOCKET", true)
-        .about("Serves Envoy's local admin API on a Unix socket instead of a TCP port."),
-    number("bootstrapServer.params.readinessPort", "BOOTSTRAP_SERVER_PARAMS_READINESS_PORT", 9902)
-        .about("Port on which injected sidecars answer their probes."),
-    text("bootstrapServer.params.adminAccessLogPath", "BOOTSTRAP_SERVER_PARAMS_ADMIN_ACCESS_LOG_PATH", "/dev/null")
-        .about("File to which Envoy logs requests to its admin API."),
-    text("bootstrapServer.params.xdsHost", "BOOTSTRAP_SERVER_PARAMS_XDS_HOST", "")
-        .about("Host at which Envoy reaches the control plane. If empty, the one that `kuma-dp` used."),
-    number("bootstrapServer.params.xdsPort", "BOOTSTRAP_SERVER_PARAMS_XDS_PORT", 0)
-        .about("Port at which Envoy reaches the control plane. 0 means `dpServer.port`."),
-    time("bootstrapServer.params.xdsConnectTimeout", "BOOTSTRAP_SERVER_PARAMS_XDS_CONNECT_TIMEOUT", "1s")
-        .about("Envoy's timeout for connecting to the control plane."),
+settings! {
+    /// IP address of Envoy's admin API, if it does not use a Unix socket.
+    BOOTSTRAP_ADMIN_ADDRESS: str = "127.0.0.1", "bootstrapServer.params.adminAddress", "BOOTSTRAP_SERVER_PARAMS_ADMIN_ADDRESS";
+    /// Admin port of proxies whose Dataplane sets none.
+    BOOTSTRAP_ADMIN_PORT: u16 = 9901, "bootstrapServer.params.adminPort", "BOOTSTRAP_SERVER_PARAMS_ADMIN_PORT";
+    /// Serves Envoy's local admin API on a Unix socket instead of a TCP port.
+    BOOTSTRAP_ENVOY_ADMIN_UNIX_SOCKET: bool = true, "bootstrapServer.params.envoyAdminUnixSocket", "BOOTSTRAP_SERVER_PARAMS_ENVOY_ADMIN_UNIX_SOCKET";
+    /// Port on which injected sidecars answer their probes.
+    BOOTSTRAP_READINESS_PORT: u16 = 9902, "bootstrapServer.params.readinessPort", "BOOTSTRAP_SERVER_PARAMS_READINESS_PORT";
+    /// File to which Envoy logs requests to its admin API.
+    BOOTSTRAP_ADMIN_ACCESS_LOG_PATH: str = "/dev/null", "bootstrapServer.params.adminAccessLogPath", "BOOTSTRAP_SERVER_PARAMS_ADMIN_ACCESS_LOG_PATH";
+    /// Host at which Envoy reaches the control plane. If empty, the one that `kuma-dp` used.
+    BOOTSTRAP_XDS_HOST: str = "", "bootstrapServer.params.xdsHost", "BOOTSTRAP_SERVER_PARAMS_XDS_HOST";
+    /// Port at which Envoy reaches the control plane. 0 means `dpServer.port`.
+    BOOTSTRAP_XDS_PORT: u16 = 0, "bootstrapServer.params.xdsPort", "BOOTSTRAP_SERVER_PARAMS_XDS_PORT";
+    /// Envoy's timeout for connecting to the control plane.
+    BOOTSTRAP_XDS_CONNECT_TIMEOUT: Duration = "1s", "bootstrapServer.params.xdsConnectTimeout", "BOOTSTRAP_SERVER_PARAMS_XDS_CONNECT_TIMEOUT";
     // No limit, as for proxies without a reloadable token. With Kuma's 4 MiB, one large service cuts all Pods off.
-    number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes", "BOOTSTRAP_SERVER_PARAMS_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES", 2_147_483_647)
-        .about("Maximum size of a configuration update for a proxy with a reloadable token."),
-    time("xdsServer.dataplaneConfigurationRefreshInterval", "XDS_SERVER_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL", "10s"),
-    time("xdsServer.dataplaneStatusFlushInterval", "XDS_SERVER_DATAPLANE_STATUS_FLUSH_INTERVAL", "10s")
-        .about("How long changes of a DataplaneInsight are collected before they are written."),
-    number("xdsServer.policyMatchingCacheSize", "XDS_SERVER_POLICY_MATCHING_CACHE_SIZE", 10000),
-    time("xdsServer.nackBackoff", "XDS_SERVER_NACK_BACKOFF", "5s"),
-    flag("xdsServer.verifyViews", "XDS_SERVER_VERIFY_VIEWS", false)
-        .about("For debugging: computes each configuration a second time from scratch, and compares the results. This is slow."),
-    time("xdsServer.dataplaneDeregistrationDelay", "XDS_DATAPLANE_DEREGISTRATION_DELAY", "10s")
-        .about("How long a Dataplane that its proxy registered is kept after the proxy has stopped."),
-    flag("monitoringAssignmentServer.enabled", "MONITORING_ASSIGNMENT_SERVER_ENABLED", true)
-        .about("Serves the list of proxies to Prometheus (`kuma_sd_configs`)."),
-    number("monitoringAssignmentServer.port", "MONITORING_ASSIGNMENT_SERVER_PORT", 5676)
-        .about("Port of that discovery service."),
-    list("monitoringAssignmentServer.apiVersions", "MONITORING_ASSIGNMENT_SERVER_API_VERSIONS", &["v1"])
-        .about("Versions of the discovery API. Only `v1` exists."),
-    time("monitoringAssignmentServer.assignmentRefreshInterval", "MONITORING_ASSIGNMENT_SERVER_ASSIGNMENT_REFRESH_INTERVAL", "1s")
-        .about("Minimum time between two checks for changed targets."),
-    time("monitoringAssignmentServer.defaultFetchTimeout", "MONITORING_ASSIGNMENT_SERVER_DEFAULT_FETCH_TIMEOUT", "30s")
-        .about("How long a request waits for a change if the client sets no timeout."),
-    flag("monitoringAssignmentServer.tlsEnabled", "MONITORING_ASSIGNMENT_SERVER_TLS_ENABLED", false).about(TLS_ENABLED),
-    text("monitoringAssignmentServer.tlsCertFile", "MONITORING_ASSIGNMENT_SERVER_TLS_CERT_FILE", "").about(TLS_CERT),
-    text("monitoringAssignmentServer.tlsKeyFile", "MONITORING_ASSIGNMENT_SERVER_TLS_KEY_FILE", "").about(TLS_KEY),
-    text("monitoringAssignmentServer.tlsMinVersion", "MONITORING_ASSIGNMENT_SERVER_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("monitoringAssignmentServer.tlsMaxVersion", "MONITORING_ASSIGNMENT_SERVER_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("monitoringAssignmentServer.tlsCipherSuites", "MONITORING_ASSIGNMENT_SERVER_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-    flag("apiServer.http.enabled", "API_SERVER_HTTP_ENABLED", true)
-        .about("Serves the REST API without TLS."),
-    text("apiServer.http.interface", "API_SERVER_HTTP_INTERFACE", "0.0.0.0")
-        .about("IP address to listen on for HTTP."),
-    number("apiServer.http.port", "API_SERVER_HTTP_PORT", 5681)
-        .about("Port for HTTP."),
-    flag("apiServer.https.enabled", "API_SERVER_HTTPS_ENABLED", true)
-        .about("Serves the REST API with TLS."),
-    text("apiServer.https.interface", "API_SERVER_HTTPS_INTERFACE", "0.0.0.0")
-        .about("IP address to listen on for HTTPS."),
-    number("apiServer.https.port", "API_SERVER_HTTPS_PORT", 5682)
-        .about("Port for HTTPS."),
-    text("apiServer.https.tlsCertFile", "API_SERVER_HTTPS_TLS_CERT_FILE", "").about(TLS_CERT),
-    text("apiServer.https.tlsKeyFile", "API_SERVER_HTTPS_TLS_KEY_FILE", "").about(TLS_KEY),
-    text("apiServer.https.tlsCaFile", "API_SERVER_HTTPS_TLS_CA_FILE", "")
-        .about("PEM file with the CAs of client certificates."),
-    text("apiServer.https.tlsMinVersion", "API_SERVER_HTTPS_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("apiServer.https.tlsMaxVersion", "API_SERVER_HTTPS_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("apiServer.https.tlsCipherSuites", "API_SERVER_HTTPS_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-    flag("apiServer.https.requireClientCert", "API_SERVER_HTTPS_REQUIRE_CLIENT_CERT", false)
-        .about("Refuses HTTPS clients without a certificate from `tlsCaFile`."),
-    text("apiServer.authn.type", "API_SERVER_AUTHN_TYPE", "tokens")
-        .about("How users authenticate. Only `tokens` exists."),
-    flag("apiServer.authn.localhostIsAdmin", "API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", true)
-        .about("Treats clients on the same machine as administrators. Disable it on machines with other users."),
-    flag("apiServer.authn.clientCertificates", "API_SERVER_AUTHN_CLIENT_CERTIFICATES", false)
-        .about("Signs in clients with a certificate from `apiServer.https.tlsCaFile`: CN is the user, and each O a group."),
-    flag("apiServer.authn.tokens.bootstrapAdminToken", "API_SERVER_AUTHN_TOKENS_BOOTSTRAP_ADMIN_TOKEN", true)
-        .about("Creates an administrator token in the GlobalSecret `admin-user-token`."),
-    flag("apiServer.authn.tokens.enableIssuer", "API_SERVER_AUTHN_TOKENS_ENABLE_ISSUER", true)
-        .about("Lets the API issue user tokens. Disable it if you sign them offline."),
-    flag("apiServer.authn.tokens.validator.useSecrets", "API_SERVER_AUTHN_TOKENS_VALIDATOR_USE_SECRETS", true)
-        .about("Verifies user tokens with the signing keys in the store."),
-    structs("apiServer.authn.tokens.validator.publicKeys", "[]")
-        .about("Additional keys that verify user tokens. Each has `kid`, and `key` (PEM) or `keyFile`."),
-    flag("apiServer.readOnly", "API_SERVER_READ_ONLY", false)
-        .about("Refuses changes of resources through the REST API."),
-    list("apiServer.corsAllowedDomains", "API_SERVER_CORS_ALLOWED_DOMAINS", &[])
-        .about("Regular expressions for the origins of web pages that may call the API."),
-    text("apiServer.rootUrl", "API_SERVER_ROOT_URL", "")
-        .about("The URL at which clients reach the API behind a reverse proxy. It is used in links."),
-    text("apiServer.basePath", "API_SERVER_BASE_PATH", "/")
-        .about("Path prefix of the API."),
-    flag("apiServer.gui.enabled", "API_SERVER_GUI_ENABLED", true)
-        .about("Serves the web interface."),
-    text("apiServer.gui.rootUrl", "API_SERVER_GUI_ROOT_URL", "")
-        .about("The URL at which browsers reach the web interface behind a reverse proxy."),
-    text("apiServer.gui.basePath", "API_SERVER_GUI_BASE_PATH", "/gui")
-        .about("Path of the web interface."),
-    text("apiServer.gui.links.serviceDashboard", "API_SERVER_GUI_LINKS_SERVICE_DASHBOARD", "")
-        .about("URL of the dashboard of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced."),
-    text("apiServer.gui.links.proxyDashboard", "API_SERVER_GUI_LINKS_PROXY_DASHBOARD", "")
-        .about("URL of the dashboard of a proxy. `{mesh}`, `{zone}`, `{namespace}` and `{dataplane}` are replaced."),
-    text("apiServer.gui.links.traces", "API_SERVER_GUI_LINKS_TRACES", "")
-        .about("URL of the traces of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced."),
-    time("apiServer.readHeaderTimeout", "API_SERVER_READ_HEADER_TIMEOUT", "1s")
-        .about("Timeout for reading the headers of a request. `0s` disables it."),
-    time("apiServer.readTimeout", "API_SERVER_READ_TIMEOUT", "10s")
-        .about("Timeout for reading the body of a request. `0s` disables it."),
-    time("apiServer.writeTimeout", "API_SERVER_WRITE_TIMEOUT", "30s")
-        .about("Timeout for writing a response. `0s` disables it."),
-    time("apiServer.idleTimeout", "API_SERVER_IDLE_TIMEOUT", "2m")
-        .about("Closes a connection that was idle for this long. `0s` disables it."),
-    number("multizone.global.kds.grpcPort", "MULTIZONE_GLOBAL_KDS_GRPC_PORT", 5685)
-        .about("Port to which zones connect."),
-    flag("multizone.global.kds.tlsEnabled", "MULTIZONE_GLOBAL_KDS_TLS_ENABLED", true).about(TLS_ENABLED),
-    text("multizone.global.kds.tlsCertFile", "MULTIZONE_GLOBAL_KDS_TLS_CERT_FILE", "").about(TLS_CERT),
-    text("multizone.global.kds.tlsKeyFile", "MULTIZONE_GLOBAL_KDS_TLS_KEY_FILE", "").about(TLS_KEY),
-    text("multizone.global.kds.tlsMinVersion", "MULTIZONE_GLOBAL_KDS_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("multizone.global.kds.tlsMaxVersion", "MULTIZONE_GLOBAL_KDS_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("multizone.global.kds.tlsCipherSuites", "MULTIZONE_GLOBAL_KDS_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-    time("multizone.global.kds.zoneInsightFlushInterval", "MULTIZONE_GLOBAL_KDS_ZONE_INSIGHT_FLUSH_INTERVAL", "10s")
-        .about("How often the statistics in a ZoneInsight are written."),
-    number("multizone.global.kds.maxMsgSize", "MULTIZONE_GLOBAL_KDS_MAX_MSG_SIZE", 10485760)
-        .about("Maximum size of a message between the global control plane and a zone, in bytes."),
-    flag("multizone.global.kds.sendAllSecrets", "MULTIZONE_GLOBAL_KDS_SEND_ALL_SECRETS", false)
-        .about("Less secure: every zone gets every Secret, as in Kuma, instead of only those that it needs."),
-    time("multizone.global.kds.msgSendTimeout", "MULTIZONE_GLOBAL_KDS_MSG_SEND_TIMEOUT", "60s"),
-    time("multizone.global.kds.nackBackoff", "MULTIZONE_GLOBAL_KDS_NACK_BACKOFF", "5s"),
-    time("multizone.global.kds.responseBackoff", "MULTIZONE_GLOBAL_KDS_RESPONSE_BACKOFF", "0s"),
-    flag("multizone.global.kds.logPayloads", "MULTIZONE_GLOBAL_KDS_LOG_PAYLOADS", false),
-    time("multizone.global.kds.eventBasedWatchdog.flushInterval", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL", "5s"),
-    time("multizone.global.kds.eventBasedWatchdog.fullResyncInterval", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL", "1m0s"),
-    flag("multizone.global.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC", true),
-    flag("multizone.global.kds.tracing.enabled", "MULTIZONE_GLOBAL_KDS_TRACING_ENABLED", true),
-    list("multizone.global.kds.labels.skipPrefixes", "MULTIZONE_GLOBAL_KDS_LABELS_SKIP_PREFIXES", &[])
-        .about("Labels with these prefixes are not synchronized to zones."),
-    time("multizone.global.kds.zoneHealthCheck.pollInterval", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_POLL_INTERVAL", "0s"),
-    time("multizone.global.kds.zoneHealthCheck.timeout", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_TIMEOUT", "0s"),
-    flag("multizone.global.kds.zoneHealthCheck.closeStaleConn", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_CLOSE_STALE_CONN", false),
-    text("multizone.global.kds.auth.type", "MULTIZONE_GLOBAL_KDS_AUTH_TYPE", "zoneToken")
-        .about("How zones authenticate: `zoneToken`, or `none` to let anyone connect as a zone."),
-    flag("multizone.global.kds.auth.zoneToken.enableIssuer", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_ENABLE_ISSUER", true)
-        .about("Lets the API issue zone tokens. Disable it if you sign them offline."),
-    flag("multizone.global.kds.auth.zoneToken.validator.useSecrets", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_VALIDATOR_USE_SECRETS", true)
-        .about("Verifies zone tokens with the signing keys in the store."),
-    structs("multizone.global.kds.auth.zoneToken.validator.publicKeys", "[]")
-        .about("Additional keys that verify zone tokens. Each has `kid`, and `key` (PEM) or `keyFile`."),
-    text("multizone.zone.name", "MULTIZONE_ZONE_NAME", "default")
-        .about("Name of this zone. It is part of the default trust domain."),
-    text("multizone.zone.globalAddress", "MULTIZONE_ZONE_GLOBAL_ADDRESS", "")
-        .about("Address of the global control plane, as `grpcs://HOST:PORT`. A zone that joins with a token does not need it."),
-    text("multizone.zone.kds.rootCaFile", "MULTIZONE_ZONE_KDS_ROOT_CA_FILE", "")
-        .about("PEM file with the CA of the global control plane. If empty, the system's CAs are used."),
-    flag("multizone.zone.kds.tlsSkipVerify", "MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY", false)
-        .about("Insecure: does not verify the certificate of the global control plane."),
-    text("multizone.zone.joinToken", "MULTIZONE_ZONE_JOIN_TOKEN", "")
-        .about("The token from `kumactl generate join-token --zone`. It provides the zone's name, the address and the CA."),
-    text("multizone.zone.kds.auth.tokenInline", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_INLINE", "")
-        .about("The token from `kumactl generate zone-token`."),
-    text("multizone.zone.kds.auth.tokenPath", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH", "")
-        .about("File with that token. It takes precedence, and can change without a restart."),
-    number("multizone.zone.kds.maxMsgSize", "MULTIZONE_ZONE_KDS_MAX_MSG_SIZE", 10485760)
-        .about("Maximum size of a message between this zone and the global control plane, in bytes."),
-    time("multizone.zone.kds.msgSendTimeout", "MULTIZONE_ZONE_KDS_MSG_SEND_TIMEOUT", "60s"),
-    time("multizone.zone.kds.nackBackoff", "MULTIZONE_ZONE_KDS_NACK_BACKOFF", "5s"),
-    time("multizone.zone.kds.responseBackoff", "MULTIZONE_ZONE_KDS_RESPONSE_BACKOFF", "0s"),
-    flag("multizone.zone.kds.logPayloads", "MULTIZONE_ZONE_KDS_LOG_PAYLOADS", false),
-    time("multizone.zone.kds.eventBasedWatchdog.flushInterval", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL", "5s"),
-    time("multizone.zone.kds.eventBasedWatchdog.fullResyncInterval", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL", "1m0s"),
-    flag("multizone.zone.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC", true),
-    list("multizone.zone.kds.labels.skipPrefixes", "MULTIZONE_ZONE_KDS_LABELS_SKIP_PREFIXES", &[])
-        .about("Labels with these prefixes are not synchronized to the global control plane."),
-    number("diagnostics.serverPort", "DIAGNOSTICS_SERVER_PORT", 5680)
-        .about("Port of `/metrics`, `/healthy` and `/ready`."),
-    flag("diagnostics.debugEndpoints", "DIAGNOSTICS_DEBUG_ENDPOINTS", false),
-    flag("diagnostics.tlsEnabled", "DIAGNOSTICS_TLS_ENABLED", false).about(TLS_ENABLED),
-    text("diagnostics.tlsCertFile", "DIAGNOSTICS_TLS_CERT_FILE", "").about(TLS_CERT),
-    text("diagnostics.tlsKeyFile", "DIAGNOSTICS_TLS_KEY_FILE", "").about(TLS_KEY),
-    text("diagnostics.tlsMinVersion", "DIAGNOSTICS_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("diagnostics.tlsMaxVersion", "DIAGNOSTICS_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("diagnostics.tlsCipherSuites", "DIAGNOSTICS_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-    number("dpServer.port", "DP_SERVER_PORT", 5678)
-        .about("Port to which proxies connect. It always uses TLS."),
-    text("dpServer.tlsCertFile", "DP_SERVER_TLS_CERT_FILE", "").about(TLS_CERT),
-    text("dpServer.tlsKeyFile", "DP_SERVER_TLS_KEY_FILE", "").about(TLS_KEY),
-    text("dpServer.tlsMinVersion", "DP_SERVER_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("dpServer.tlsMaxVersion", "DP_SERVER_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("dpServer.tlsCipherSuites", "DP_SERVER_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-    time("dpServer.readHeaderTimeout", "DP_SERVER_READ_HEADER_TIMEOUT", "5s")
-        .about("Timeout for reading the headers of a request."),
-    time("dpServer.gracefulShutdownTimeout", "DP_SERVER_GRACEFUL_SHUTDOWN_TIMEOUT", "10s")
-        .about("How long open requests may take at shutdown."),
-    text("dpServer.authn.dpProxy.type", "DP_SERVER_AUTHN_DP_PROXY_TYPE", "")
-        .about("How proxies authenticate: `dpToken`, `serviceAccountToken` or `none`. If empty, `serviceAccountToken` on Kubernetes and `dpToken` elsewhere."),
-    time("dpServer.authn.dpProxy.expiredTokenGracePeriod", "DP_SERVER_AUTHN_DP_PROXY_EXPIRED_TOKEN_GRACE_PERIOD", "168h")
-        .about("How long a proxy stays connected after its token has expired. `0s` means forever."),
-    flag("dpServer.authn.dpProxy.dpToken.enableIssuer", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_ENABLE_ISSUER", true)
-        .about("Lets the API issue dataplane tokens. Disable it if you sign them offline."),
-    flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES", false)
-        .about("Less secure: a proxy chooses its own identity and roles, even if its token does not grant them."),
-    flag("dpServer.authn.dpProxy.dpToken.validator.useSecrets", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_VALIDATOR_USE_SECRETS", true)
-        .about("Verifies dataplane tokens with the signing keys in the store."),
-    structs("dpServer.authn.dpProxy.dpToken.validator.publicKeys", "[]")
-        .about("Additional keys that verify dataplane tokens. Each has `kid`, `mesh`, and `key` (PEM) or `keyFile`."),
-    flag("dpServer.authn.enableReloadableTokens", "DP_SERVER_AUTHN_ENABLE_RELOADABLE_TOKENS", false)
-        .about("Envoy reads its token from the file for each connection. Always on with the Kubernetes store."),
-    flag("dpServer.hds.enabled", "DP_SERVER_HDS_ENABLED", true)
-        .about("Lets proxies run the `serviceProbe` of their inbounds."),
-    time("dpServer.hds.interval", "DP_SERVER_HDS_INTERVAL", "5s")
-        .about("How often proxies report the results."),
-    time("dpServer.hds.refreshInterval", "DP_SERVER_HDS_REFRESH_INTERVAL", "10s"),
-    time("dpServer.hds.checkDefaults.timeout", "DP_SERVER_HDS_CHECK_TIMEOUT", "2s")
-        .about("Default timeout of a `serviceProbe`."),
-    time("dpServer.hds.checkDefaults.interval", "DP_SERVER_HDS_CHECK_INTERVAL", "1s")
-        .about("Default interval of a `serviceProbe`."),
-    time("dpServer.hds.checkDefaults.noTrafficInterval", "DP_SERVER_HDS_CHECK_NO_TRAFFIC_INTERVAL", "1s")
-        .about("Interval of a `serviceProbe` while there is no traffic."),
-    number("dpServer.hds.checkDefaults.healthyThreshold", "DP_SERVER_HDS_CHECK_HEALTHY_THRESHOLD", 1)
-        .about("Default number of successful checks after which an inbound is healthy."),
-    number("dpServer.hds.checkDefaults.unhealthyThreshold", "DP_SERVER_HDS_CHECK_UNHEALTHY_THRESHOLD", 1)
-        .about("Default number of failed checks after which an inbound is unhealthy."),
-    text("interCp.catalog.instanceAddress", "INTER_CP_CATALOG_INSTANCE_ADDRESS", "")
-        .about("IP address at which other replicas reach this one, with a store other than Raft. If empty, it is detected."),
-    text("interCp.catalog.instanceVersion", "INTER_CP_CATALOG_INSTANCE_VERSION", ""),
-    time("interCp.catalog.heartbeatInterval", "INTER_CP_CATALOG_HEARTBEAT_INTERVAL", "5s")
-        .about("How often these replicas check each other."),
-    time("interCp.catalog.writerInterval", "INTER_CP_CATALOG_WRITER_INTERVAL", "15s"),
-    number("interCp.server.port", "INTER_CP_SERVER_PORT", 5683)
-        .about("Port on which these replicas query each other. If it is in use, a free one is chosen."),
-    text("interCp.server.tlsMinVersion", "INTER_CP_SERVER_TLS_MIN_VERSION", "TLSv1_2").about(TLS_MIN),
-    text("interCp.server.tlsMaxVersion", "INTER_CP_SERVER_TLS_MAX_VERSION", "").about(TLS_MAX),
-    list("interCp.server.tlsCipherSuites", "INTER_CP_SERVER_TLS_CIPHER_SUITES", &[]).about(TLS_CIPHERS),
-];
+    /// Maximum size of a configuration update for a proxy with a reloadable token.
+    BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES: u32 = 2_147_483_647, "bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes", "BOOTSTRAP_SERVER_PARAMS_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES";
+    XDS_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL: Duration = "10s", "xdsServer.dataplaneConfigurationRefreshInterval", "XDS_SERVER_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL";
+    /// How long changes of a DataplaneInsight are collected before they are written.
+    XDS_DATAPLANE_STATUS_FLUSH_INTERVAL: Duration = "10s", "xdsServer.dataplaneStatusFlushInterval", "XDS_SERVER_DATAPLANE_STATUS_FLUSH_INTERVAL";
+    XDS_POLICY_MATCHING_CACHE_SIZE: u32 = 10000, "xdsServer.policyMatchingCacheSize", "XDS_SERVER_POLICY_MATCHING_CACHE_SIZE";
+    XDS_NACK_BACKOFF: Duration = "5s", "xdsServer.nackBackoff", "XDS_SERVER_NACK_BACKOFF";
+    /// For debugging: computes each configuration a second time from scratch, and compares the results. This is slow.
+    XDS_VERIFY_VIEWS: bool = false, "xdsServer.verifyViews", "XDS_SERVER_VERIFY_VIEWS";
+    /// How long a Dataplane that its proxy registered is kept after the proxy has stopped.
+    XDS_DATAPLANE_DEREGISTRATION_DELAY: Duration = "10s", "xdsServer.dataplaneDeregistrationDelay", "XDS_DATAPLANE_DEREGISTRATION_DELAY";
+    /// Serves the list of proxies to Prometheus (`kuma_sd_configs`).
+    MADS_ENABLED: bool = true, "monitoringAssignmentServer.enabled", "MONITORING_ASSIGNMENT_SERVER_ENABLED";
+    /// Port of that discovery service.
+    MADS_PORT: u16 = 5676, "monitoringAssignmentServer.port", "MONITORING_ASSIGNMENT_SERVER_PORT";
+    /// Versions of the discovery API. Only `v1` exists.
+    MADS_API_VERSIONS: Strings = &["v1"], "monitoringAssignmentServer.apiVersions", "MONITORING_ASSIGNMENT_SERVER_API_VERSIONS";
+    /// Minimum time between two checks for changed targets.
+    MADS_ASSIGNMENT_REFRESH_INTERVAL: Duration = "1s", "monitoringAssignmentServer.assignmentRefreshInterval", "MONITORING_ASSIGNMENT_SERVER_ASSIGNMENT_REFRESH_INTERVAL";
+    /// How long a request waits for a change if the client sets no timeout.
+    MADS_DEFAULT_FETCH_TIMEOUT: Duration = "30s", "monitoringAssignmentServer.defaultFetchTimeout", "MONITORING_ASSIGNMENT_SERVER_DEFAULT_FETCH_TIMEOUT";
+    /// Serves this port with TLS.
+    MADS_TLS_ENABLED: bool = false, "monitoringAssignmentServer.tlsEnabled", "MONITORING_ASSIGNMENT_SERVER_TLS_ENABLED";
+    /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
+    MADS_TLS_CERT_FILE: str = "", "monitoringAssignmentServer.tlsCertFile", "MONITORING_ASSIGNMENT_SERVER_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    MADS_TLS_KEY_FILE: str = "", "monitoringAssignmentServer.tlsKeyFile", "MONITORING_ASSIGNMENT_SERVER_TLS_KEY_FILE";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    MADS_TLS_MIN_VERSION: str = "TLSv1_2", "monitoringAssignmentServer.tlsMinVersion", "MONITORING_ASSIGNMENT_SERVER_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    MADS_TLS_MAX_VERSION: str = "", "monitoringAssignmentServer.tlsMaxVersion", "MONITORING_ASSIGNMENT_SERVER_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    MADS_TLS_CIPHER_SUITES: Strings = &[], "monitoringAssignmentServer.tlsCipherSuites", "MONITORING_ASSIGNMENT_SERVER_TLS_CIPHER_SUITES";
+    /// Serves the REST API without TLS.
+    API_HTTP_ENABLED: bool = true, "apiServer.http.enabled", "API_SERVER_HTTP_ENABLED";
+    /// IP address to listen on for HTTP.
+    API_HTTP_INTERFACE: str = "0.0.0.0", "apiServer.http.interface", "API_SERVER_HTTP_INTERFACE";
+    /// Port for HTTP.
+    API_HTTP_PORT: u16 = 5681, "apiServer.http.port", "API_SERVER_HTTP_PORT";
+    /// Serves the REST API with TLS.
+    API_HTTPS_ENABLED: bool = true, "apiServer.https.enabled", "API_SERVER_HTTPS_ENABLED";
+    /// IP address to listen on for HTTPS.
+    API_HTTPS_INTERFACE: str = "0.0.0.0", "apiServer.https.interface", "API_SERVER_HTTPS_INTERFACE";
+    /// Port for HTTPS.
+    API_HTTPS_PORT: u16 = 5682, "apiServer.https.port", "API_SERVER_HTTPS_PORT";
+    /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
+    API_HTTPS_TLS_CERT_FILE: str = "", "apiServer.https.tlsCertFile", "API_SERVER_HTTPS_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    API_HTTPS_TLS_KEY_FILE: str = "", "apiServer.https.tlsKeyFile", "API_SERVER_HTTPS_TLS_KEY_FILE";
+    /// PEM file with the CAs of client certificates.
+    API_HTTPS_TLS_CA_FILE: str = "", "apiServer.https.tlsCaFile", "API_SERVER_HTTPS_TLS_CA_FILE";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    API_HTTPS_TLS_MIN_VERSION: str = "TLSv1_2", "apiServer.https.tlsMinVersion", "API_SERVER_HTTPS_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    API_HTTPS_TLS_MAX_VERSION: str = "", "apiServer.https.tlsMaxVersion", "API_SERVER_HTTPS_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    API_HTTPS_TLS_CIPHER_SUITES: Strings = &[], "apiServer.https.tlsCipherSuites", "API_SERVER_HTTPS_TLS_CIPHER_SUITES";
+    /// Refuses HTTPS clients without a certificate from `tlsCaFile`.
+    API_HTTPS_REQUIRE_CLIENT_CERT: bool = false, "apiServer.https.requireClientCert", "API_SERVER_HTTPS_REQUIRE_CLIENT_CERT";
+    /// How users authenticate. Only `tokens` exists.
+    API_AUTHN_TYPE: str = "tokens", "apiServer.authn.type", "API_SERVER_AUTHN_TYPE";
+    /// Treats clients on the same machine as administrators. Disable it on machines with other users.
+    API_AUTHN_LOCALHOST_IS_ADMIN: bool = true, "apiServer.authn.localhostIsAdmin", "API_SERVER_AUTHN_LOCALHOST_IS_ADMIN";
+    /// Signs in clients with a certificate from `apiServer.https.tlsCaFile`: CN is the user, and each O a group.
+    API_AUTHN_CLIENT_CERTIFICATES: bool = false, "apiServer.authn.clientCertificates", "API_SERVER_AUTHN_CLIENT_CERTIFICATES";
+    /// Creates an administrator token in the GlobalSecret `admin-user-token`.
+    USER_TOKEN_BOOTSTRAP_ADMIN_TOKEN: bool = true, "apiServer.authn.tokens.bootstrapAdminToken", "API_SERVER_AUTHN_TOKENS_BOOTSTRAP_ADMIN_TOKEN";
+    /// Lets the API issue user tokens. Disable it if you sign them offline.
+    USER_TOKEN_ENABLE_ISSUER: bool = true, "apiServer.authn.tokens.enableIssuer", "API_SERVER_AUTHN_TOKENS_ENABLE_ISSUER";
+    /// Verifies user tokens with the signing keys in the store.
+    USER_TOKEN_USE_SECRETS: bool = true, "apiServer.authn.tokens.validator.useSecrets", "API_SERVER_AUTHN_TOKENS_VALIDATOR_USE_SECRETS";
+    /// Additional keys that verify user tokens. Each has `kid`, and `key` (PEM) or `keyFile`.
+    USER_TOKEN_PUBLIC_KEYS: Structs = "[]", "apiServer.authn.tokens.validator.publicKeys", "";
+    /// Refuses changes of resources through the REST API.
+    API_READ_ONLY: bool = false, "apiServer.readOnly", "API_SERVER_READ_ONLY";
+    /// Regular expressions for the origins of web pages that may call the API.
+    API_CORS_ALLOWED_DOMAINS: Strings = &[], "apiServer.corsAllowedDomains", "API_SERVER_CORS_ALLOWED_DOMAINS";
+    /// The URL at which clients reach the API behind a reverse proxy. It is used in links.
+    API_ROOT_URL: str = "", "apiServer.rootUrl", "API_SERVER_ROOT_URL";
+    /// Path prefix of the API.
+    API_BASE_PATH: str = "/", "apiServer.basePath", "API_SERVER_BASE_PATH";
+    /// Serves the web interface.
+    GUI_ENABLED: bool = true, "apiServer.gui.enabled", "API_SERVER_GUI_ENABLED";
+    /// The URL at which browsers reach the web interface behind a reverse proxy.
+    GUI_ROOT_URL: str = "", "apiServer.gui.rootUrl", "API_SERVER_GUI_ROOT_URL";
+    /// Path of the web interface.
+    GUI_BASE_PATH: str = "/gui", "apiServer.gui.basePath", "API_SERVER_GUI_BASE_PATH";
+    /// URL of the dashboard of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced.
+    GUI_LINKS_SERVICE_DASHBOARD: str = "", "apiServer.gui.links.serviceDashboard", "API_SERVER_GUI_LINKS_SERVICE_DASHBOARD";
+    /// URL of the dashboard of a proxy. `{mesh}`, `{zone}`, `{namespace}` and `{dataplane}` are replaced.
+    GUI_LINKS_PROXY_DASHBOARD: str = "", "apiServer.gui.links.proxyDashboard", "API_SERVER_GUI_LINKS_PROXY_DASHBOARD";
+    /// URL of the traces of a service. `{mesh}`, `{zone}`, `{namespace}` and `{service}` are replaced.
+    GUI_LINKS_TRACES: str = "", "apiServer.gui.links.traces", "API_SERVER_GUI_LINKS_TRACES";
+    /// Timeout for reading the headers of a request. `0s` disables it.
+    API_READ_HEADER_TIMEOUT: Duration = "1s", "apiServer.readHeaderTimeout", "API_SERVER_READ_HEADER_TIMEOUT";
+    /// Timeout for reading the body of a request. `0s` disables it.
+    API_READ_TIMEOUT: Duration = "10s", "apiServer.readTimeout", "API_SERVER_READ_TIMEOUT";
+    /// Timeout for writing a response. `0s` disables it.
+    API_WRITE_TIMEOUT: Duration = "30s", "apiServer.writeTimeout", "API_SERVER_WRITE_TIMEOUT";
+    /// Closes a connection that was idle for this long. `0s` disables it.
+    API_IDLE_TIMEOUT: Duration = "2m", "apiServer.idleTimeout", "API_SERVER_IDLE_TIMEOUT";
+    /// Port to which zones connect.
+    GLOBAL_KDS_GRPC_PORT: u16 = 5685, "multizone.global.kds.grpcPort", "MULTIZONE_GLOBAL_KDS_GRPC_PORT";
+    /// Serves this port with TLS.
+    GLOBAL_KDS_TLS_ENABLED: bool = true, "multizone.global.kds.tlsEnabled", "MULTIZONE_GLOBAL_KDS_TLS_ENABLED";
+    /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
+    GLOBAL_KDS_TLS_CERT_FILE: str = "", "multizone.global.kds.tlsCertFile", "MULTIZONE_GLOBAL_KDS_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    GLOBAL_KDS_TLS_KEY_FILE: str = "", "multizone.global.kds.tlsKeyFile", "MULTIZONE_GLOBAL_KDS_TLS_KEY_FILE";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    GLOBAL_KDS_TLS_MIN_VERSION: str = "TLSv1_2", "multizone.global.kds.tlsMinVersion", "MULTIZONE_GLOBAL_KDS_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    GLOBAL_KDS_TLS_MAX_VERSION: str = "", "multizone.global.kds.tlsMaxVersion", "MULTIZONE_GLOBAL_KDS_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    GLOBAL_KDS_TLS_CIPHER_SUITES: Strings = &[], "multizone.global.kds.tlsCipherSuites", "MULTIZONE_GLOBAL_KDS_TLS_CIPHER_SUITES";
+    /// How often the statistics in a ZoneInsight are written.
+    GLOBAL_KDS_ZONE_INSIGHT_FLUSH_INTERVAL: Duration = "10s", "multizone.global.kds.zoneInsightFlushInterval", "MULTIZONE_GLOBAL_KDS_ZONE_INSIGHT_FLUSH_INTERVAL";
+    /// Maximum size of a message between the global control plane and a zone, in bytes.
+    GLOBAL_KDS_MAX_MSG_SIZE: usize = 10485760, "multizone.global.kds.maxMsgSize", "MULTIZONE_GLOBAL_KDS_MAX_MSG_SIZE";
+    /// Less secure: every zone gets every Secret, as in Kuma, instead of only those that it needs.
+    GLOBAL_KDS_SEND_ALL_SECRETS: bool = false, "multizone.global.kds.sendAllSecrets", "MULTIZONE_GLOBAL_KDS_SEND_ALL_SECRETS";
+    GLOBAL_KDS_MSG_SEND_TIMEOUT: Duration = "60s", "multizone.global.kds.msgSendTimeout", "MULTIZONE_GLOBAL_KDS_MSG_SEND_TIMEOUT";
+    GLOBAL_KDS_NACK_BACKOFF: Duration = "5s", "multizone.global.kds.nackBackoff", "MULTIZONE_GLOBAL_KDS_NACK_BACKOFF";
+    GLOBAL_KDS_RESPONSE_BACKOFF: Duration = "0s", "multizone.global.kds.responseBackoff", "MULTIZONE_GLOBAL_KDS_RESPONSE_BACKOFF";
+    GLOBAL_KDS_LOG_PAYLOADS: bool = false, "multizone.global.kds.logPayloads", "MULTIZONE_GLOBAL_KDS_LOG_PAYLOADS";
+    GLOBAL_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL: Duration = "5s", "multizone.global.kds.eventBasedWatchdog.flushInterval", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL";
+    GLOBAL_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL: Duration = "1m0s", "multizone.global.kds.eventBasedWatchdog.fullResyncInterval", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL";
+    GLOBAL_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC: bool = true, "multizone.global.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_GLOBAL_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC";
+    GLOBAL_KDS_TRACING_ENABLED: bool = true, "multizone.global.kds.tracing.enabled", "MULTIZONE_GLOBAL_KDS_TRACING_ENABLED";
+    /// Labels with these prefixes are not synchronized to zones.
+    GLOBAL_KDS_LABELS_SKIP_PREFIXES: Strings = &[], "multizone.global.kds.labels.skipPrefixes", "MULTIZONE_GLOBAL_KDS_LABELS_SKIP_PREFIXES";
+    GLOBAL_KDS_ZONE_HEALTH_CHECK_POLL_INTERVAL: Duration = "0s", "multizone.global.kds.zoneHealthCheck.pollInterval", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_POLL_INTERVAL";
+    GLOBAL_KDS_ZONE_HEALTH_CHECK_TIMEOUT: Duration = "0s", "multizone.global.kds.zoneHealthCheck.timeout", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_TIMEOUT";
+    GLOBAL_KDS_ZONE_HEALTH_CHECK_CLOSE_STALE_CONN: bool = false, "multizone.global.kds.zoneHealthCheck.closeStaleConn", "MULTIZONE_GLOBAL_KDS_ZONE_HEALTH_CHECK_CLOSE_STALE_CONN";
+    /// How zones authenticate: `zoneToken`, or `none` to let anyone connect as a zone.
+    GLOBAL_KDS_AUTH_TYPE: str = "zoneToken", "multizone.global.kds.auth.type", "MULTIZONE_GLOBAL_KDS_AUTH_TYPE";
+    /// Lets the API issue zone tokens. Disable it if you sign them offline.
+    ZONE_TOKEN_ENABLE_ISSUER: bool = true, "multizone.global.kds.auth.zoneToken.enableIssuer", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_ENABLE_ISSUER";
+    /// Verifies zone tokens with the signing keys in the store.
+    ZONE_TOKEN_USE_SECRETS: bool = true, "multizone.global.kds.auth.zoneToken.validator.useSecrets", "MULTIZONE_GLOBAL_KDS_AUTH_ZONE_TOKEN_VALIDATOR_USE_SECRETS";
+    /// Additional keys that verify zone tokens. Each has `kid`, and `key` (PEM) or `keyFile`.
+    ZONE_TOKEN_PUBLIC_KEYS: Structs = "[]", "multizone.global.kds.auth.zoneToken.validator.publicKeys", "";
+    /// Name of this zone. It is part of the default trust domain.
+    ZONE_NAME: str = "default", "multizone.zone.name", "MULTIZONE_ZONE_NAME";
+    /// Address of the global control plane, as `grpcs://HOST:PORT`. A zone that joins with a token does not need it.
+    ZONE_GLOBAL_ADDRESS: str = "", "multizone.zone.globalAddress", "MULTIZONE_ZONE_GLOBAL_ADDRESS";
+    /// PEM file with the CA of the global control plane. If empty, the system's CAs are used.
+    ZONE_KDS_ROOT_CA_FILE: str = "", "multizone.zone.kds.rootCaFile", "MULTIZONE_ZONE_KDS_ROOT_CA_FILE";
+    /// Insecure: does not verify the certificate of the global control plane.
+    ZONE_KDS_TLS_SKIP_VERIFY: bool = false, "multizone.zone.kds.tlsSkipVerify", "MULTIZONE_ZONE_KDS_TLS_SKIP_VERIFY";
+    /// The token from `kumactl generate join-token --zone`. It provides the zone's name, the address and the CA.
+    ZONE_JOIN_TOKEN: str = "", "multizone.zone.joinToken", "MULTIZONE_ZONE_JOIN_TOKEN";
+    /// The token from `kumactl generate zone-token`.
+    ZONE_KDS_AUTH_TOKEN_INLINE: str = "", "multizone.zone.kds.auth.tokenInline", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_INLINE";
+    /// File with that token. It takes precedence, and can change without a restart.
+    ZONE_KDS_AUTH_TOKEN_PATH: str = "", "multizone.zone.kds.auth.tokenPath", "MULTIZONE_ZONE_KDS_AUTH_TOKEN_PATH";
+    /// Maximum size of a message between this zone and the global control plane, in bytes.
+    ZONE_KDS_MAX_MSG_SIZE: usize = 10485760, "multizone.zone.kds.maxMsgSize", "MULTIZONE_ZONE_KDS_MAX_MSG_SIZE";
+    ZONE_KDS_MSG_SEND_TIMEOUT: Duration = "60s", "multizone.zone.kds.msgSendTimeout", "MULTIZONE_ZONE_KDS_MSG_SEND_TIMEOUT";
+    ZONE_KDS_NACK_BACKOFF: Duration = "5s", "multizone.zone.kds.nackBackoff", "MULTIZONE_ZONE_KDS_NACK_BACKOFF";
+    ZONE_KDS_RESPONSE_BACKOFF: Duration = "0s", "multizone.zone.kds.responseBackoff", "MULTIZONE_ZONE_KDS_RESPONSE_BACKOFF";
+    ZONE_KDS_LOG_PAYLOADS: bool = false, "multizone.zone.kds.logPayloads", "MULTIZONE_ZONE_KDS_LOG_PAYLOADS";
+    ZONE_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL: Duration = "5s", "multizone.zone.kds.eventBasedWatchdog.flushInterval", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL";
+    ZONE_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL: Duration = "1m0s", "multizone.zone.kds.eventBasedWatchdog.fullResyncInterval", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL";
+    ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC: bool = true, "multizone.zone.kds.eventBasedWatchdog.delayFullResync", "MULTIZONE_ZONE_KDS_EVENT_BASED_WATCHDOG_DELAY_FULL_RESYNC";
+    /// Labels with these prefixes are not synchronized to the global control plane.
+    ZONE_KDS_LABELS_SKIP_PREFIXES: Strings = &[], "multizone.zone.kds.labels.skipPrefixes", "MULTIZONE_ZONE_KDS_LABELS_SKIP_PREFIXES";
+    /// Port of `/metrics`, `/healthy` and `/ready`.
+    DIAGNOSTICS_SERVER_PORT: u16 = 5680, "diagnostics.serverPort", "DIAGNOSTICS_SERVER_PORT";
+    DIAGNOSTICS_DEBUG_ENDPOINTS: bool = false, "diagnostics.debugEndpoints", "DIAGNOSTICS_DEBUG_ENDPOINTS";
+    /// Serves this port with TLS.
+    DIAGNOSTICS_TLS_ENABLED: bool = false, "diagnostics.tlsEnabled", "DIAGNOSTICS_TLS_ENABLED";
+    /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
+    DIAGNOSTICS_TLS_CERT_FILE: str = "", "diagnostics.tlsCertFile", "DIAGNOSTICS_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    DIAGNOSTICS_TLS_KEY_FILE: str = "", "diagnostics.tlsKeyFile", "DIAGNOSTICS_TLS_KEY_FILE";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    DIAGNOSTICS_TLS_MIN_VERSION: str = "TLSv1_2", "diagnostics.tlsMinVersion", "DIAGNOSTICS_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    DIAGNOSTICS_TLS_MAX_VERSION: str = "", "diagnostics.tlsMaxVersion", "DIAGNOSTICS_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    DIAGNOSTICS_TLS_CIPHER_SUITES: Strings = &[], "diagnostics.tlsCipherSuites", "DIAGNOSTICS_TLS_CIPHER_SUITES";
+    /// Port to which proxies connect. It always uses TLS.
+    DP_SERVER_PORT: u16 = 5678, "dpServer.port", "DP_SERVER_PORT";
+    /// PEM certificate of this server. If empty, `general.tlsCertFile` applies.
+    DP_SERVER_TLS_CERT_FILE: str = "", "dpServer.tlsCertFile", "DP_SERVER_TLS_CERT_FILE";
+    /// PEM file with the private key of `tlsCertFile`.
+    DP_SERVER_TLS_KEY_FILE: str = "", "dpServer.tlsKeyFile", "DP_SERVER_TLS_KEY_FILE";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    DP_SERVER_TLS_MIN_VERSION: str = "TLSv1_2", "dpServer.tlsMinVersion", "DP_SERVER_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    DP_SERVER_TLS_MAX_VERSION: str = "", "dpServer.tlsMaxVersion", "DP_SERVER_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    DP_SERVER_TLS_CIPHER_SUITES: Strings = &[], "dpServer.tlsCipherSuites", "DP_SERVER_TLS_CIPHER_SUITES";
+    /// Timeout for reading the headers of a request.
+    DP_SERVER_READ_HEADER_TIMEOUT: Duration = "5s", "dpServer.readHeaderTimeout", "DP_SERVER_READ_HEADER_TIMEOUT";
+    /// How long open requests may take at shutdown.
+    DP_SERVER_GRACEFUL_SHUTDOWN_TIMEOUT: Duration = "10s", "dpServer.gracefulShutdownTimeout", "DP_SERVER_GRACEFUL_SHUTDOWN_TIMEOUT";
+    /// How proxies authenticate: `dpToken`, `serviceAccountToken` or `none`. If empty, `serviceAccountToken` on Kubernetes and `dpToken` elsewhere.
+    DP_AUTHN_TYPE: str = "", "dpServer.authn.dpProxy.type", "DP_SERVER_AUTHN_DP_PROXY_TYPE";
+    /// How long a proxy stays connected after its token has expired. `0s` means forever.
+    DP_AUTHN_EXPIRED_TOKEN_GRACE_PERIOD: Duration = "168h", "dpServer.authn.dpProxy.expiredTokenGracePeriod", "DP_SERVER_AUTHN_DP_PROXY_EXPIRED_TOKEN_GRACE_PERIOD";
+    /// Lets the API issue dataplane tokens. Disable it if you sign them offline.
+    DP_TOKEN_ENABLE_ISSUER: bool = true, "dpServer.authn.dpProxy.dpToken.enableIssuer", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_ENABLE_ISSUER";
+    /// Less secure: a proxy chooses its own identity and roles, even if its token does not grant them.
+    DP_TOKEN_TRUST_INLINE_DATAPLANES: bool = false, "dpServer.authn.dpProxy.dpToken.trustInlineDataplanes", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_TRUST_INLINE_DATAPLANES";
+    /// Verifies dataplane tokens with the signing keys in the store.
+    DP_TOKEN_USE_SECRETS: bool = true, "dpServer.authn.dpProxy.dpToken.validator.useSecrets", "DP_SERVER_AUTHN_DP_PROXY_DP_TOKEN_VALIDATOR_USE_SECRETS";
+    /// Additional keys that verify dataplane tokens. Each has `kid`, `mesh`, and `key` (PEM) or `keyFile`.
+    DP_TOKEN_PUBLIC_KEYS: Structs = "[]", "dpServer.authn.dpProxy.dpToken.validator.publicKeys", "";
+    /// Envoy reads its token from the file for each connection. Always on with the Kubernetes store.
+    DP_AUTHN_ENABLE_RELOADABLE_TOKENS: bool = false, "dpServer.authn.enableReloadableTokens", "DP_SERVER_AUTHN_ENABLE_RELOADABLE_TOKENS";
+    /// Lets proxies run the `serviceProbe` of their inbounds.
+    HDS_ENABLED: bool = true, "dpServer.hds.enabled", "DP_SERVER_HDS_ENABLED";
+    /// How often proxies report the results.
+    HDS_INTERVAL: Duration = "5s", "dpServer.hds.interval", "DP_SERVER_HDS_INTERVAL";
+    HDS_REFRESH_INTERVAL: Duration = "10s", "dpServer.hds.refreshInterval", "DP_SERVER_HDS_REFRESH_INTERVAL";
+    /// Default timeout of a `serviceProbe`.
+    HDS_CHECK_TIMEOUT: Duration = "2s", "dpServer.hds.checkDefaults.timeout", "DP_SERVER_HDS_CHECK_TIMEOUT";
+    /// Default interval of a `serviceProbe`.
+    HDS_CHECK_INTERVAL: Duration = "1s", "dpServer.hds.checkDefaults.interval", "DP_SERVER_HDS_CHECK_INTERVAL";
+    /// Interval of a `serviceProbe` while there is no traffic.
+    HDS_CHECK_NO_TRAFFIC_INTERVAL: Duration = "1s", "dpServer.hds.checkDefaults.noTrafficInterval", "DP_SERVER_HDS_CHECK_NO_TRAFFIC_INTERVAL";
+    /// Default number of successful checks after which an inbound is healthy.
+    HDS_CHECK_HEALTHY_THRESHOLD: u32 = 1, "dpServer.hds.checkDefaults.healthyThreshold", "DP_SERVER_HDS_CHECK_HEALTHY_THRESHOLD";
+    /// Default number of failed checks after which an inbound is unhealthy.
+    HDS_CHECK_UNHEALTHY_THRESHOLD: u32 = 1, "dpServer.hds.checkDefaults.unhealthyThreshold", "DP_SERVER_HDS_CHECK_UNHEALTHY_THRESHOLD";
+    /// IP address at which other replicas reach this one, with a store other than Raft. If empty, it is detected.
+    INTER_CP_CATALOG_INSTANCE_ADDRESS: str = "", "interCp.catalog.instanceAddress", "INTER_CP_CATALOG_INSTANCE_ADDRESS";
+    INTER_CP_CATALOG_INSTANCE_VERSION: str = "", "interCp.catalog.instanceVersion", "INTER_CP_CATALOG_INSTANCE_VERSION";
+    /// How often these replicas check each other.
+    INTER_CP_CATALOG_HEARTBEAT_INTERVAL: Duration = "5s", "interCp.catalog.heartbeatInterval", "INTER_CP_CATALOG_HEARTBEAT_INTERVAL";
+    INTER_CP_CATALOG_WRITER_INTERVAL: Duration = "15s", "interCp.catalog.writerInterval", "INTER_CP_CATALOG_WRITER_INTERVAL";
+    /// Port on which these replicas query each other. If it is in use, a free one is chosen.
+    INTER_CP_SERVER_PORT: u16 = 5683, "interCp.server.port", "INTER_CP_SERVER_PORT";
+    /// Lowest TLS version: `TLSv1_2` or `TLSv1_3`.
+    INTER_CP_SERVER_TLS_MIN_VERSION: str = "TLSv1_2", "interCp.server.tlsMinVersion", "INTER_CP_SERVER_TLS_MIN_VERSION";
+    /// Highest TLS version. If empty, `general.tlsMaxVersion` applies.
+    INTER_CP_SERVER_TLS_MAX_VERSION: str = "", "interCp.server.tlsMaxVersion", "INTER_CP_SERVER_TLS_MAX_VERSION";
+    /// Cipher suites of TLS 1.2, by their IANA names. If empty, all supported ones.
+    INTER_CP_SERVER_TLS_CIPHER_SUITES: Strings = &[], "interCp.server.tlsCipherSuites", "INTER_CP_SERVER_TLS_CIPHER_SUITES";
+}

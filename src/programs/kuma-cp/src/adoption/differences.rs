@@ -3,6 +3,7 @@
 use model::registry as kinds;
 use model::{Kind, Resource, Spec, labels};
 use serde_json::Value;
+use settings::keys;
 use store::State;
 
 use super::report::ImportReport;
@@ -83,7 +84,7 @@ const INHERITS: &str =
 /// Reports the resources that have another effect than in Kuma.
 pub(super) fn check(report: &mut ImportReport, state: &State, data: &KumaData) {
     let on_kubernetes = if data.is_on_kubernetes() { ON_KUBERNETES } else { &[] };
-    let is_early = data.config.is_some() && data.setting("defaults.restrictOutbound").is_none();
+    let is_early = data.config.is_some() && data.setting(keys::DEFAULTS_RESTRICT_OUTBOUND.path()).is_none();
     for (kind, applies, message) in
         EVERYWHERE.iter().chain(on_kubernetes).chain(BEFORE_RELEASE.iter().filter(|_| is_early))
     {

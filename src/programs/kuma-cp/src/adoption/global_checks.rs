@@ -8,14 +8,15 @@ use model::kinds::references::secrets_read_for;
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{SECRET, ZONE};
 use serde_json::Value;
+use settings::keys;
 use store::State;
 
 use super::report::ImportReport;
 use super::source::KumaData;
 use crate::settings::Settings;
 
-pub(super) const ZONE_AUTH: &str = "multizone.global.kds.auth.type";
-pub(super) const SEND_ALL: &str = "multizone.global.kds.sendAllSecrets";
+pub(super) const ZONE_AUTH: &str = keys::GLOBAL_KDS_AUTH_TYPE.path();
+pub(super) const SEND_ALL: &str = keys::GLOBAL_KDS_SEND_ALL_SECRETS.path();
 pub(super) const NO_TOKENS: &str = "Zones need a token by default. Set KUMA_MULTIZONE_GLOBAL_KDS_AUTH_TYPE=none, as in Kuma, or set \
                                     it to zoneToken to confirm that each zone has one";
 
@@ -27,7 +28,8 @@ pub(super) fn has_zone_tokens(data: &KumaData) -> bool {
 /// Reports what zones would lose.
 pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, settings: &Settings) {
     let tree = &settings.tree;
-    let (needs_tokens, gets_all_secrets) = (tree.text(ZONE_AUTH) != "none", tree.flag(SEND_ALL));
+    let (needs_tokens, gets_all_secrets) =
+        (tree.get(keys::GLOBAL_KDS_AUTH_TYPE) != "none", tree.get(keys::GLOBAL_KDS_SEND_ALL_SECRETS));
     let secrets = SecretReferences::from_resources(state.iter().map(Arc::as_ref));
     for zone in state.list_kind(ZONE).map(|zone| &zone.key) {
         if !has_zone_tokens(data) && !tree.is_configured(ZONE_AUTH) {

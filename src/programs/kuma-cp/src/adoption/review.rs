@@ -11,6 +11,7 @@ use model::kinds::dataplane::ImportedGrant;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::registry::{DATAPLANE, MESH, MESH_IDENTITY, SECRET};
 use model::{Resource, Timestamp, Unapplied, UnappliedReason};
+use settings::keys;
 use store::State;
 use xds::{MeshView, ProxyCache, ProxyInputs, ViewSettings, WorkloadIdentity};
 
@@ -31,8 +32,8 @@ pub(crate) fn review(data: &mut KumaData, state: &State, settings: &Settings, no
     if data.is_on_kubernetes() {
         // The settings will be those of the chart, not those of this process.
         settings_checks::kubernetes(&mut report, data);
-        if data.setting("mode").is_some_and(|mode| mode != "global") {
-            let zone = data.setting("multizone.zone.name").and_then(|name| name.as_str()).unwrap_or_default();
+        if data.setting(keys::MODE.path()).is_some_and(|mode| mode != "global") {
+            let zone = data.setting(keys::ZONE_NAME.path()).and_then(|name| name.as_str()).unwrap_or_default();
             let base = ViewSettings { zone: zone.into(), kubernetes: true, ..ViewSettings::default() };
             check_views(&mut report, state, settings, &base);
         }
@@ -81,7 +82,7 @@ fn check_proxies(report: &mut ImportReport, state: &State, settings: &Settings) 
 /// Returns the state after the first pass of the controllers.
 fn check_controllers(report: &mut ImportReport, state: &State, settings: &Settings, now: Timestamp) -> Result<State> {
     let (settings, mut work_set) = (settings.controllers()?, WorkSet::default());
-    let index = Index::of(state, &settings, &mut work_set);
+    let index = Index::from_state(state, &settings, &mut work_set);
     let mut pass = Pass::new(Arc::new(state.clone()), index, work_set, now);
     controllers::reconcile_all(&mut pass, false, &settings, &mut ReconcileState::default());
     for after in pass.state().iter() {
@@ -127,8 +128,11 @@ fn failure(identity: &Resource) -> Option<&str> {
 
 /// Reports what would not be in effect. That is an error if it works in Kuma, unless the operator has chosen so.
 fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, base: &ViewSettings) {
-    const AS_KUMA: [&str; 3] =
-        ["policies.resolveBackendsAnywhere", "policies.allowLocalEndpoints", "policies.trustProducers"];
+    const AS_KUMA: [settings::Setting<bool>; 3] = [
+        keys::POLICIES_RESOLVE_BACKENDS_ANYWHERE,
+        keys::POLICIES_ALLOW_LOCAL_ENDPOINTS,
+        keys::POLICIES_TRUST_PRODUCERS,
+    ];
     let unapplied = |settings: &Settings| -> BTreeSet<Unapplied> {
         let settings = Arc::new(settings.view(base));
         let view =
@@ -136,16 +140,16 @@ fn check_views(report: &mut ImportReport, state: &State, settings: &Settings, ba
         state.list_kind(MESH).flat_map(|mesh| unapplied_in(state, &view(&mesh.key.name))).collect()
     };
     let mut items = unapplied(settings);
-    for path in AS_KUMA.into_iter().filter(|path| !settings.tree.is_configured(path)) {
+    for key in AS_KUMA.into_iter().filter(|key| !settings.tree.is_configured(key.path())) {
         if items.iter().all(|item| item.reason.is_warning()) {
             break;
         }
         let mut lenient = settings.clone();
-        lenient.tree.set(path, true.into());
+        lenient.tree.set(key, true);
         let left = unapplied(&lenient);
         for item in items.extract_if(.., |item| !left.contains(item)) {
             let message =
-                format!("This would stop working. Change it, or set {path}: true as in Kuma, or false to confirm");
+                format!("This would stop working. Change it, or set {key}: true as in Kuma, or false to confirm");
             report.error(format!("{}: {}", item.key, item.message), message);
         }
     }

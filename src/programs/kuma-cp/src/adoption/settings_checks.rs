@@ -5,6 +5,7 @@ use model::kri::display_name;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, ZONE};
 use serde_json::Value;
+use settings::keys;
 use store::State;
 
 use super::report::ImportReport;
@@ -13,13 +14,13 @@ use crate::settings::{Mode, Settings};
 
 /// Prefixes of settings that cut connections or calls if they are forgotten.
 const ESSENTIAL: [&str; 8] = [
-    "dpServer.port",
+    keys::DP_SERVER_PORT.path(),
     "dpServer.authn.dpProxy.",
-    "multizone.global.kds.grpcPort",
-    "multizone.global.kds.tlsEnabled",
+    keys::GLOBAL_KDS_GRPC_PORT.path(),
+    keys::GLOBAL_KDS_TLS_ENABLED.path(),
     "multizone.global.kds.auth.zoneToken.validator.",
-    "multizone.zone.kds.rootCaFile",
-    "multizone.zone.kds.tlsSkipVerify",
+    keys::ZONE_KDS_ROOT_CA_FILE.path(),
+    keys::ZONE_KDS_TLS_SKIP_VERIFY.path(),
     "multizone.zone.kds.auth.",
 ];
 
@@ -28,16 +29,16 @@ const NOT_COMPARED: [&str; 10] = [
     "store.",
     "interCp.",
     "runtime.kubernetes.",
-    "general.workDir",
-    "bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes",
-    "mode",
-    "multizone.zone.name",
-    "multizone.zone.globalAddress",
-    "multizone.global.kds.auth.type",
+    keys::GENERAL_WORK_DIR.path(),
+    keys::BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES.path(),
+    keys::MODE.path(),
+    keys::ZONE_NAME.path(),
+    keys::ZONE_GLOBAL_ADDRESS.path(),
+    keys::GLOBAL_KDS_AUTH_TYPE.path(),
     RESTRICT_OUTBOUND,
 ];
 
-const RESTRICT_OUTBOUND: &str = "defaults.restrictOutbound";
+const RESTRICT_OUTBOUND: &str = keys::DEFAULTS_RESTRICT_OUTBOUND.path();
 const AS_IN_KUMA: &str = "These settings differ from those of Kuma. Set them, for the import and for `kuma-cp run`";
 const WRITES: &str = "Writes from other machines need a user token, unless this setting allows more";
 const OPEN_OUTBOUND: &str = "Transparent proxies reach only their reachableBackends, and what a MeshPassthrough allows. Set this \
@@ -77,7 +78,7 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
 /// Reports the settings to put into the values of the chart.
 pub(super) fn kubernetes(report: &mut ImportReport, data: &KumaData) {
     report.difference("access.static.writeResources", WRITES);
-    if data.setting("mode").is_some_and(|mode| mode == "global") {
+    if data.setting(keys::MODE.path()).is_some_and(|mode| mode == "global") {
         if !super::global_checks::has_zone_tokens(data) {
             report.difference(super::global_checks::ZONE_AUTH, super::global_checks::NO_TOKENS);
         }
@@ -95,7 +96,7 @@ fn wrong_site(data: &KumaData, state: &State, settings: &Settings) -> Vec<String
     // A global control plane has the resources of zones under other names.
     let has_own = || state.iter().any(|it| it.label(ORIGIN) == Some(ORIGIN_ZONE) && display_name(it) == &*it.key.name);
     let is_zone = || has_own() || state.get(&Key::global(GLOBAL_SECRET, "envoy-admin-ca")).is_some();
-    let is_global = text("mode").map_or_else(|| !is_zone(), |mode| mode == "global");
+    let is_global = text(keys::MODE.path()).map_or_else(|| !is_zone(), |mode| mode == "global");
     let mut wrong = Vec::new();
     if is_global != (settings.mode == Mode::Global) {
         wrong.push(format!("mode: {}", if is_global { "global" } else { "zone" }));
@@ -103,12 +104,12 @@ fn wrong_site(data: &KumaData, state: &State, settings: &Settings) -> Vec<String
     if is_global {
         return wrong;
     }
-    let name = text("multizone.zone.name").or_else(|| state.list_kind(ZONE).next().map(|zone| &*zone.key.name));
+    let name = text(keys::ZONE_NAME.path()).or_else(|| state.list_kind(ZONE).next().map(|zone| &*zone.key.name));
     wrong.extend(name.filter(|name| *name != settings.site_name()).map(|name| format!("multizone.zone.name: {name}")));
-    let address = text("multizone.zone.globalAddress");
+    let address = text(keys::ZONE_GLOBAL_ADDRESS.path());
     let has_copies = || state.list_kind(MESH).any(|mesh| mesh.label(ORIGIN) == Some(ORIGIN_GLOBAL));
     if address.map_or_else(has_copies, |it| !it.is_empty())
-        && !settings.tree.is_configured("multizone.zone.globalAddress")
+        && !settings.tree.is_configured(keys::ZONE_GLOBAL_ADDRESS.path())
     {
         wrong.push(format!("multizone.zone.globalAddress: {}", address.unwrap_or("that of the global control plane")));
     }

@@ -6,6 +6,7 @@ use model::document::Submission;
 use model::registry::{self, CONFIG, DATAPLANE, MESH_INSIGHT};
 use model::{DecodeError, Document, Key, Kind, Meta, Resource, Timestamp, Violations, input};
 use serde_json::{Value, json};
+use settings::keys;
 use store::{Revision, State};
 
 use super::report::ImportReport;
@@ -82,7 +83,7 @@ impl KumaData {
 
     /// Whether the resources are objects in a Kubernetes cluster.
     pub(crate) fn is_on_kubernetes(&self) -> bool {
-        match self.setting("store.type") {
+        match self.setting(keys::STORE_TYPE.path()) {
             Some(store) => store == "kubernetes",
             None => self.resources.values().any(|it| {
                 it.label(model::labels::NAMESPACE)

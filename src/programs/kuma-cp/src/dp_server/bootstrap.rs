@@ -141,6 +141,7 @@ impl BootstrapService {
             Err(_) => false,
         };
         let request: BootstrapRequest = serde_json::from_slice(&body).map_err(BootstrapError::Malformed)?;
+        tracing::Span::current().record("mesh", &*request.mesh).record("dataplane", &*request.name);
         let has_token = !request.dataplane_token.is_empty() || !request.dataplane_token_path.is_empty();
         if self.token_required && !has_token {
             return Err(BootstrapError::NoToken);
@@ -177,7 +178,7 @@ impl BootstrapService {
     }
 
     fn check_host(&self, host: &str) -> Result<(), BootstrapError> {
-        let names = ServerNames::of_pem(&self.certificate.pem());
+        let names = ServerNames::from_pem(&self.certificate.pem());
         if names.hold_for(host) {
             return Ok(());
         }

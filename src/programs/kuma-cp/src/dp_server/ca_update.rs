@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use actors::{ControlPlane, ProxyId};
-use api::control_plane_ca::{self, CaAcknowledgement};
 use axum::Router;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -12,6 +11,7 @@ use identity::x509::{CaStage, ServerCa};
 use serde::Deserialize;
 use server::http::Json;
 use server::limits::short_reason;
+use status::control_plane_ca::{self, CaAcknowledgement};
 use store::Store;
 
 type Parts = State<(Arc<dyn Store>, ControlPlane)>;

@@ -17,7 +17,7 @@ pub(crate) struct ServerNames {
 
 impl ServerNames {
     /// The names in the first certificate of a PEM text; empty if it cannot be read.
-    pub(crate) fn of_pem(pem: &str) -> Self {
+    pub(crate) fn from_pem(pem: &str) -> Self {
         let mut found = Self::default();
         for host in hosts_of(pem) {
             match host.parse() {

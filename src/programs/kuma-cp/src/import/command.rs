@@ -4,6 +4,7 @@ use anyhow::{Context, Result, bail, ensure};
 use identity::x509::ServerCa;
 use model::Timestamp;
 use model::registry::{DATAPLANE, GLOBAL_SECRET, MESH, MESH_SERVICE, SECRET, ZONE};
+use settings::keys;
 use store::State;
 
 use super::{database, export_file, kuma_api};
@@ -11,7 +12,7 @@ use crate::adoption::{self, ImportReport, KumaData};
 use crate::cli::ImportFlags;
 use crate::replica::offline_recovery;
 use crate::server::certificates::{has_pair, in_work_dir};
-use crate::settings::{GroupSettings, Loaded, Mode, Settings, StoreSettings};
+use crate::settings::{GroupSettings, Loaded, Mode, Settings, StoreSettings, TlsSection};
 
 const ON_KUBERNETES: &str =
     "Kubernetes keeps the resources, so only --dry-run applies. Replace Kuma's installation with this chart";
@@ -65,16 +66,21 @@ pub(crate) async fn run(Loaded { settings, warnings }: Loaded, flags: &ImportFla
 
 /// Whether the store is the database of the source.
 fn shares_database(data: &KumaData, settings: &Settings, flags: &ImportFlags) -> bool {
-    let paths = ["store.type", "store.postgres.host", "store.postgres.port", "store.postgres.dbName"];
+    let paths = [
+        keys::STORE_TYPE.path(),
+        keys::POSTGRES_HOST.path(),
+        keys::POSTGRES_PORT.path(),
+        keys::POSTGRES_DB_NAME.path(),
+    ];
     matches!(settings.store, StoreSettings::Postgres(_))
-        && (flags.from_database || paths.iter().all(|path| data.setting(path) == Some(settings.tree.get(path))))
+        && (flags.from_database || paths.iter().all(|path| data.setting(path) == Some(settings.tree.json(path))))
 }
 
 /// Proxies and zones pin the certificate that Kuma has generated, and no source contains its key.
 fn check_certificate(report: &mut ImportReport, settings: &Settings) -> Result<()> {
-    let server = if settings.mode == Mode::Global { "multizone.global.kds" } else { "dpServer" };
+    let server = if settings.mode == Mode::Global { TlsSection::ZONES } else { TlsSection::PROXIES };
     let is_plaintext = settings.zone_server.as_ref().is_some_and(|server| !server.tls_enabled);
-    if is_plaintext || !settings.tree.text(&format!("{server}.tlsCertFile")).is_empty() {
+    if is_plaintext || !server.paths(&settings.tree)[0].is_empty() {
         return Ok(());
     }
     let files = in_work_dir(settings);
@@ -97,7 +103,7 @@ async fn write(settings: &Settings, mut state: State, now: Timestamp, dry_run: b
         StoreSettings::Kubernetes { .. } => bail!(ON_KUBERNETES),
         StoreSettings::Postgres(database) => {
             postgres_store::import(database, &state, dry_run).await?;
-            Ok(format!("the database {}", settings.tree.text("store.postgres.dbName")))
+            Ok(format!("the database {}", settings.tree.get(keys::POSTGRES_DB_NAME)))
         }
         StoreSettings::Raft { data_dir, .. } => {
             // The checks hold for these settings, so the group keeps them.

@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use controllers::vips::vips;
-use settings::SettingsTree;
+use server::interfaces::interface_addresses;
+use settings::{Setting, SettingsTree, keys};
 use store::State;
 
 use crate::defaults::recorded_ranges;
-use crate::server::certificates::own_addresses;
 use crate::settings::{Settings, checked};
 
 /// The defaults, which are unique local addresses (RFC 4193).
-const RANGES: [(&str, &str); 3] = [
-    ("ipam.meshService.cidr", "fd6b:756d:6100:1::/64"),
-    ("ipam.meshExternalService.cidr", "fd6b:756d:6100:2::/64"),
-    ("ipam.meshMultiZoneService.cidr", "fd6b:756d:6100:3::/64"),
+const RANGES: [(Setting<str>, &str); 3] = [
+    (keys::IPAM_MESH_SERVICE_CIDR, "fd6b:756d:6100:1::/64"),
+    (keys::IPAM_MESH_EXTERNAL_SERVICE_CIDR, "fd6b:756d:6100:2::/64"),
+    (keys::IPAM_MESH_MULTI_ZONE_SERVICE_CIDR, "fd6b:756d:6100:3::/64"),
 ];
 
 /// The IP families of a cluster.
@@ -35,7 +35,7 @@ impl ClusterFamilies {
     fn detect() -> Self {
         // The cluster IP of the API server has the primary family. Outside a Pod nothing is known about the cluster.
         let Ok(api_server) = std::env::var("KUBERNETES_SERVICE_HOST") else { return Self::Ipv4First };
-        let own: Vec<_> = own_addresses().map(|(_, ip)| ip).filter(|ip| !ip.is_loopback()).collect();
+        let own: Vec<_> = interface_addresses().map(|(_, ip)| ip).filter(|ip| !ip.is_loopback()).collect();
         if !own.is_empty() && own.iter().all(IpAddr::is_ipv6) {
             Self::Ipv6Only
         } else if api_server.parse::<Ipv6Addr>().is_ok() {
@@ -54,30 +54,32 @@ pub(crate) fn with_ipv6_ranges(settings: Arc<Settings>, state: &State) -> Result
     }
     let mut tree = settings.tree.clone();
     for (setting, range) in ranges {
-        tracing::info!(setting, range, "this is an IPv6 cluster, so virtual addresses are IPv6");
-        tree.set(setting, range.into());
+        tracing::info!(%setting, range, "this is an IPv6 cluster, so virtual addresses are IPv6");
+        tree.set(setting, range);
     }
     Ok(Arc::new(checked(tree)?))
 }
 
-fn choose(tree: &SettingsTree, state: &State, families: ClusterFamilies) -> Vec<(&'static str, &'static str)> {
+fn choose(tree: &SettingsTree, state: &State, families: ClusterFamilies) -> Vec<(Setting<str>, &'static str)> {
     let recorded = recorded_ranges(state);
     // Kuma records no ranges.
-    let is_in_use = |setting: &str| {
-        let Ok(range) = tree.text(setting).parse::<ipnet::IpNet>() else { return false };
+    let is_in_use = |setting: Setting<str>| {
+        let Ok(range) = tree.get(setting).parse::<ipnet::IpNet>() else { return false };
         state
             .iter()
             .flat_map(|resource| vips(resource))
             .any(|ip| ip.parse().is_ok_and(|ip: IpAddr| range.contains(&ip)))
     };
-    let is_new =
-        || recorded.is_empty() && !RANGES.iter().any(|(setting, _)| !tree.is_configured(setting) && is_in_use(setting));
+    let is_new = || {
+        recorded.is_empty()
+            && !RANGES.iter().any(|(setting, _)| !tree.is_configured(setting.path()) && is_in_use(*setting))
+    };
     let needs_ipv6 = |range: &str| match families {
         ClusterFamilies::Ipv4First => false,
         ClusterFamilies::Ipv6First => recorded.contains(range) || is_new(),
         ClusterFamilies::Ipv6Only => true,
     };
-    RANGES.into_iter().filter(|(setting, range)| !tree.is_configured(setting) && needs_ipv6(range)).collect()
+    RANGES.into_iter().filter(|(setting, range)| !tree.is_configured(setting.path()) && needs_ipv6(range)).collect()
 }
 
 #[cfg(test)]

@@ -20,14 +20,14 @@ const DEFAULT_PATH: &str = "/metrics";
 
 /// The dataplanes that `client` scrapes, by mesh and name. A client that no policy names counts as the
 /// default one.
-pub(super) fn of_client<'a>(views: impl Iterator<Item = &'a MeshView> + Clone, client: &str) -> Vec<Value> {
-    let of = |client| views.clone().flat_map(|view| of_mesh(view, client)).collect::<Vec<_>>();
-    let own = of(client);
-    if own.is_empty() && client != DEFAULT_CLIENT { of(DEFAULT_CLIENT) } else { own }
+pub(super) fn list_for_client<'a>(views: impl Iterator<Item = &'a MeshView> + Clone, client: &str) -> Vec<Value> {
+    let list = |client| views.clone().flat_map(|view| list_in_mesh(view, client)).collect::<Vec<_>>();
+    let own = list(client);
+    if own.is_empty() && client != DEFAULT_CLIENT { list(DEFAULT_CLIENT) } else { own }
 }
 
 /// Nothing is made for other clients: a policy can name thousands.
-fn of_mesh(view: &MeshView, client: &str) -> Vec<Value> {
+fn list_in_mesh(view: &MeshView, client: &str) -> Vec<Value> {
     let Some(kind_rules) = view.policies().rules_for(MESH_METRIC) else { return Vec::new() };
     let of = |entry: &std::sync::Arc<DataplaneEntry>| {
         let rules = kind_rules.rules(&entry.subject, Shadow::Excluded);
@@ -110,13 +110,13 @@ mod tests {
     #[test]
     fn clients_get_the_dataplanes_whose_policy_names_them() {
         let view = view();
-        let default = of_client([&view].into_iter(), "somebody");
+        let default = list_for_client([&view].into_iter(), "somebody");
         assert_eq!(
             default,
             [json!({"@type": TYPE, "mesh": "default", "service": "web", "targets": [
                 {"name": "web-1", "scheme": "http", "address": "10.0.0.1:5670", "metrics_path": "/metrics"}]})]
         );
-        let main = of_client([&view].into_iter(), "main");
+        let main = list_for_client([&view].into_iter(), "main");
         assert_eq!(main[0]["targets"][0]["address"], "10.0.0.1:1234");
         assert_eq!(
             (&main[0]["targets"][0]["scheme"], &main[0]["targets"][0]["metrics_path"]),

@@ -21,7 +21,7 @@ use sha2::{Digest, Sha256};
 use store::{KindFilter, Store};
 use tokio::time::Instant;
 
-use super::assignments::of_client;
+use super::assignments::list_for_client;
 
 /// Maximum size of a request body, in bytes.
 const BODY_LEN_MAX: usize = 64 * 1024;
@@ -120,7 +120,7 @@ impl Mads {
         let state = self.store.snapshot();
         let views = state.list_kind(MESH).filter_map(|mesh| Some(self.proxies.view(&mesh.key.name)?.0));
         let views: Vec<_> = views.collect();
-        let resources = of_client(views.iter().map(|view| &**view), client);
+        let resources = list_for_client(views.iter().map(|view| &**view), client);
         let digest = Sha256::digest(Value::from(resources.clone()).to_string());
         let version = digest.first_chunk().map(|bytes| uuid::Uuid::from_bytes(*bytes)).unwrap_or_default();
         (version.to_string(), resources)

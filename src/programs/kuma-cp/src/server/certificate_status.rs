@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use api::{ApiState, control_plane_ca};
 use identity::x509::{CaStage, ServerCa, leading_chain, validity_period};
 use model::kinds::secret::CONTROL_PLANE_CA;
 use model::registry::GLOBAL_SECRET;
 use model::{Expiry, Key, Unapplied, UnappliedReason};
 use server::tls_files::ServedCertificate;
+use status::{StatusService, control_plane_ca};
 
 /// How a certificate of the group is replaced.
 pub(super) const ROTATE: &str = "run `kumactl rotate control-plane-ca`";
@@ -26,10 +26,10 @@ impl CertificateStatus {
     }
 
     /// Makes the API report on them, also on those that are added later.
-    pub(crate) fn report_to(&self, api: &mut ApiState) {
-        let (own, store) = (self.clone(), Arc::clone(&api.store));
-        api.expiry_sources.push(Arc::new(move || own.expiries()));
-        api.unapplied_sources.push(Arc::new(move || {
+    pub(crate) fn report_to(&self, status: &mut StatusService) {
+        let (own, store) = (self.clone(), Arc::clone(&status.store));
+        status.expiry_sources.push(Arc::new(move || own.expiries()));
+        status.unapplied_sources.push(Arc::new(move || {
             let Ok(Some(ca)) = control_plane_ca::read(&store.snapshot()) else { return Vec::new() };
             unfinished_rotation(&ca).into_iter().chain(not_shared(&ca)).collect()
         }));

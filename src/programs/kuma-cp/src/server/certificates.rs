@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,15 +11,18 @@ use identity::x509::{CertificatePair, GeneratedServer, KeyAlgorithm, generate_se
 use model::Timestamp;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
+use server::interfaces::interface_addresses;
 use server::tls_files::{ServedCertificate, TlsFiles};
+use settings::keys;
 
 use crate::server::ciphers;
-use crate::settings::Settings;
+use crate::settings::{Settings, TlsSection};
 
 /// Sections of the servers that may use the general certificate.
-const SECTIONS: &[&str] = &["dpServer", "apiServer.https", "diagnostics", "monitoringAssignmentServer"];
+const SECTIONS: [TlsSection; 4] =
+    [TlsSection::PROXIES, TlsSection::API, TlsSection::DIAGNOSTICS, TlsSection::MONITORING];
 
-/// The TLS configuration of a server. With a file of CAs, clients are asked for a certificate of one of
+/// The TLS configuration of a server. With a file of CAs, which only the API has, clients are asked for a certificate of one of
 /// them.
 ///
 /// # Errors
@@ -29,43 +31,47 @@ pub(crate) fn server_config(
     certificate: Arc<ServedCertificate>,
     client_ca_file: Option<&Path>,
     settings: &Settings,
-    section: &str,
+    section: TlsSection,
 ) -> Result<ServerConfig> {
     let builder = server_builder(settings, section)?;
     let builder = match client_ca_file {
         None => builder.with_no_client_auth(),
-        Some(file) => builder.with_client_cert_verifier(client_verifier(file, settings, section)?),
+        Some(file) => builder.with_client_cert_verifier(client_verifier(file, settings)?),
     };
     let mut config = builder.with_cert_resolver(certificate);
     if client_ca_file.is_some() {
         identity::client_verifier::forbid_resumption(&mut config);
     }
     // Proxies and zones use HTTP/2; for the other servers the protocols are those of Kuma.
-    let speaks_grpc = ["dpServer", "multizone.global.kds"].contains(&section);
+    let speaks_grpc = [TlsSection::PROXIES.name, TlsSection::ZONES.name].contains(&section.name);
     config.alpn_protocols = if speaks_grpc { vec![b"h2".to_vec()] } else { Vec::new() };
     config.alpn_protocols.push(b"http/1.1".to_vec());
     Ok(config)
 }
 
 /// The TLS versions and cipher suites of the server with this section of the settings.
-pub(crate) fn server_builder(settings: &Settings, section: &str) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>> {
+pub(crate) fn server_builder(
+    settings: &Settings,
+    section: TlsSection,
+) -> Result<ConfigBuilder<ServerConfig, WantsVerifier>> {
     let versions = protocol_versions(settings, section)?;
-    let provider = ciphers::provider(&settings.tls_cipher_suites(section));
+    let provider = ciphers::provider(&section.effective_cipher_suites(&settings.tree));
     Ok(ServerConfig::builder_with_provider(Arc::new(provider)).with_protocol_versions(&versions)?)
 }
 
-fn client_verifier(file: &Path, settings: &Settings, section: &str) -> Result<Arc<dyn ClientCertVerifier>> {
-    let context = || format!("{section}.tlsCaFile: could not read the CAs of clients from {}", file.display());
+fn client_verifier(file: &Path, settings: &Settings) -> Result<Arc<dyn ClientCertVerifier>> {
+    let context =
+        || format!("{}: could not read the CAs of clients from {}", keys::API_HTTPS_TLS_CA_FILE, file.display());
     let pem = fs::read_to_string(file).with_context(context)?;
-    if settings.tree.flag(&format!("{section}.requireClientCert")) {
+    if settings.tree.get(keys::API_HTTPS_REQUIRE_CLIENT_CERT) {
         identity::client_verifier::client_verifier(&pem).with_context(context)
     } else {
         identity::client_verifier::optional_client_verifier(&pem).with_context(context)
     }
 }
 
-fn protocol_versions(settings: &Settings, section: &str) -> Result<Vec<&'static SupportedProtocolVersion>> {
-    let (min, max) = settings.tls_versions(section);
+fn protocol_versions(settings: &Settings, section: TlsSection) -> Result<Vec<&'static SupportedProtocolVersion>> {
+    let (min, max) = section.effective_versions(&settings.tree);
     let mut versions = Vec::new();
     if min != "TLSv1_3" {
         versions.push(&rustls::version::TLS12);
@@ -74,7 +80,8 @@ fn protocol_versions(settings: &Settings, section: &str) -> Result<Vec<&'static 
         versions.push(&rustls::version::TLS13);
     }
     if versions.is_empty() {
-        bail!("{section}.tlsMinVersion {min} and {section}.tlsMaxVersion {max} allow no TLS version");
+        let name = section.name;
+        bail!("{name}.tlsMinVersion {min} and {name}.tlsMaxVersion {max} allow no TLS version");
     }
     Ok(versions)
 }
@@ -118,7 +125,7 @@ pub(crate) fn has_pair(files: &TlsFiles) -> Result<bool> {
 /// Handshakes are much cheaper with ECDSA keys, which matters when thousands of proxies connect at once.
 /// But the configured cipher suites may allow only RSA.
 pub(super) fn algorithm(settings: &Settings) -> KeyAlgorithm {
-    let is_limited = SECTIONS.iter().any(|section| !settings.tls_cipher_suites(section).is_empty());
+    let is_limited = SECTIONS.iter().any(|section| !section.effective_cipher_suites(&settings.tree).is_empty());
     if is_limited { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
 }
 
@@ -143,20 +150,11 @@ pub(super) fn write_pair(settings: &Settings, pair: &CertificatePair) -> Result<
 /// Names and addresses of this machine.
 pub(crate) fn own_hosts() -> Vec<String> {
     let mut hosts = vec![hostname(), "localhost".to_owned()];
-    hosts.extend(own_addresses().map(|(_, address)| address.to_string()));
+    hosts.extend(interface_addresses().map(|(_, address)| address.to_string()));
     hosts.sort();
     hosts.dedup();
     hosts.retain(|host| !host.is_empty());
     hosts
-}
-
-/// The IP addresses of this machine, each with the name of its interface.
-pub(crate) fn own_addresses() -> impl Iterator<Item = (String, IpAddr)> {
-    nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
-        let address = interface.address?;
-        let v4 = address.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-        Some((interface.interface_name, v4.or_else(|| address.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))?))
-    })
 }
 
 /// The host name of this machine.
@@ -184,7 +182,7 @@ mod tests {
         assert_eq!(general(&settings).unwrap(), files);
         let served = ServedCertificate::load(files).unwrap();
         assert_eq!(served.pem(), first);
-        server_config(served, None, &settings, "dpServer").unwrap();
+        server_config(served, None, &settings, TlsSection::PROXIES).unwrap();
         assert!(own_hosts().contains(&"127.0.0.1".to_owned()));
     }
 
@@ -195,7 +193,7 @@ mod tests {
         let served = ServedCertificate::load(general(&settings).unwrap()).unwrap();
         let authority = dir.path().join("clients.pem");
         fs::write(&authority, &*served.pem()).unwrap();
-        let config = server_config(served, Some(&authority), &settings, "apiServer.https").unwrap();
+        let config = server_config(served, Some(&authority), &settings, TlsSection::API).unwrap();
         assert!(!config.session_storage.can_cache() && !config.ticketer.enabled());
     }
 }

@@ -34,7 +34,7 @@ const KNOWN: &[&str] = &[
 ];
 
 /// The error message for an unknown name.
-pub(crate) fn fault(name: &str) -> Option<String> {
+pub(crate) fn check_name(name: &str) -> Option<String> {
     let supported = || KNOWN.join(",");
     (!KNOWN.contains(&name)).then(|| format!("unsupported tls cipher: {name} supported ciphers:[{}]", supported()))
 }
@@ -74,15 +74,15 @@ mod tests {
     #[test]
     fn every_suite_has_a_name_of_go() {
         assert_eq!(suites(&[]).len(), 6);
-        assert_eq!(suites(&[]).iter().find_map(|name| fault(name)), None);
+        assert_eq!(suites(&[]).iter().find_map(|name| check_name(name)), None);
     }
 
     #[test]
-    fn an_unknown_name_is_told() {
-        let fault = fault("TLS_NONE").unwrap();
+    fn an_unknown_name_is_reported() {
+        let message = check_name("TLS_NONE").unwrap();
         assert!(
-            fault.starts_with("unsupported tls cipher: TLS_NONE supported ciphers:[TLS_AES_128_GCM_SHA256,"),
-            "{fault}"
+            message.starts_with("unsupported tls cipher: TLS_NONE supported ciphers:[TLS_AES_128_GCM_SHA256,"),
+            "{message}"
         );
     }
 }

@@ -86,7 +86,7 @@ impl SharedLimits {
         self.settings.connections(server).min(self.files * server.parts() / PARTS).max(1)
     }
 
-    fn of(&self, server: Server) -> GateLimits {
+    fn gate_limits(&self, server: Server) -> GateLimits {
         let settings = &self.settings;
         let of_others: u64 = Server::ALL.into_iter().filter(|other| *other != server).map(|s| self.anonymous(s)).sum();
         let anonymous = self.anonymous(server);
@@ -114,7 +114,7 @@ impl SharedLimits {
 
     /// The limits of a server, within the memory of this process.
     pub(crate) fn fitted(&self, server: Server) -> GateLimits {
-        self.of(server).scaled_to_memory(ANONYMOUS_MIN)
+        self.gate_limits(server).scaled_to_memory(ANONYMOUS_MIN)
     }
 
     pub(crate) fn gate(&self, server: Server) -> Gate {
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn with_many_files_the_settings_decide() {
-        let proxies = limits(1 << 20).of(Server::Proxies);
+        let proxies = limits(1 << 20).gate_limits(Server::Proxies);
         assert_eq!((proxies.anonymous, proxies.anonymous_by_address), (4096, usize::MAX));
         assert!(proxies.connections > 1_000_000);
     }
@@ -146,10 +146,10 @@ mod tests {
     fn with_few_files_every_server_keeps_some() {
         for files in [100, 400, 1024, 4096] {
             let limits = limits(files);
-            let anonymous: u64 = Server::ALL.iter().map(|server| limits.of(*server).anonymous as u64).sum();
-            assert!(Server::ALL.iter().all(|server| limits.of(*server).anonymous > 0));
+            let anonymous: u64 = Server::ALL.iter().map(|server| limits.gate_limits(*server).anonymous as u64).sum();
+            assert!(Server::ALL.iter().all(|server| limits.gate_limits(*server).anonymous > 0));
             assert!(anonymous < files / 2, "{anonymous} of {files}");
-            let proxies = limits.of(Server::Proxies);
+            let proxies = limits.gate_limits(Server::Proxies);
             let others = anonymous - proxies.anonymous as u64;
             assert!(proxies.connections as u64 + others < files, "{proxies:?} of {files}");
             assert!(proxies.connections as u64 > files / 2, "{proxies:?} of {files}");

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use api::{ReplicaPeers, control_plane_ca};
 use identity::x509::{CertificatePair, ServerCa, ServingReplica, leading_chain};
 use model::Timestamp;
 use model::registry::{CONFIG, GLOBAL_SECRET};
 use server::tls_files::{ServedCertificate, TlsFiles};
+use status::{ReplicaPeers, control_plane_ca};
 use store::{Change, CommitError, Event, KindFilter, State, Store, Watch};
 
 use crate::server::certificates::{algorithm, has_pair, hostname, in_work_dir, own_hosts, write_pair};

@@ -4,11 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::ApiState;
-use api::control_plane::JoinServer;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
+use joining::JoinServer;
 use server::limits::BlockingPool;
 use server::tls_files::ServedCertificate;
+use settings::keys;
 
 use crate::dp_server::{ServerNames, read_limited};
 use crate::settings::{Listener, Mode, Settings};
@@ -24,7 +25,7 @@ pub(super) fn router(
     certificate: Arc<ServedCertificate>,
 ) -> Router {
     let (settings, interface, port) = (Arc::clone(settings), listener.interface, listener.port);
-    api.join_server.get_or_init(|| Box::new(MemberPort { settings, interface, port, certificate }));
+    api.joining.set_server(MemberPort { settings, interface, port, certificate });
     api::joining::router(api)
         .route_layer(from_fn_with_state(BlockingPool::new("join"), server::http::run_in_pool))
         .route_layer(from_fn(read_limited))
@@ -51,7 +52,7 @@ impl JoinServer for MemberPort {
         if self.settings.kubernetes || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
             return Vec::new();
         }
-        let names = ServerNames::of_pem(&self.certificate.pem());
+        let names = ServerNames::from_pem(&self.certificate.pem());
         let mut ips = if self.interface.is_unspecified() { interface_addresses() } else { vec![self.interface] };
         ips.retain(|ip| (ip.is_ipv4() || self.interface.is_ipv6()) && names.hold_for(&ip.to_string()));
         let mut hosts: Vec<_> = ips.iter().map(IpAddr::to_string).collect();
@@ -65,19 +66,18 @@ impl JoinServer for MemberPort {
     }
 
     fn is_valid_for(&self, host: &str) -> bool {
-        ServerNames::of_pem(&self.certificate.pem()).hold_for(host)
+        ServerNames::from_pem(&self.certificate.pem()).hold_for(host)
     }
 
     fn missing_setting(&self) -> Option<String> {
-        let section = match self.settings.mode {
-            Mode::Global => "multizone.global.kds.auth.zoneToken",
+        let needed = match self.settings.mode {
+            Mode::Global => [keys::ZONE_TOKEN_ENABLE_ISSUER, keys::ZONE_TOKEN_USE_SECRETS],
             Mode::Zone { .. } if self.settings.dp_server.authentication == "dpToken" => {
-                "dpServer.authn.dpProxy.dpToken"
+                [keys::DP_TOKEN_ENABLE_ISSUER, keys::DP_TOKEN_USE_SECRETS]
             }
-            Mode::Zone { .. } => return Some("dpServer.authn.dpProxy.type: dpToken".to_owned()),
+            Mode::Zone { .. } => return Some(format!("{}: dpToken", keys::DP_AUTHN_TYPE)),
         };
-        let mut needed = ["enableIssuer", "validator.useSecrets"].into_iter().map(|key| format!("{section}.{key}"));
-        needed.find(|path| !self.settings.tree.flag(path)).map(|path| format!("{path}: true"))
+        needed.into_iter().find(|key| !self.settings.tree.get(*key)).map(|key| format!("{key}: true"))
     }
 }
 
@@ -88,6 +88,6 @@ fn interface_addresses() -> Vec<IpAddr> {
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
     };
     let is_bridge = |interface: &str| LOCAL_BRIDGES.iter().any(|bridge| interface.starts_with(bridge));
-    let all = super::certificates::own_addresses();
+    let all = server::interfaces::interface_addresses();
     all.filter(|(interface, ip)| !is_bridge(interface) && !is_link_local(ip)).map(|(_, ip)| ip).collect()
 }

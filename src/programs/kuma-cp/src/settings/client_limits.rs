@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use settings::{SettingsTree, keys};
+
 use crate::server::client_limits::Server;
-use settings::SettingsTree;
 
 /// The section `clientLimits`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,22 +30,20 @@ pub(crate) struct ClientLimits {
 }
 
 impl ClientLimits {
-    pub(super) fn of(tree: &SettingsTree) -> Self {
-        let time = |key: &str| tree.time(&format!("clientLimits.{key}")).to_std();
-        let count = |key: &str| u64::try_from(tree.number(&format!("clientLimits.{key}"))).unwrap_or_default();
+    pub(super) fn from_tree(tree: &SettingsTree) -> Self {
         Self {
-            tls_timeout: time("tlsTimeout"),
-            authentication_timeout: time("authenticationTimeout"),
-            message_bytes: count("messageBytes"),
-            messages: count("messages"),
-            connections_by_address: count("connectionsByAddress"),
-            reserved_files: count("reservedFiles"),
-            api: count("connections.api"),
-            proxies: count("connections.proxies"),
-            replicas: count("connections.replicas"),
-            zones: count("connections.zones"),
-            diagnostics: count("connections.diagnostics"),
-            monitoring: count("connections.monitoring"),
+            tls_timeout: tree.get(keys::CLIENT_LIMITS_TLS_TIMEOUT),
+            authentication_timeout: tree.get(keys::CLIENT_LIMITS_AUTHENTICATION_TIMEOUT),
+            message_bytes: tree.get(keys::CLIENT_LIMITS_MESSAGE_BYTES),
+            messages: tree.get(keys::CLIENT_LIMITS_MESSAGES),
+            connections_by_address: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_BY_ADDRESS),
+            reserved_files: tree.get(keys::CLIENT_LIMITS_RESERVED_FILES),
+            api: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_API),
+            proxies: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_PROXIES),
+            replicas: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_REPLICAS),
+            zones: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_ZONES),
+            diagnostics: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_DIAGNOSTICS),
+            monitoring: tree.get(keys::CLIENT_LIMITS_CONNECTIONS_MONITORING),
         }
     }
 
@@ -62,19 +61,22 @@ impl ClientLimits {
 }
 
 /// All errors in the section.
-pub(super) fn faults(tree: &SettingsTree) -> Vec<String> {
-    let mut faults = Vec::new();
-    for key in ["tlsTimeout", "authenticationTimeout"] {
-        if tree.time(&format!("clientLimits.{key}")).to_std().is_zero() {
-            faults.push(format!("{key}: expected a positive duration"));
-        }
-    }
-    let counts =
-        ["api", "proxies", "replicas", "zones", "diagnostics", "monitoring"].map(|of| format!("connections.{of}"));
-    for key in ["messageBytes", "messages"].into_iter().chain(counts.iter().map(String::as_str)) {
-        if tree.number(&format!("clientLimits.{key}")) <= 0 {
-            faults.push(format!("{key}: expected a positive number"));
-        }
-    }
-    faults
+pub(super) fn validate(tree: &SettingsTree) -> Vec<String> {
+    let timeouts = [keys::CLIENT_LIMITS_TLS_TIMEOUT, keys::CLIENT_LIMITS_AUTHENTICATION_TIMEOUT];
+    let counts = [
+        keys::CLIENT_LIMITS_MESSAGE_BYTES,
+        keys::CLIENT_LIMITS_MESSAGES,
+        keys::CLIENT_LIMITS_CONNECTIONS_API,
+        keys::CLIENT_LIMITS_CONNECTIONS_PROXIES,
+        keys::CLIENT_LIMITS_CONNECTIONS_REPLICAS,
+        keys::CLIENT_LIMITS_CONNECTIONS_ZONES,
+        keys::CLIENT_LIMITS_CONNECTIONS_DIAGNOSTICS,
+        keys::CLIENT_LIMITS_CONNECTIONS_MONITORING,
+    ];
+    let timeouts = timeouts.into_iter().filter(|key| tree.get(*key).is_zero()).map(|key| (key.path(), "duration"));
+    let counts = counts.into_iter().filter(|key| tree.get(*key) == 0).map(|key| (key.path(), "number"));
+    let describe = |(path, what): (&str, &str)| {
+        format!("{}: expected a positive {what}", path.trim_start_matches("clientLimits."))
+    };
+    timeouts.chain(counts).map(describe).collect()
 }

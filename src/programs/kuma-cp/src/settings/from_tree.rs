@@ -4,17 +4,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use identity::RsaPublicKey;
 use identity::token::PublicKeyEntry;
-use identity::{AccessRules, Allowed, RsaPublicKey};
 use server::http::ClientTimeouts;
-use server::tls_files::TlsFiles;
-use settings::{SettingsError, SettingsTree};
+use settings::{Setting, SettingsError, SettingsTree, Structs, keys};
 
-use super::ClientLimits;
 use super::typed::{
     ApiSettings, DiagnosticsSettings, DpServerSettings, Listener, MadsSettings, Mode, Settings, StoreSettings,
     ZoneServerSettings,
 };
+use super::{ClientLimits, TlsSection};
 
 /// All interfaces: IPv6, and IPv4 where the machine has both. Envoy tries IPv6 first.
 const ANY: IpAddr = IpAddr::V6(std::net::Ipv6Addr::UNSPECIFIED);
@@ -28,24 +27,24 @@ impl Settings {
         let work_dir = work_dir(&tree)?;
         Ok(Self {
             mode: mode(&tree),
-            kubernetes: tree.text("environment") == "kubernetes",
+            kubernetes: tree.is_on_kubernetes(),
             store: store(&tree, &work_dir)?,
-            general_tls: tls(&tree, "general"),
+            general_tls: TlsSection::GENERAL.certificate(&tree),
             api: api(&tree)?,
             dp_server: dp_server(&tree)?,
             diagnostics: DiagnosticsSettings {
-                listener: listener(&tree, ANY, "diagnostics.serverPort"),
-                tls_enabled: tree.flag("diagnostics.tlsEnabled"),
-                tls: tls(&tree, "diagnostics"),
+                listener: listener(&tree, ANY, keys::DIAGNOSTICS_SERVER_PORT),
+                tls_enabled: tree.get(keys::DIAGNOSTICS_TLS_ENABLED),
+                tls: TlsSection::DIAGNOSTICS.certificate(&tree),
             },
             mads: mads(&tree),
-            client_limits: ClientLimits::of(&tree),
+            client_limits: ClientLimits::from_tree(&tree),
             zone_server: zone_server(&tree),
-            zone_token_keys: public_keys(&tree, "multizone.global.kds.auth.zoneToken.validator.publicKeys")?,
-            access: access(&tree),
-            skip_mesh_creation: tree.flag("defaults.skipMeshCreation"),
-            skip_tenant_resources: tree.flag("defaults.skipTenantResources"),
-            skip_hostname_generators: tree.flag("defaults.skipHostnameGenerators"),
+            zone_token_keys: public_keys(&tree, keys::ZONE_TOKEN_PUBLIC_KEYS)?,
+            access: api::read_access_rules(&tree),
+            skip_mesh_creation: tree.get(keys::DEFAULTS_SKIP_MESH_CREATION),
+            skip_tenant_resources: tree.get(keys::DEFAULTS_SKIP_TENANT_RESOURCES),
+            skip_hostname_generators: tree.get(keys::DEFAULTS_SKIP_HOSTNAME_GENERATORS),
             work_dir,
             tree,
         })
@@ -53,23 +52,23 @@ impl Settings {
 }
 
 fn mode(tree: &SettingsTree) -> Mode {
-    if tree.text("mode") == "global" {
+    if tree.is_global() {
         return Mode::Global;
     }
-    let global_address = Some(tree.text("multizone.zone.globalAddress").to_owned()).filter(|a| !a.is_empty());
-    Mode::Zone { name: tree.text("multizone.zone.name").to_owned(), global_address }
+    let global_address = Some(tree.get(keys::ZONE_GLOBAL_ADDRESS).to_owned()).filter(|a| !a.is_empty());
+    Mode::Zone { name: tree.get(keys::ZONE_NAME).to_owned(), global_address }
 }
 
 fn zone_server(tree: &SettingsTree) -> Option<ZoneServerSettings> {
-    (mode(tree) == Mode::Global).then(|| ZoneServerSettings {
-        listener: listener(tree, ANY, "multizone.global.kds.grpcPort"),
-        tls_enabled: tree.flag("multizone.global.kds.tlsEnabled"),
-        tls: tls(tree, "multizone.global.kds"),
+    tree.is_global().then(|| ZoneServerSettings {
+        listener: listener(tree, ANY, keys::GLOBAL_KDS_GRPC_PORT),
+        tls_enabled: tree.get(keys::GLOBAL_KDS_TLS_ENABLED),
+        tls: TlsSection::ZONES.certificate(tree),
     })
 }
 
 fn work_dir(tree: &SettingsTree) -> Result<PathBuf, SettingsError> {
-    let given = tree.text("general.workDir");
+    let given = tree.get(keys::GENERAL_WORK_DIR);
     if !given.is_empty() {
         return Ok(PathBuf::from(given));
     }
@@ -79,42 +78,39 @@ fn work_dir(tree: &SettingsTree) -> Result<PathBuf, SettingsError> {
 }
 
 fn store(tree: &SettingsTree, work_dir: &std::path::Path) -> Result<StoreSettings, SettingsError> {
-    match tree.text("store.type") {
+    match tree.get(keys::STORE_TYPE) {
         "memory" => Ok(StoreSettings::Memory),
         "raft" => {
-            let given = |key: &str| Some(tree.text(key)).filter(|path| !path.is_empty()).map(PathBuf::from);
+            let given = |key: Setting<str>| Some(tree.get(key)).filter(|path| !path.is_empty()).map(PathBuf::from);
             Ok(StoreSettings::Raft {
-                data_dir: given("store.raft.dataDir").unwrap_or_else(|| work_dir.join("store")),
-                key_file: given("store.raft.keyFile"),
-                listen: socket_address(tree, "store.raft.listen")?,
-                advertise: Some(tree.text("store.raft.advertise").to_owned()).filter(|text| !text.is_empty()),
-                join: tree.list("store.raft.join"),
-                join_token_file: given("store.raft.joinTokenFile"),
-                peers: tree.list("store.raft.peers"),
-                secret_file: given("store.raft.secretFile"),
-                spread_proxies: tree.flag("store.raft.spreadProxies"),
-                heartbeat: tree.time("store.raft.heartbeat").to_std(),
-                election_timeout: tree.time("store.raft.electionTimeout").to_std(),
-                commit_timeout: tree.time("store.raft.commitTimeout").to_std(),
-                snapshot_after_entries: count(tree, "store.raft.snapshotAfterEntries"),
-                entries_kept: count(tree, "store.raft.entriesKept"),
+                data_dir: given(keys::RAFT_DATA_DIR).unwrap_or_else(|| work_dir.join("store")),
+                key_file: given(keys::RAFT_KEY_FILE),
+                listen: socket_address(tree, keys::RAFT_LISTEN)?,
+                advertise: Some(tree.get(keys::RAFT_ADVERTISE).to_owned()).filter(|text| !text.is_empty()),
+                join: tree.get(keys::RAFT_JOIN),
+                join_token_file: given(keys::RAFT_JOIN_TOKEN_FILE),
+                peers: tree.get(keys::RAFT_PEERS),
+                secret_file: given(keys::RAFT_SECRET_FILE),
+                spread_proxies: tree.get(keys::RAFT_SPREAD_PROXIES),
+                heartbeat: tree.get(keys::RAFT_HEARTBEAT),
+                election_timeout: tree.get(keys::RAFT_ELECTION_TIMEOUT),
+                commit_timeout: tree.get(keys::RAFT_COMMIT_TIMEOUT),
+                snapshot_after_entries: tree.get(keys::RAFT_SNAPSHOT_AFTER_ENTRIES),
+                entries_kept: tree.get(keys::RAFT_ENTRIES_KEPT),
             })
         }
-        "kubernetes" => {
-            let time = |key: &str| tree.time(&format!("runtime.kubernetes.leaderElection.{key}")).to_std();
-            Ok(StoreSettings::Kubernetes {
-                system_namespace: tree.text("store.kubernetes.systemNamespace").to_owned(),
-                lease_duration: time("leaseDuration"),
-                renew_deadline: time("renewDeadline"),
-            })
-        }
+        "kubernetes" => Ok(StoreSettings::Kubernetes {
+            system_namespace: tree.get(keys::SYSTEM_NAMESPACE).to_owned(),
+            lease_duration: tree.get(keys::KUBERNETES_LEASE_DURATION),
+            renew_deadline: tree.get(keys::KUBERNETES_RENEW_DEADLINE),
+        }),
         "postgres" => super::postgres(tree).map(StoreSettings::Postgres),
         other => Err(SettingsError::Invalid(format!("store.type: unknown type {other:?}"))),
     }
 }
 
-fn socket_address(tree: &SettingsTree, key: &str) -> Result<Option<SocketAddr>, SettingsError> {
-    let text = tree.text(key);
+fn socket_address(tree: &SettingsTree, key: Setting<str>) -> Result<Option<SocketAddr>, SettingsError> {
+    let text = tree.get(key);
     if text.is_empty() {
         return Ok(None);
     }
@@ -124,22 +120,12 @@ fn socket_address(tree: &SettingsTree, key: &str) -> Result<Option<SocketAddr>, 
     parsed.map(Some)
 }
 
-fn tls(tree: &SettingsTree, section: &str) -> Option<TlsFiles> {
-    let file = |key: &str| tree.text(&format!("{section}.{key}")).to_owned();
-    let (certificate, key) = (file("tlsCertFile"), file("tlsKeyFile"));
-    (!certificate.is_empty() && !key.is_empty()).then(|| TlsFiles { certificate: certificate.into(), key: key.into() })
+fn listener(tree: &SettingsTree, interface: IpAddr, key: Setting<u16>) -> Listener {
+    Listener { interface, port: tree.get(key), port_key: key.path() }
 }
 
-fn count(tree: &SettingsTree, key: &str) -> u64 {
-    u64::try_from(tree.number(key)).unwrap_or_default()
-}
-
-fn listener(tree: &SettingsTree, interface: IpAddr, port_key: &'static str) -> Listener {
-    Listener { interface, port: u16::try_from(tree.number(port_key)).unwrap_or_default(), port_key }
-}
-
-fn interface(tree: &SettingsTree, key: &str) -> Result<IpAddr, SettingsError> {
-    let text = tree.text(key);
+fn interface(tree: &SettingsTree, key: Setting<str>) -> Result<IpAddr, SettingsError> {
+    let text = tree.get(key);
     if text == "localhost" {
         return Ok(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
     }
@@ -147,49 +133,46 @@ fn interface(tree: &SettingsTree, key: &str) -> Result<IpAddr, SettingsError> {
 }
 
 fn api(tree: &SettingsTree) -> Result<ApiSettings, SettingsError> {
-    let http = tree.flag("apiServer.http.enabled");
-    let https = tree.flag("apiServer.https.enabled");
-    let http_interface = interface(tree, "apiServer.http.interface")?;
-    let https_interface = interface(tree, "apiServer.https.interface")?;
+    let http = tree.get(keys::API_HTTP_ENABLED);
+    let https = tree.get(keys::API_HTTPS_ENABLED);
+    let http_interface = interface(tree, keys::API_HTTP_INTERFACE)?;
+    let https_interface = interface(tree, keys::API_HTTPS_INTERFACE)?;
     Ok(ApiSettings {
-        http: http.then(|| listener(tree, http_interface, "apiServer.http.port")),
-        https: https.then(|| listener(tree, https_interface, "apiServer.https.port")),
-        tls: tls(tree, "apiServer.https"),
-        user_token_keys: public_keys(tree, "apiServer.authn.tokens.validator.publicKeys")?,
-        bootstrap_admin_token: tree.flag("apiServer.authn.tokens.bootstrapAdminToken"),
+        http: http.then(|| listener(tree, http_interface, keys::API_HTTP_PORT)),
+        https: https.then(|| listener(tree, https_interface, keys::API_HTTPS_PORT)),
+        tls: TlsSection::API.certificate(tree),
+        user_token_keys: public_keys(tree, keys::USER_TOKEN_PUBLIC_KEYS)?,
+        bootstrap_admin_token: tree.get(keys::USER_TOKEN_BOOTSTRAP_ADMIN_TOKEN),
         client_ca_file: client_ca_file(tree)?,
         client_timeouts: ClientTimeouts {
-            headers: limit(tree, "apiServer.readHeaderTimeout"),
-            idle: limit(tree, "apiServer.idleTimeout"),
-            write: limit(tree, "apiServer.writeTimeout"),
+            headers: limit(tree, keys::API_READ_HEADER_TIMEOUT),
+            idle: limit(tree, keys::API_IDLE_TIMEOUT),
+            write: limit(tree, keys::API_WRITE_TIMEOUT),
         },
     })
 }
 
 fn mads(tree: &SettingsTree) -> Option<MadsSettings> {
-    const SECTION: &str = "monitoringAssignmentServer";
-    tree.flag("monitoringAssignmentServer.enabled").then(|| MadsSettings {
-        listener: listener(tree, ANY, "monitoringAssignmentServer.port"),
-        tls_enabled: tree.flag("monitoringAssignmentServer.tlsEnabled"),
-        tls: tls(tree, SECTION),
-        fetch_timeout: tree.time("monitoringAssignmentServer.defaultFetchTimeout").to_std(),
-        refresh_interval: tree.time("monitoringAssignmentServer.assignmentRefreshInterval").to_std(),
+    tree.get(keys::MADS_ENABLED).then(|| MadsSettings {
+        listener: listener(tree, ANY, keys::MADS_PORT),
+        tls_enabled: tree.get(keys::MADS_TLS_ENABLED),
+        tls: TlsSection::MONITORING.certificate(tree),
+        fetch_timeout: tree.get(keys::MADS_DEFAULT_FETCH_TIMEOUT),
+        refresh_interval: tree.get(keys::MADS_ASSIGNMENT_REFRESH_INTERVAL),
     })
 }
 
 /// A timeout; zero means none.
-fn limit(tree: &SettingsTree, key: &str) -> Option<Duration> {
-    Some(tree.time(key).to_std()).filter(|limit| !limit.is_zero())
+fn limit(tree: &SettingsTree, key: Setting<Duration>) -> Option<Duration> {
+    Some(tree.get(key)).filter(|limit| !limit.is_zero())
 }
 
 fn client_ca_file(tree: &SettingsTree) -> Result<Option<PathBuf>, SettingsError> {
-    let needed_by = [("https", "requireClientCert"), ("authn", "clientCertificates")];
-    let Some((_, flag)) = needed_by.iter().find(|(section, flag)| tree.flag(&format!("apiServer.{section}.{flag}")))
-    else {
-        return Ok(None);
-    };
-    match tree.text("apiServer.https.tlsCaFile") {
+    let needed_by = [keys::API_HTTPS_REQUIRE_CLIENT_CERT, keys::API_AUTHN_CLIENT_CERTIFICATES];
+    let Some(flag) = needed_by.into_iter().find(|flag| tree.get(*flag)) else { return Ok(None) };
+    match tree.get(keys::API_HTTPS_TLS_CA_FILE) {
         "" => {
+            let flag = flag.path().rsplit('.').next().unwrap_or_default();
             let why = format!("apiServer.https.tlsCaFile: expected the CAs of clients, as {flag} is set");
             Err(SettingsError::Invalid(why))
         }
@@ -199,18 +182,18 @@ fn client_ca_file(tree: &SettingsTree) -> Result<Option<PathBuf>, SettingsError>
 
 fn dp_server(tree: &SettingsTree) -> Result<DpServerSettings, SettingsError> {
     Ok(DpServerSettings {
-        listener: listener(tree, ANY, "dpServer.port"),
-        tls: tls(tree, "dpServer"),
-        authentication: tree.text("dpServer.authn.dpProxy.type").to_owned(),
-        trust_inline_dataplanes: tree.flag("dpServer.authn.dpProxy.dpToken.trustInlineDataplanes"),
-        dataplane_token_keys: public_keys(tree, "dpServer.authn.dpProxy.dpToken.validator.publicKeys")?,
-        read_header_timeout: tree.time("dpServer.readHeaderTimeout").to_std(),
-        graceful_shutdown_timeout: tree.time("dpServer.gracefulShutdownTimeout").to_std(),
+        listener: listener(tree, ANY, keys::DP_SERVER_PORT),
+        tls: TlsSection::PROXIES.certificate(tree),
+        authentication: tree.get(keys::DP_AUTHN_TYPE).to_owned(),
+        trust_inline_dataplanes: tree.get(keys::DP_TOKEN_TRUST_INLINE_DATAPLANES),
+        dataplane_token_keys: public_keys(tree, keys::DP_TOKEN_PUBLIC_KEYS)?,
+        read_header_timeout: tree.get(keys::DP_SERVER_READ_HEADER_TIMEOUT),
+        graceful_shutdown_timeout: tree.get(keys::DP_SERVER_GRACEFUL_SHUTDOWN_TIMEOUT),
     })
 }
 
-fn public_keys(tree: &SettingsTree, path: &str) -> Result<Vec<PublicKeyEntry>, SettingsError> {
-    let entries = tree.structs(path).iter().enumerate().map(|(at, entry)| {
+fn public_keys(tree: &SettingsTree, path: Setting<Structs>) -> Result<Vec<PublicKeyEntry>, SettingsError> {
+    let entries = tree.get(path).iter().enumerate().map(|(at, entry)| {
         let text = |name: &str| {
             let fields = entry.as_object().into_iter().flatten();
             let found = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name)).find_map(|(_, value)| value.as_str());
@@ -225,23 +208,4 @@ fn public_keys(tree: &SettingsTree, path: &str) -> Result<Vec<PublicKeyEntry>, S
         Ok(PublicKeyEntry { key_id: text("kid"), mesh: text("mesh"), key })
     });
     entries.collect()
-}
-
-fn access(tree: &SettingsTree) -> AccessRules {
-    let allowed = |rule: &str| Allowed {
-        users: tree.list(&format!("access.static.{rule}.users")),
-        groups: tree.list(&format!("access.static.{rule}.groups")),
-    };
-    AccessRules {
-        admin_resources: allowed("adminResources"),
-        write_resources: allowed("writeResources"),
-        reference_secrets: allowed("referenceSecrets"),
-        generate_dp_token: allowed("generateDpToken"),
-        generate_user_token: allowed("generateUserToken"),
-        generate_zone_token: allowed("generateZoneToken"),
-        view_config_dump: allowed("viewConfigDump"),
-        view_stats: allowed("viewStats"),
-        view_clusters: allowed("viewClusters"),
-        control_plane_metadata: allowed("controlPlaneMetadata"),
-    }
 }

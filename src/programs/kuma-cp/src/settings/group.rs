@@ -7,14 +7,14 @@ use model::kinds::config::Config;
 use model::registry::{CONFIG, GLOBAL_SECRET, ZONE, ZONE_INSIGHT};
 use model::{Key, Labels, Spec};
 use serde_json::Value;
-use settings::SettingsTree;
+use settings::{SettingsTree, keys};
 use store::{Revision, State, Txn};
 
 use super::load::checked;
 use super::typed::{Mode, Settings};
 
-const MODE: &str = "mode";
-const ZONE_NAME: &str = "multizone.zone.name";
+const MODE: &str = keys::MODE.path();
+const ZONE_NAME: &str = keys::ZONE_NAME.path();
 
 /// These decide what the leader writes to the store, so a leader with other values would undo the work of the former one.
 ///
@@ -22,15 +22,15 @@ const ZONE_NAME: &str = "multizone.zone.name";
 const PATHS: [&str; 11] = [
     MODE,
     ZONE_NAME,
-    "multizone.zone.globalAddress",
-    "ipam.meshService.cidr",
-    "ipam.meshExternalService.cidr",
-    "ipam.meshMultiZoneService.cidr",
-    "meshService.labelPropagation.enabled",
-    "meshService.labelPropagation.allowedLabelKeys",
-    "defaults.skipMeshCreation",
-    "defaults.skipHostnameGenerators",
-    "defaults.skipTenantResources",
+    keys::ZONE_GLOBAL_ADDRESS.path(),
+    keys::IPAM_MESH_SERVICE_CIDR.path(),
+    keys::IPAM_MESH_EXTERNAL_SERVICE_CIDR.path(),
+    keys::IPAM_MESH_MULTI_ZONE_SERVICE_CIDR.path(),
+    keys::LABEL_PROPAGATION_ENABLED.path(),
+    keys::LABEL_PROPAGATION_ALLOWED_LABEL_KEYS.path(),
+    keys::DEFAULTS_SKIP_MESH_CREATION.path(),
+    keys::DEFAULTS_SKIP_HOSTNAME_GENERATORS.path(),
+    keys::DEFAULTS_SKIP_TENANT_RESOURCES.path(),
 ];
 
 /// The stored values, by the path of their setting. Those that only a newer version knows are kept, and have no effect.
@@ -68,17 +68,19 @@ impl GroupSettings {
     /// The stored values that differ from those in `tree`.
     pub(crate) fn differences(&self, tree: &SettingsTree) -> Vec<(&'static str, &Value)> {
         let stored = PATHS.into_iter().filter_map(|path| Some((path, self.0.get(path)?)));
-        stored.filter(|(path, value)| tree.get(path) != *value).collect()
+        stored.filter(|(path, value)| tree.json(path) != *value).collect()
     }
 
     /// Fails if the file or the environment of a replica sets another value. Defaults contradict nothing.
     pub(crate) fn check(&self, tree: &SettingsTree) -> Result<()> {
         let (mut values, mut assignments) = (Vec::new(), Vec::new());
         for (path, stored) in self.differences(tree).into_iter().filter(|(path, _)| tree.is_configured(path)) {
-            values.push(format!("{path} is {} here, but {stored} in the group", tree.get(path)));
-            assignments.push(match tree.get(path) {
+            values.push(format!("{path} is {} here, but {stored} in the group", tree.json(path)));
+            assignments.push(match tree.json(path) {
                 Value::String(text) => format!("{path}={text}"),
-                Value::Array(_) => format!("{path}={}", tree.list(path).join(",")),
+                Value::Array(items) => {
+                    format!("{path}={}", Vec::from_iter(items.iter().filter_map(Value::as_str)).join(","))
+                }
                 other => format!("{path}={other}"),
             });
         }
@@ -97,7 +99,7 @@ impl GroupSettings {
     pub(crate) fn applied_to(&self, tree: &SettingsTree) -> Result<Settings> {
         let mut applied = tree.clone();
         for (path, value) in self.differences(tree) {
-            applied.set(path, value.clone());
+            applied.set_json(path, value.clone());
         }
         Ok(checked(applied)?)
     }
@@ -111,7 +113,7 @@ impl GroupSettings {
         }
         let is_new = state.revision() == Revision(0);
         let own = PATHS.into_iter().filter(|path| is_new || tree.is_configured(path));
-        for (path, value) in own.map(|path| (path, tree.get(path).clone())).chain(inferred(state)) {
+        for (path, value) in own.map(|path| (path, tree.json(path).clone())).chain(inferred(state)) {
             self.0.entry(path.to_owned()).or_insert(value);
         }
         self
@@ -130,7 +132,7 @@ impl GroupSettings {
         }
         let settings = self.applied_to(tree)?;
         settings.controllers()?;
-        let becomes_zone = tree.text(MODE) == "global" && settings.mode != Mode::Global;
+        let becomes_zone = tree.is_global() && settings.mode != Mode::Global;
         ensure!(
             !becomes_zone || state.count(ZONE) == 0,
             "mode: this global control plane has Zones, which a zone would delete. Delete them first"

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use settings::{SettingsError, SettingsTree};
+use settings::{SettingsError, SettingsTree, keys};
 
+use super::tls::TlsSection;
 use super::typed::Settings;
 use super::validate;
 
@@ -35,27 +36,24 @@ pub(crate) fn checked(tree: SettingsTree) -> Result<Settings, SettingsError> {
 
 /// Sets values that depend on other values, if they are not configured.
 fn derive(tree: &mut SettingsTree) {
-    if tree.number("bootstrapServer.params.xdsPort") == 0 {
-        let port = tree.number("dpServer.port");
-        tree.set("bootstrapServer.params.xdsPort", port.into());
+    if tree.is_in_range(keys::BOOTSTRAP_XDS_PORT) && tree.get(keys::BOOTSTRAP_XDS_PORT) == 0 {
+        tree.set(keys::BOOTSTRAP_XDS_PORT, tree.get(keys::DP_SERVER_PORT));
     }
-    let on_kubernetes = tree.text("environment") == "kubernetes";
-    if tree.text("store.type").is_empty() {
-        tree.set("store.type", if on_kubernetes { "kubernetes" } else { "raft" }.into());
+    let store_type = tree.store_type().to_owned();
+    tree.set(keys::STORE_TYPE, store_type.as_str());
+    if store_type == "kubernetes" {
+        tree.set(keys::DP_AUTHN_ENABLE_RELOADABLE_TOKENS, true);
     }
-    if tree.text("dpServer.authn.dpProxy.type").is_empty() {
-        let kind = if on_kubernetes { "serviceAccountToken" } else { "dpToken" };
-        tree.set("dpServer.authn.dpProxy.type", kind.into());
+    if tree.get(keys::DP_AUTHN_TYPE).is_empty() {
+        tree.set(keys::DP_AUTHN_TYPE, if tree.is_on_kubernetes() { "serviceAccountToken" } else { "dpToken" });
     }
-    if tree.text("store.type") == "kubernetes" {
-        tree.set("dpServer.authn.enableReloadableTokens", true.into());
-    }
-    for server in ["apiServer.https", "dpServer", "diagnostics", "monitoringAssignmentServer", "multizone.global.kds"] {
-        if tree.text(&format!("{server}.tlsCertFile")).is_empty() {
-            for key in ["tlsCertFile", "tlsKeyFile"] {
-                let general = tree.text(&format!("general.{key}")).to_owned();
-                tree.set(&format!("{server}.{key}"), general.into());
-            }
+    let [general_certificate, general_key] = TlsSection::GENERAL.paths(tree).map(str::to_owned);
+    let servers =
+        [TlsSection::API, TlsSection::PROXIES, TlsSection::DIAGNOSTICS, TlsSection::MONITORING, TlsSection::ZONES];
+    for [certificate, key] in servers.into_iter().filter_map(|server| server.files) {
+        if tree.get(certificate).is_empty() {
+            tree.set(certificate, general_certificate.as_str());
+            tree.set(key, general_key.as_str());
         }
     }
 }

@@ -1,54 +1,56 @@
 //! The section `store.postgres`.
 
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use postgres_store::{PostgresSettings, PostgresTls};
-use settings::{SettingsError, SettingsTree};
-
-/// Replaces 0, with which Kuma waits forever: a replica would then never try another host.
-const CONNECT_TIMEOUT_S: u64 = 5;
+use settings::{Setting, SettingsError, SettingsTree, keys};
 
 /// Converts the section.
 ///
 /// # Errors
 /// The first invalid value.
 pub(crate) fn postgres(tree: &SettingsTree) -> Result<PostgresSettings, SettingsError> {
-    let invalid = |key: &str, why: &str| SettingsError::Invalid(format!("store.postgres.{key}: {why}"));
-    let text = |key: &str| Some(tree.text(&format!("store.postgres.{key}")).to_owned()).filter(|text| !text.is_empty());
-    let required = |key: &str| text(key).ok_or_else(|| invalid(key, "must not be empty"));
-    let path = |key: &str| text(key).map(PathBuf::from);
-    let tls = match (tree.text("store.postgres.tls.mode"), path("tls.caPath")) {
+    let invalid = |key: &dyn Display, why: &str| SettingsError::Invalid(format!("{key}: {why}"));
+    let text = |key: Setting<str>| Some(tree.get(key).to_owned()).filter(|text| !text.is_empty());
+    let required = |key: Setting<str>| text(key).ok_or_else(|| invalid(&key, "must not be empty"));
+    let path = |key: Setting<str>| text(key).map(PathBuf::from);
+    let tls = match (tree.get(keys::POSTGRES_TLS_MODE), path(keys::POSTGRES_TLS_CA_PATH)) {
         ("disable", _) => PostgresTls::Disable,
         ("verifyNone", None) => PostgresTls::VerifyNone,
         // As in PostgreSQL's own clients, a configured CA is always checked.
         ("verifyNone" | "verifyCa", Some(ca)) => PostgresTls::VerifyCa(ca),
         ("verifyFull", Some(ca)) => PostgresTls::VerifyFull(ca),
         ("verifyCa" | "verifyFull", None) => {
-            return Err(invalid("tls.caPath", "this tls.mode needs the CA of the server"));
+            return Err(invalid(&keys::POSTGRES_TLS_CA_PATH, "this tls.mode needs the CA of the server"));
         }
         (other, _) => {
             return Err(invalid(
-                "tls.mode",
+                &keys::POSTGRES_TLS_MODE,
                 &format!("expected disable, verifyNone, verifyCa or verifyFull, got {other:?}"),
             ));
         }
     };
-    if path("tls.certPath").is_some() != path("tls.keyPath").is_some() {
-        return Err(invalid("tls", "set both certPath and keyPath, or neither"));
+    if path(keys::POSTGRES_TLS_CERT_PATH).is_some() != path(keys::POSTGRES_TLS_KEY_PATH).is_some() {
+        return Err(invalid(&"store.postgres.tls", "set both certPath and keyPath, or neither"));
     }
-    let port = u16::try_from(tree.number("store.postgres.port")).ok().filter(|port| *port > 0);
-    let timeout_s = u64::try_from(tree.number("store.postgres.connectionTimeout")).ok().filter(|seconds| *seconds > 0);
+    let port = Some(tree.get(keys::POSTGRES_PORT)).filter(|port| *port > 0 && tree.is_in_range(keys::POSTGRES_PORT));
+    // With 0, Kuma waits forever. A replica would then never try another host.
+    let timeout_s = match tree.get(keys::POSTGRES_CONNECTION_TIMEOUT) {
+        0 => SettingsTree::defaults().get(keys::POSTGRES_CONNECTION_TIMEOUT),
+        seconds => seconds,
+    };
     Ok(PostgresSettings {
-        hosts: required("host")?.split(',').map(|host| host.trim().to_owned()).collect(),
-        port: port.ok_or_else(|| invalid("port", "expected a number from 1 to 65535"))?,
-        user: required("user")?,
-        password: text("password").unwrap_or_default(),
-        database: required("dbName")?,
-        connect_timeout: Duration::from_secs(timeout_s.unwrap_or(CONNECT_TIMEOUT_S)),
+        hosts: required(keys::POSTGRES_HOST)?.split(',').map(|host| host.trim().to_owned()).collect(),
+        port: port.ok_or_else(|| invalid(&keys::POSTGRES_PORT, "expected a number from 1 to 65535"))?,
+        user: required(keys::POSTGRES_USER)?,
+        password: tree.get(keys::POSTGRES_PASSWORD).to_owned(),
+        database: required(keys::POSTGRES_DB_NAME)?,
+        connect_timeout: Duration::from_secs(timeout_s),
         tls,
-        client_certificate: path("tls.certPath").zip(path("tls.keyPath")),
-        sends_sni: !tree.flag("store.postgres.tls.disableSSLSNI"),
-        tolerates_newer_schema: tree.flag("store.postgres.tolerateNewerDBVersions"),
+        client_certificate: path(keys::POSTGRES_TLS_CERT_PATH).zip(path(keys::POSTGRES_TLS_KEY_PATH)),
+        sends_sni: !tree.get(keys::POSTGRES_TLS_DISABLE_SSL_SNI),
+        tolerates_newer_schema: tree.get(keys::POSTGRES_TOLERATE_NEWER_DB_VERSIONS),
     })
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use identity::AccessRules;
+use identity::Allowed;
+use settings::keys;
 use xds::generators::internal_addresses::InternalAddresses;
 
 use super::*;
@@ -22,7 +23,12 @@ fn defaults_are_kumas_on_a_durable_store() {
     assert!(warnings.is_empty());
     assert_eq!(settings.mode, Mode::Zone { name: "default".to_owned(), global_address: None });
     assert!(matches!(settings.store, StoreSettings::Raft { .. }));
-    assert_eq!(settings.access, AccessRules::default());
+    let rules = &settings.access;
+    let issuers = [&rules.generate_dp_token, &rules.generate_user_token, &rules.generate_zone_token];
+    let readers = [&rules.view_config_dump, &rules.view_stats, &rules.view_clusters, &rules.control_plane_metadata];
+    assert_eq!([&rules.admin_resources, &rules.reference_secrets], [&Allowed::admin(); 2]);
+    assert_eq!((issuers, readers), ([&Allowed::admin(); 3], [&Allowed::everybody(); 4]));
+    assert_eq!(rules.write_resources, Allowed::authenticated());
     assert_eq!(settings.dp_server.listener.port, 5678);
     assert_eq!(settings.dp_server.authentication, "dpToken");
     assert_eq!(settings.api.http.as_ref().map(|l| l.port), Some(5681));
@@ -56,7 +62,7 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
 }
 
 #[test]
-fn unknown_keys_are_told_and_ignored() {
+fn unknown_keys_are_reported_and_ignored() {
     let Loaded { warnings, .. } = loaded("store: {type: memory, tpye: x}\nnothing: {a: 1}\nmode:\n", &[]).unwrap();
     assert_eq!(warnings.len(), 2);
     assert!(warnings[0].starts_with("unknown key nothing in "), "{warnings:?}");
@@ -125,6 +131,14 @@ fn what_cannot_be_used_is_refused() {
             "envconfig.Process: assigning KUMA_API_SERVER_HTTP_PORT: converting '' to type int",
         ),
         ("", vec![("KUMA_XDS_SERVER_NACK_BACKOFF", "5")], "converting '5' to type time.Duration"),
+        ("dpServer: {port: 70000}", vec![], "DpServer validation failed: .Port must be in the range [0, 65535]"),
+        ("bootstrapServer: {params: {xdsPort: -1}}", vec![], "XdsPort must be in the range [0, 65535]"),
+        (
+            "clientLimits: {messages: -1}",
+            vec![],
+            "clientLimits validation failed: messages: expected a positive number",
+        ),
+        ("store: {raft: {entriesKept: -1}}", vec![], "store.raft.entriesKept: expected 0 or more, got -1"),
         ("a: [", vec![], "parsing configuration from file 'FILE' failed: "),
     ] {
         let error = loaded(yaml, &variables).unwrap_err();
@@ -177,7 +191,7 @@ fn the_address_of_the_global_control_plane_is_complete() {
 #[test]
 fn pods_take_discovery_responses_of_any_size() {
     let settings = load(None, &|_| None).unwrap().settings;
-    let most = settings.tree.number("bootstrapServer.params.xdsGrpcMaxReceiveMessageBytes");
+    let most = settings.tree.get(keys::BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES);
     assert_eq!(i32::try_from(most), Ok(i32::MAX), "the most that gRPC takes");
 }
 
@@ -191,7 +205,7 @@ fn credentials_in_settings_are_masked() {
         ("multizone.zone.globalAddress", "grpcs://john:hunter2@global:5685".into()),
         ("general.tlsKeyFile", "-----BEGIN PRIVATE KEY-----\nhunter2".into()),
     ] {
-        tree.set(path, value);
+        tree.set_json(path, value);
     }
     let shown = tree.masked().to_string();
     assert!(

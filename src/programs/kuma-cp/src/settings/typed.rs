@@ -197,12 +197,7 @@ pub(crate) struct ZoneServerSettings {
 impl Settings {
     /// The role of this control plane in labels of resources.
     pub(crate) fn site(&self) -> Site {
-        match &self.mode {
-            Mode::Global => Site::Global,
-            Mode::Zone { name, global_address } => {
-                Site::Zone { name: name.clone(), federated: global_address.is_some(), kubernetes: self.kubernetes }
-            }
-        }
+        self.tree.site()
     }
 
     /// The name under which the store keeps a resource of the control plane itself.
@@ -232,28 +227,7 @@ impl Settings {
 
     /// Name of the zone; empty on a global control plane.
     pub(crate) fn site_name(&self) -> &str {
-        match &self.mode {
-            Mode::Global => "",
-            Mode::Zone { name, .. } => name,
-        }
-    }
-
-    /// The lowest and highest TLS version of a server; `""` means no limit. The section `general` is the
-    /// default.
-    pub(crate) fn tls_versions(&self, section: &str) -> (&str, &str) {
-        let of = |key: &str| {
-            let own = self.tree.text(&format!("{section}.{key}"));
-            let general = self.tree.text(&format!("general.{key}"));
-            // The lower limit has a default in every section, so the stricter one applies.
-            if own.is_empty() || general == "TLSv1_3" && key == "tlsMinVersion" { general } else { own }
-        };
-        (of("tlsMinVersion"), of("tlsMaxVersion"))
-    }
-
-    /// The cipher suites of a server, by Go's names; empty means all. Those in `general` apply to every server.
-    pub(crate) fn tls_cipher_suites(&self, section: &str) -> Vec<String> {
-        let general = self.tree.list("general.tlsCipherSuites");
-        if general.is_empty() { self.tree.list(&format!("{section}.tlsCipherSuites")) } else { general }
+        self.tree.zone_name()
     }
 
     /// The value of the label `zone` in all metrics.

@@ -1,23 +1,23 @@
 //! Validation of the configuration. The messages are those of Kuma.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use axum::http::Uri;
+use settings::{Setting, SettingsTree, Structs, keys};
 
-use super::client_limits;
+use super::{TlsSection, client_limits};
 use crate::server::ciphers;
-use settings::SettingsTree;
 
 /// The errors of one section, without its name.
-type Faults = Vec<String>;
+type Messages = Vec<String>;
 
-pub(super) fn all(tree: &SettingsTree) -> Faults {
-    let is_global = tree.text("mode") == "global";
-    let mut faults = top_level(tree);
-    let mut section = |name: &str, found: Faults| {
-        faults.extend(found.into_iter().map(|fault| format!("{name} validation failed: {fault}")));
+pub(super) fn all(tree: &SettingsTree) -> Messages {
+    let mut errors = top_level(tree);
+    let mut section = |name: &str, found: Messages| {
+        errors.extend(found.into_iter().map(|error| format!("{name} validation failed: {error}")));
     };
-    if is_global {
+    if tree.is_global() {
         section("Multizone Global", global(tree));
     } else {
         section("Multizone Zone", zone(tree));
@@ -33,311 +33,329 @@ pub(super) fn all(tree: &SettingsTree) -> Faults {
     section("DpServer", dp_server(tree));
     section("InterCp", inter_cp(tree));
     section("IPAM", ipam(tree));
-    let mut general = Faults::new();
-    tls_versions(tree, "general", &mut general);
+    let mut general = Messages::new();
+    tls_versions(tree, TlsSection::GENERAL, &mut general);
     section("General", general);
     section("Access", access(tree));
-    section("clientLimits", client_limits::faults(tree));
-    faults
+    section("clientLimits", client_limits::validate(tree));
+    errors
 }
 
-fn check(faults: &mut Faults, holds: bool, fault: impl Into<String>) {
+fn check(errors: &mut Messages, holds: bool, error: impl Into<String>) {
     if !holds {
-        faults.push(fault.into());
+        errors.push(error.into());
     }
 }
 
-fn is_port(number: i64) -> bool {
-    (0..=65535).contains(&number)
+/// Whether a port is 0, and not just negative.
+fn is_zero(tree: &SettingsTree, port: Setting<u16>) -> bool {
+    tree.is_in_range(port) && tree.get(port) == 0
 }
 
-fn certificate_pair(tree: &SettingsTree, section: &str, faults: &mut Faults) {
-    let has = |key: &str| !tree.text(&format!("{section}.{key}")).is_empty();
-    let (certificate, key) = (has("tlsCertFile"), has("tlsKeyFile"));
-    check(faults, certificate || !key, ".TlsCertFile cannot be empty if TlsKeyFile has been set");
-    check(faults, key || !certificate, ".TlsKeyFile cannot be empty if TlsCertFile has been set");
-    tls_versions(tree, section, faults);
+fn certificate_pair(tree: &SettingsTree, section: TlsSection, errors: &mut Messages) {
+    let [certificate, key] = section.paths(tree).map(|path| !path.is_empty());
+    check(errors, certificate || !key, ".TlsCertFile cannot be empty if TlsKeyFile has been set");
+    check(errors, key || !certificate, ".TlsKeyFile cannot be empty if TlsCertFile has been set");
+    tls_versions(tree, section, errors);
 }
 
-fn tls_versions(tree: &SettingsTree, section: &str, faults: &mut Faults) {
-    for key in ["tlsMinVersion", "tlsMaxVersion"] {
-        let version = tree.text(&format!("{section}.{key}"));
+fn tls_versions(tree: &SettingsTree, section: TlsSection, errors: &mut Messages) {
+    for key in section.versions {
+        let version = tree.get(key);
         let known = ["", "TLSv1_2", "TLSv1_3"].contains(&version);
-        check(faults, known, format!("unsupported tls version: {version} supported versions:[TLSv1_2,TLSv1_3]"));
+        check(errors, known, format!("unsupported tls version: {version} supported versions:[TLSv1_2,TLSv1_3]"));
     }
-    faults.extend(tree.list(&format!("{section}.tlsCipherSuites")).iter().filter_map(|name| ciphers::fault(name)));
+    errors.extend(tree.get(section.cipher_suites).iter().filter_map(|name| ciphers::check_name(name)));
 }
 
-fn top_level(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let (mode, environment) = (tree.text("mode"), tree.text("environment"));
-    check(&mut faults, mode != "standalone", "mode standalone was removed in Kuma 3.0: use zone");
+fn top_level(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let (mode, environment) = (tree.get(keys::MODE), tree.get(keys::ENVIRONMENT));
+    check(&mut errors, mode != "standalone", "mode standalone was removed in Kuma 3.0: use zone");
     check(
-        &mut faults,
+        &mut errors,
         ["zone", "global"].contains(&mode),
         "Mode validation failed: invalid mode. Available modes: zone, global",
     );
     let known = ["universal", "kubernetes"].contains(&environment);
-    check(&mut faults, known, "Environment should be either kubernetes or universal");
+    check(&mut errors, known, "Environment should be either kubernetes or universal");
     let native = "Kubernetes-native Global Control Plane is not supported: mode=global cannot be combined with";
-    check(&mut faults, mode != "global" || environment != "kubernetes", format!("{native} environment=kubernetes."));
-    let store = tree.text("store.type");
-    check(&mut faults, mode != "global" || store != "kubernetes", format!("{native} store.type=kubernetes."));
+    check(&mut errors, mode != "global" || environment != "kubernetes", format!("{native} environment=kubernetes."));
+    let store = tree.get(keys::STORE_TYPE);
+    check(&mut errors, mode != "global" || store != "kubernetes", format!("{native} store.type=kubernetes."));
     let fits = environment != "kubernetes" || store == "kubernetes";
-    check(&mut faults, fits, format!("environment=kubernetes needs store.type=kubernetes, got {store}"));
-    faults
+    check(&mut errors, fits, format!("environment=kubernetes needs store.type=kubernetes, got {store}"));
+    errors
 }
 
-fn runtime(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let at = |key: &str| format!("runtime.kubernetes.nodeTaintController.{key}");
-    let has_pods = !tree.flag(&at("enabled")) || !tree.text(&at("cniApp")).is_empty();
-    check(&mut faults, has_pods, ".CniApp has to be set when .Enabled is true");
-    faults
+fn runtime(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let has_pods = !tree.get(keys::NODE_TAINT_ENABLED) || !tree.get(keys::NODE_TAINT_CNI_APP).is_empty();
+    check(&mut errors, has_pods, ".CniApp has to be set when .Enabled is true");
+    errors
 }
 
-fn global(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let at = |key: &str| format!("multizone.global.kds.{key}");
-    check(&mut faults, is_port(tree.number(&at("grpcPort"))), ".GrpcPort must be in the range [0, 65535]");
-    let positive = |key: &str| tree.time(&at(key)).to_std() > std::time::Duration::ZERO;
-    check(&mut faults, positive("zoneInsightFlushInterval"), ".ZoneInsightFlushInterval must be positive");
-    check(&mut faults, positive("eventBasedWatchdog.flushInterval"), ".FlushInterval must be positive");
-    check(&mut faults, positive("eventBasedWatchdog.fullResyncInterval"), ".FullResyncInterval must be positive");
-    let both = positive("zoneHealthCheck.pollInterval") == positive("zoneHealthCheck.timeout");
-    check(&mut faults, both, "timeout and pollInterval must both be either set or unset");
-    certificate_pair(tree, "multizone.global.kds", &mut faults);
-    let authentication = tree.text(&at("auth.type"));
+fn global(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, tree.is_in_range(keys::GLOBAL_KDS_GRPC_PORT), ".GrpcPort must be in the range [0, 65535]");
+    let positive = |key: Setting<Duration>| !tree.get(key).is_zero();
+    check(
+        &mut errors,
+        positive(keys::GLOBAL_KDS_ZONE_INSIGHT_FLUSH_INTERVAL),
+        ".ZoneInsightFlushInterval must be positive",
+    );
+    check(
+        &mut errors,
+        positive(keys::GLOBAL_KDS_EVENT_BASED_WATCHDOG_FLUSH_INTERVAL),
+        ".FlushInterval must be positive",
+    );
+    check(
+        &mut errors,
+        positive(keys::GLOBAL_KDS_EVENT_BASED_WATCHDOG_FULL_RESYNC_INTERVAL),
+        ".FullResyncInterval must be positive",
+    );
+    let both = positive(keys::GLOBAL_KDS_ZONE_HEALTH_CHECK_POLL_INTERVAL)
+        == positive(keys::GLOBAL_KDS_ZONE_HEALTH_CHECK_TIMEOUT);
+    check(&mut errors, both, "timeout and pollInterval must both be either set or unset");
+    certificate_pair(tree, TlsSection::ZONES, &mut errors);
+    let authentication = tree.get(keys::GLOBAL_KDS_AUTH_TYPE);
     let known = ["zoneToken", "none"].contains(&authentication);
-    check(&mut faults, known, format!("auth.type: expected zoneToken or none, got {authentication:?}"));
-    faults.extend(public_keys(tree, &at("auth.zoneToken.validator.publicKeys")));
-    faults
+    check(&mut errors, known, format!("auth.type: expected zoneToken or none, got {authentication:?}"));
+    errors.extend(public_keys(tree, keys::ZONE_TOKEN_PUBLIC_KEYS));
+    errors
 }
 
-fn zone(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let name = tree.text("multizone.zone.name");
+fn zone(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let name = tree.get(keys::ZONE_NAME);
     let messages = model::names::dns_1035_label(name);
     if name.is_empty() {
-        faults.push("Name is mandatory".to_owned());
+        errors.push("Name is mandatory".to_owned());
     } else if !messages.is_empty() {
-        faults.push(format!("Zone name {name:?} has to be a valid RFC1035 DNS label: {}", messages.join("; ")));
+        errors.push(format!("Zone name {name:?} has to be a valid RFC1035 DNS label: {}", messages.join("; ")));
     }
-    let addresses = tree.text("multizone.zone.globalAddress");
+    let addresses = tree.get(keys::ZONE_GLOBAL_ADDRESS);
     if let Err(error @ failover::AddressListError::MixedSchemes) = addresses.parse::<failover::AddressList>() {
-        faults.push(format!("zone GlobalAddress: {error}"));
+        errors.push(format!("zone GlobalAddress: {error}"));
     }
     for address in addresses.split(',').map(str::trim).filter(|_| !addresses.is_empty()) {
         let is_complete = address.parse::<Uri>().is_ok_and(|uri| uri.host().is_some() && uri.port().is_some());
         match address.split_once("://") {
             Some(("grpc" | "grpcs", _)) if is_complete => {}
             Some((scheme, _)) if !["grpc", "grpcs"].contains(&scheme) => {
-                faults.push(format!("unsupported scheme {scheme:?} in zone GlobalAddress. Use one of [grpc grpcs]"));
+                errors.push(format!("unsupported scheme {scheme:?} in zone GlobalAddress. Use one of [grpc grpcs]"));
             }
-            _ => faults.push(format!(
+            _ => errors.push(format!(
                 "unable to parse zone GlobalAddress: expected grpcs://host:port, for example \
                  grpcs://global.example:5685, got {address:?}"
             )),
         }
     }
-    faults
+    errors
 }
 
-fn xds_server(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let positive = |key: &str| tree.time(&format!("xdsServer.{key}")).to_std() > std::time::Duration::ZERO;
-    let refresh = positive("dataplaneConfigurationRefreshInterval");
-    check(&mut faults, refresh, "DataplaneConfigurationRefreshInterval must be positive");
-    check(&mut faults, positive("dataplaneStatusFlushInterval"), "DataplaneStatusFlushInterval must be positive");
-    let size = tree.number("xdsServer.policyMatchingCacheSize");
-    check(&mut faults, size >= 0, "PolicyMatchingCacheSize must be non-negative");
-    faults
+fn xds_server(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let positive = |key: Setting<Duration>| !tree.get(key).is_zero();
+    let refresh = positive(keys::XDS_DATAPLANE_CONFIGURATION_REFRESH_INTERVAL);
+    check(&mut errors, refresh, "DataplaneConfigurationRefreshInterval must be positive");
+    check(
+        &mut errors,
+        positive(keys::XDS_DATAPLANE_STATUS_FLUSH_INTERVAL),
+        "DataplaneStatusFlushInterval must be positive",
+    );
+    check(
+        &mut errors,
+        tree.is_in_range(keys::XDS_POLICY_MATCHING_CACHE_SIZE),
+        "PolicyMatchingCacheSize must be non-negative",
+    );
+    errors
 }
 
-fn bootstrap_server(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let at = |key: &str| format!("bootstrapServer.params.{key}");
-    let address = tree.text(&at("adminAddress"));
+fn bootstrap_server(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let address = tree.get(keys::BOOTSTRAP_ADMIN_ADDRESS);
     if address.is_empty() {
-        faults.push("AdminAddress cannot be empty".to_owned());
+        errors.push("AdminAddress cannot be empty".to_owned());
     } else {
-        check(&mut faults, address.parse::<IpAddr>().is_ok(), "AdminAddress should be a valid IP address");
+        check(&mut errors, address.parse::<IpAddr>().is_ok(), "AdminAddress should be a valid IP address");
     }
-    for (key, name) in [("adminPort", "AdminPort"), ("readinessPort", "ReadinessPort"), ("xdsPort", "XdsPort")] {
-        check(&mut faults, is_port(tree.number(&at(key))), format!("{name} must be in the range [0, 65535]"));
+    for (key, name) in [
+        (keys::BOOTSTRAP_ADMIN_PORT, "AdminPort"),
+        (keys::BOOTSTRAP_READINESS_PORT, "ReadinessPort"),
+        (keys::BOOTSTRAP_XDS_PORT, "XdsPort"),
+    ] {
+        check(&mut errors, tree.is_in_range(key), format!("{name} must be in the range [0, 65535]"));
     }
     check(
-        &mut faults,
-        tree.number(&at("readinessPort")) != 0,
+        &mut errors,
+        !is_zero(tree, keys::BOOTSTRAP_READINESS_PORT),
         "ReadinessPort must not be 0: probes of sidecars use it",
     );
-    let log = tree.text(&at("adminAccessLogPath"));
-    check(&mut faults, !log.is_empty(), "AdminAccessLogPath cannot be empty");
-    let negative = tree.time(&at("xdsConnectTimeout")).is_negative();
-    check(&mut faults, !negative, "XdsConnectTimeout cannot be negative");
-    let size = tree.number(&at("xdsGrpcMaxReceiveMessageBytes"));
-    check(&mut faults, u32::try_from(size).is_ok_and(|size| size > 0), "XdsGrpcMaxReceiveMessageBytes cannot be zero");
-    faults.into_iter().map(|fault| format!("Params validation failed: {fault}")).collect()
+    let log = tree.get(keys::BOOTSTRAP_ADMIN_ACCESS_LOG_PATH);
+    check(&mut errors, !log.is_empty(), "AdminAccessLogPath cannot be empty");
+    check(&mut errors, tree.is_in_range(keys::BOOTSTRAP_XDS_CONNECT_TIMEOUT), "XdsConnectTimeout cannot be negative");
+    let size = keys::BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES;
+    check(&mut errors, tree.is_in_range(size) && tree.get(size) > 0, "XdsGrpcMaxReceiveMessageBytes cannot be zero");
+    errors.into_iter().map(|error| format!("Params validation failed: {error}")).collect()
 }
 
-fn monitoring(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let at = |key: &str| format!("monitoringAssignmentServer.{key}");
-    check(&mut faults, is_port(tree.number(&at("port"))), ".Port must be in the range [0, 65535]");
-    let versions = tree.list(&at("apiVersions"));
-    check(&mut faults, !versions.is_empty(), ".ApiVersions must contain at least one version");
+fn monitoring(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, tree.is_in_range(keys::MADS_PORT), ".Port must be in the range [0, 65535]");
+    let versions = tree.get(keys::MADS_API_VERSIONS);
+    check(&mut errors, !versions.is_empty(), ".ApiVersions must contain at least one version");
     for version in versions.iter().filter(|version| *version != "v1") {
-        faults.push(format!(".ApiVersions contains invalid version {version}"));
+        errors.push(format!(".ApiVersions contains invalid version {version}"));
     }
-    let interval = tree.time(&at("assignmentRefreshInterval")).to_std();
-    check(&mut faults, !interval.is_zero(), ".AssignmentRefreshInterval must be positive");
-    certificate_pair(tree, "monitoringAssignmentServer", &mut faults);
-    faults
+    let interval = tree.get(keys::MADS_ASSIGNMENT_REFRESH_INTERVAL);
+    check(&mut errors, !interval.is_zero(), ".AssignmentRefreshInterval must be positive");
+    certificate_pair(tree, TlsSection::MONITORING, &mut errors);
+    errors
 }
 
-fn store(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    let time = |key: &str| tree.time(&format!("runtime.kubernetes.leaderElection.{key}")).to_std();
-    let (lease, deadline) = (time("leaseDuration"), time("renewDeadline"));
+fn store(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    let (lease, deadline) = (tree.get(keys::KUBERNETES_LEASE_DURATION), tree.get(keys::KUBERNETES_RENEW_DEADLINE));
     let in_order = deadline < lease && deadline.as_secs() > 0;
-    check(&mut faults, in_order, "leaderElection.renewDeadline must be at least 1s and shorter than leaseDuration");
-    let known = ["postgres", "kubernetes", "memory", "raft"].contains(&tree.text("store.type"));
-    check(&mut faults, known, "Type should be either postgres, kubernetes, memory or raft");
-    let backoff = tree.time("store.upsert.conflictRetryBaseBackoff");
-    check(&mut faults, !backoff.is_negative(), "RetryBaseBackoff cannot be lower than 0");
-    let joins = !tree.list("store.raft.join").is_empty();
-    let listens = !tree.text("store.raft.listen").is_empty();
-    let has_token = !tree.text("store.raft.joinTokenFile").is_empty();
-    check(&mut faults, listens || !joins, "Raft validation failed: Listen cannot be empty if Join has been set");
+    check(&mut errors, in_order, "leaderElection.renewDeadline must be at least 1s and shorter than leaseDuration");
+    let known = ["postgres", "kubernetes", "memory", "raft"].contains(&tree.get(keys::STORE_TYPE));
+    check(&mut errors, known, "Type should be either postgres, kubernetes, memory or raft");
+    let backoff = keys::STORE_UPSERT_CONFLICT_RETRY_BASE_BACKOFF;
+    check(&mut errors, tree.is_in_range(backoff), "RetryBaseBackoff cannot be lower than 0");
+    let joins = !tree.get(keys::RAFT_JOIN).is_empty();
+    let listens = !tree.get(keys::RAFT_LISTEN).is_empty();
+    let has_token = !tree.get(keys::RAFT_JOIN_TOKEN_FILE).is_empty();
+    check(&mut errors, listens || !joins, "Raft validation failed: Listen cannot be empty if Join has been set");
     check(
-        &mut faults,
+        &mut errors,
         has_token || !joins,
         "Raft validation failed: JoinTokenFile cannot be empty if Join has been set",
     );
-    let has_peers = !tree.list("store.raft.peers").is_empty();
-    let has_secret = !tree.text("store.raft.secretFile").is_empty();
-    check(&mut faults, listens || !has_peers, "Raft validation failed: Listen cannot be empty if Peers has been set");
+    let has_peers = !tree.get(keys::RAFT_PEERS).is_empty();
+    let has_secret = !tree.get(keys::RAFT_SECRET_FILE).is_empty();
+    check(&mut errors, listens || !has_peers, "Raft validation failed: Listen cannot be empty if Peers has been set");
     check(
-        &mut faults,
+        &mut errors,
         has_secret || !has_peers,
         "Raft validation failed: SecretFile cannot be empty if Peers has been set",
     );
-    check(&mut faults, !joins || !has_peers, "Raft validation failed: only one of Join and Peers can be set");
-    let heartbeat = tree.time("store.raft.heartbeat").to_std();
-    let election = tree.time("store.raft.electionTimeout").to_std();
-    check(&mut faults, !heartbeat.is_zero(), "Raft validation failed: Heartbeat must be positive");
+    check(&mut errors, !joins || !has_peers, "Raft validation failed: only one of Join and Peers can be set");
+    let heartbeat = tree.get(keys::RAFT_HEARTBEAT);
+    let election = tree.get(keys::RAFT_ELECTION_TIMEOUT);
+    check(&mut errors, !heartbeat.is_zero(), "Raft validation failed: Heartbeat must be positive");
     check(
-        &mut faults,
+        &mut errors,
         election >= heartbeat * 3,
         "Raft validation failed: ElectionTimeout must be at least three times Heartbeat",
     );
-    faults
+    errors
 }
 
-fn api_server(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    for (key, name) in [("http", ".HTTP"), ("https", ".HTTPS")] {
-        let interface = tree.text(&format!("apiServer.{key}.interface"));
-        check(&mut faults, !interface.is_empty(), format!("{name} not valid: Interface cannot be empty"));
-        let port = tree.number(&format!("apiServer.{key}.port"));
-        check(&mut faults, is_port(port), format!("{name} not valid: Port must be in range [0, 65535]"));
-    }
-    let has = |key: &str| !tree.text(&format!("apiServer.https.{key}")).is_empty();
-    let both = has("tlsCertFile") == has("tlsKeyFile");
-    check(&mut faults, both, ".HTTPS not valid: Both TlsCertFile and TlsKeyFile has to be specified");
-    tls_versions(tree, "apiServer.https", &mut faults);
-    let root = tree.text("apiServer.rootUrl");
-    check(&mut faults, root.is_empty() || root.contains("://"), "RootUrl is not a valid URL");
-    for (key, name) in [
-        ("readHeaderTimeout", ".ReadHeaderTimeout"),
-        ("readTimeout", ".ReadTimeout"),
-        ("writeTimeout", ".WriteTimeout"),
-        ("idleTimeout", ".IdleTimeout"),
+fn api_server(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    for (interface, port, name) in [
+        (keys::API_HTTP_INTERFACE, keys::API_HTTP_PORT, ".HTTP"),
+        (keys::API_HTTPS_INTERFACE, keys::API_HTTPS_PORT, ".HTTPS"),
     ] {
-        let negative = tree.time(&format!("apiServer.{key}")).is_negative();
-        check(&mut faults, !negative, format!("{name} must be greater or equal 0s"));
+        check(&mut errors, !tree.get(interface).is_empty(), format!("{name} not valid: Interface cannot be empty"));
+        check(&mut errors, tree.is_in_range(port), format!("{name} not valid: Port must be in range [0, 65535]"));
     }
-    let authn = tree.text("apiServer.authn.type");
-    check(&mut faults, authn == "tokens", format!("there is not implementation of authn named {authn}"));
+    let [certificate, key] = TlsSection::API.paths(tree);
+    let both = certificate.is_empty() == key.is_empty();
+    check(&mut errors, both, ".HTTPS not valid: Both TlsCertFile and TlsKeyFile has to be specified");
+    tls_versions(tree, TlsSection::API, &mut errors);
+    let root = tree.get(keys::API_ROOT_URL);
+    check(&mut errors, root.is_empty() || root.contains("://"), "RootUrl is not a valid URL");
+    for (key, name) in [
+        (keys::API_READ_HEADER_TIMEOUT, ".ReadHeaderTimeout"),
+        (keys::API_READ_TIMEOUT, ".ReadTimeout"),
+        (keys::API_WRITE_TIMEOUT, ".WriteTimeout"),
+        (keys::API_IDLE_TIMEOUT, ".IdleTimeout"),
+    ] {
+        check(&mut errors, tree.is_in_range(key), format!("{name} must be greater or equal 0s"));
+    }
+    let authn = tree.get(keys::API_AUTHN_TYPE);
+    check(&mut errors, authn == "tokens", format!("there is not implementation of authn named {authn}"));
     let prefix = ".Authn is not valid: .Tokens is not valid: .Validator is not valid: ";
-    let keys = public_keys(tree, "apiServer.authn.tokens.validator.publicKeys");
-    faults.extend(keys.into_iter().map(|fault| format!("{prefix}{fault}")));
-    faults
+    let found = public_keys(tree, keys::USER_TOKEN_PUBLIC_KEYS);
+    errors.extend(found.into_iter().map(|error| format!("{prefix}{error}")));
+    errors
 }
 
-fn public_keys(tree: &SettingsTree, path: &str) -> Faults {
-    let mut faults = Vec::new();
-    for (at, entry) in tree.structs(path).iter().enumerate() {
+fn public_keys(tree: &SettingsTree, path: Setting<Structs>) -> Messages {
+    let mut errors = Vec::new();
+    for (at, entry) in tree.get(path).iter().enumerate() {
         let has = |name: &str| {
             let mut fields = entry.as_object().into_iter().flatten();
             fields.any(|(key, value)| key.eq_ignore_ascii_case(name) && value.as_str().is_some_and(|v| !v.is_empty()))
         };
-        let mut fault = |text: &str| faults.push(format!(".PublicKeys[{at}] is not valid: {text}"));
+        let mut add = |text: &str| errors.push(format!(".PublicKeys[{at}] is not valid: {text}"));
         if !has("kid") {
-            fault(".KID is required");
+            add(".KID is required");
         }
         match (has("key"), has("keyFile")) {
-            (false, false) => fault("either .KeyFile or .Key has to be defined"),
-            (true, true) => fault("both .KeyFile or .Key cannot be defined"),
+            (false, false) => add("either .KeyFile or .Key has to be defined"),
+            (true, true) => add("both .KeyFile or .Key cannot be defined"),
             (true, false) | (false, true) => {}
         }
     }
-    faults
+    errors
 }
 
-fn dns_server(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    check(&mut faults, !tree.text("dnsServer.domain").starts_with('.'), "domain must not start with a dot");
-    check(&mut faults, tree.number("dnsServer.serviceVipPort") != 0, "port can't be 0");
-    faults
+fn dns_server(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, !tree.get(keys::DNS_SERVER_DOMAIN).starts_with('.'), "domain must not start with a dot");
+    check(&mut errors, !is_zero(tree, keys::DNS_SERVER_SERVICE_VIP_PORT), "port can't be 0");
+    errors
 }
 
-fn diagnostics(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    check(&mut faults, is_port(tree.number("diagnostics.serverPort")), ".ServerPort must be in the range [0, 65535]");
-    certificate_pair(tree, "diagnostics", &mut faults);
-    faults
+fn diagnostics(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, tree.is_in_range(keys::DIAGNOSTICS_SERVER_PORT), ".ServerPort must be in the range [0, 65535]");
+    certificate_pair(tree, TlsSection::DIAGNOSTICS, &mut errors);
+    errors
 }
 
-fn dp_server(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    check(&mut faults, is_port(tree.number("dpServer.port")), ".Port must be in the range [0, 65535]");
-    certificate_pair(tree, "dpServer", &mut faults);
-    let kind = tree.text("dpServer.authn.dpProxy.type");
+fn dp_server(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, tree.is_in_range(keys::DP_SERVER_PORT), ".Port must be in the range [0, 65535]");
+    certificate_pair(tree, TlsSection::PROXIES, &mut errors);
+    let kind = tree.get(keys::DP_AUTHN_TYPE);
     let known = ["serviceAccountToken", "dpToken", "none"].contains(&kind);
-    check(&mut faults, known, format!(".Authn.DpProxy.Type is not valid: {kind:?}"));
-    faults.extend(public_keys(tree, "dpServer.authn.dpProxy.dpToken.validator.publicKeys"));
-    faults
+    check(&mut errors, known, format!(".Authn.DpProxy.Type is not valid: {kind:?}"));
+    errors.extend(public_keys(tree, keys::DP_TOKEN_PUBLIC_KEYS));
+    errors
 }
 
-fn inter_cp(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    check(&mut faults, tree.number("interCp.server.port") != 0, ".Server validation failed: .Port cannot be zero");
-    faults
+fn inter_cp(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, !is_zero(tree, keys::INTER_CP_SERVER_PORT), ".Server validation failed: .Port cannot be zero");
+    errors
 }
 
-fn ipam(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
+fn ipam(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
     let is_net = |text: &str| text.parse::<ipnet::IpNet>().is_ok();
     for (key, name) in [
-        ("meshService", ".MeshServiceCIDR"),
-        ("meshExternalService", ".MeshExternalServiceCIDR"),
-        ("meshMultiZoneService", ".MeshMultiZoneServiceCIDR"),
+        (keys::IPAM_MESH_SERVICE_CIDR, ".MeshServiceCIDR"),
+        (keys::IPAM_MESH_EXTERNAL_SERVICE_CIDR, ".MeshExternalServiceCIDR"),
+        (keys::IPAM_MESH_MULTI_ZONE_SERVICE_CIDR, ".MeshMultiZoneServiceCIDR"),
     ] {
-        check(&mut faults, is_net(tree.text(&format!("ipam.{key}.cidr"))), format!("{name} is invalid"));
+        check(&mut errors, is_net(tree.get(key)), format!("{name} is invalid"));
     }
-    for entry in tree.list("ipam.knownInternalCIDRs") {
-        check(&mut faults, is_net(&entry), format!("entry '{entry}' in .KnownInternalCIDRs is invalid"));
+    for entry in tree.get(keys::IPAM_KNOWN_INTERNAL_CIDRS) {
+        check(&mut errors, is_net(&entry), format!("entry '{entry}' in .KnownInternalCIDRs is invalid"));
     }
-    faults
+    errors
 }
 
-fn access(tree: &SettingsTree) -> Faults {
-    let mut faults = Vec::new();
-    match tree.text("access.type") {
+fn access(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    match tree.get(keys::ACCESS_TYPE) {
         "static" => {}
-        "" => faults.push("Type has to be defined".to_owned()),
-        other => faults.push(format!("there is no implementation of access named {other}")),
+        "" => errors.push("Type has to be defined".to_owned()),
+        other => errors.push(format!("there is no implementation of access named {other}")),
     }
-    faults
+    errors
 }
