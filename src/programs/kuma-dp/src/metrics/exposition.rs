@@ -111,7 +111,7 @@ enum Expected {
 /// # Errors
 /// For the first invalid line.
 pub(crate) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
-    let mut families = Families::deerror_in_line();
+    let mut families = Families::default();
     for (index, line) in text.lines().enumerate() {
         let error_in_line = |expected| ExpositionError { line: index + 1, expected };
         let line = line.trim();
@@ -134,7 +134,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Family>, ExpositionError> {
 }
 
 /// Families while they are read, found by name.
-#[derive(Deerror_in_line)]
+#[derive(Default)]
 struct Families {
     list: Vec<Family>,
     by_name: HashMap<String, usize>,
