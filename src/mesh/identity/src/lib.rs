@@ -15,7 +15,7 @@ pub mod token;
 pub mod user;
 pub mod x509;
 
-pub use access::{AccessDenied, AccessRules, Action, Allowed};
+pub use access::{AccessDenied, AccessRules, AccessTarget, Action, Allowed};
 pub use certificate_user::certificate_user;
 pub use localhost::{LocalRequest, local_admin};
 pub use rsa::{KeyError, RsaPrivateKey, RsaPublicKey};

@@ -8,13 +8,21 @@ use serde_json::{Map, Value};
 /// Id of a token (`jti`); empty if it has none.
 pub type TokenId = String;
 
+/// Why the claims of a token cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ClaimError {
+    /// The value of a claim has the wrong JSON type.
+    #[error("{name}: {cause}")]
+    WrongType { name: String, cause: serde_json::Error },
+}
+
 /// The claims of a type of token.
 pub trait Claims: Serialize + Sized {
     /// Reads the claims of a verified token. Missing claims are empty.
     ///
     /// # Errors
-    /// If a claim has the wrong type. The text is the end of a message.
-    fn read(claims: &Map<String, Value>) -> Result<Self, String>;
+    /// If a claim has the wrong type.
+    fn read(claims: &Map<String, Value>) -> Result<Self, ClaimError>;
 }
 
 /// Claims of a user token.
@@ -57,13 +65,13 @@ impl ZoneClaims {
 }
 
 impl Claims for UserClaims {
-    fn read(claims: &Map<String, Value>) -> Result<Self, String> {
+    fn read(claims: &Map<String, Value>) -> Result<Self, ClaimError> {
         Ok(Self { name: text(claims, "Name")?, groups: list(claims, "Groups")? })
     }
 }
 
 impl Claims for DataplaneClaims {
-    fn read(claims: &Map<String, Value>) -> Result<Self, String> {
+    fn read(claims: &Map<String, Value>) -> Result<Self, ClaimError> {
         Ok(Self {
             name: text(claims, "Name")?,
             mesh: text(claims, "Mesh")?,
@@ -75,7 +83,7 @@ impl Claims for DataplaneClaims {
 }
 
 impl Claims for ZoneClaims {
-    fn read(claims: &Map<String, Value>) -> Result<Self, String> {
+    fn read(claims: &Map<String, Value>) -> Result<Self, ClaimError> {
         Ok(Self { zone: text(claims, "Zone")?, scope: list(claims, "Scope")? })
     }
 }
@@ -85,17 +93,22 @@ pub(super) fn claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'
     claims.get(name).or_else(|| claims.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value))
 }
 
-fn parse_claim<T: serde::de::DeserializeOwned>(claims: &Map<String, Value>, name: &str) -> Result<Option<T>, String> {
+fn parse_claim<T: serde::de::DeserializeOwned>(
+    claims: &Map<String, Value>,
+    name: &str,
+) -> Result<Option<T>, ClaimError> {
     match claim(claims, name) {
         None | Some(Value::Null) => Ok(None),
-        Some(value) => T::deserialize(value).map(Some).map_err(|e| format!("{name}: {e}")),
+        Some(value) => {
+            T::deserialize(value).map(Some).map_err(|cause| ClaimError::WrongType { name: name.to_owned(), cause })
+        }
     }
 }
 
-pub(super) fn text(claims: &Map<String, Value>, name: &str) -> Result<String, String> {
+pub(super) fn text(claims: &Map<String, Value>, name: &str) -> Result<String, ClaimError> {
     Ok(parse_claim(claims, name)?.unwrap_or_default())
 }
 
-fn list(claims: &Map<String, Value>, name: &str) -> Result<Option<Vec<String>>, String> {
+fn list(claims: &Map<String, Value>, name: &str) -> Result<Option<Vec<String>>, ClaimError> {
     parse_claim(claims, name)
 }

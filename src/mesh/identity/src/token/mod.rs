@@ -10,7 +10,7 @@ mod keys;
 mod member;
 mod validate;
 
-pub use claims::{Claims, DataplaneClaims, TokenId, UserClaims, ZoneClaims};
+pub use claims::{ClaimError, Claims, DataplaneClaims, TokenId, UserClaims, ZoneClaims};
 pub use dataplane::{DataplaneRefusal, DataplaneSubject};
 pub use issue::{DEFAULT_VALIDITY_HOURS, issue, issue_with_id};
 pub use jwt::JwtError;

@@ -2,7 +2,7 @@
 
 use model::{Key, Timestamp};
 
-use super::claims::{self, Claims};
+use super::claims::{self, ClaimError, Claims};
 use super::jwt::{JwtError, Unverified};
 use super::keys::{KeyNotFound, KeyRing};
 use super::member::JoinedMember;
@@ -127,7 +127,7 @@ impl Validator<'_> {
             JwtError::NotYetValid => TokenError::NotYetValid(cause),
             cause => unacceptable(cause),
         })?;
-        let malformed = |e: String| unacceptable(JwtError::Malformed(format!("could not JSON decode claim: {e}")));
+        let malformed = |e: ClaimError| unacceptable(JwtError::Malformed(format!("could not JSON decode claim: {e}")));
         let read = C::read(&claims).map_err(malformed)?;
         if self.ring.has_revoked(&claims::text(&claims, "jti").map_err(malformed)?, secret) {
             return Err(TokenError::Revoked);
