@@ -3,41 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::sources::{read, root, rust_files, shown};
+use crate::sources::{files_in, read, root, rust_files, shown};
 
-/// The level of each crate and its directory. A crate uses crates of lower levels only.
-const LEVELS: &[(&str, &str, u8)] = &[
-    ("model", "src/mesh/model", 0),
-    ("command-docs", "src/process/command-docs", 0),
-    ("wire", "src/network/wire", 0),
-    ("failover", "src/network/failover", 0),
-    ("server", "src/network/server", 0),
-    ("store", "src/mesh/store", 1),
-    ("policy", "src/mesh/policy", 1),
-    ("kuma-2", "src/mesh/kuma-2", 1),
-    ("identity", "src/mesh/identity", 1),
-    ("logging", "src/process/logging", 1),
-    ("settings", "src/process/settings", 1),
-    ("transparent-proxy", "src/network/transparent-proxy", 1),
-    ("kubernetes-client", "src/kubernetes/client", 2),
-    ("xds", "src/mesh/xds", 2),
-    ("kubernetes-convert", "src/kubernetes/convert", 2),
-    ("iptables", "src/network/iptables", 2),
-    ("raft", "raft", 2),
-    ("kubernetes-store", "src/kubernetes/store", 3),
-    ("controllers", "src/mesh/controllers", 2),
-    ("kubernetes-controllers", "src/kubernetes/controllers", 4),
-    ("answers", "src/mesh/answers", 3),
-    ("actors", "actors", 3),
-    ("zones", "zones", 4),
-    ("api", "src/api", 4),
-    ("webhooks", "src/kubernetes/webhooks", 4),
-    ("kuma-cp", "src/programs/kuma-cp", 5),
-    ("kuma-dp", "src/programs/kuma-dp", 5),
-    ("kuma-injector", "src/programs/kuma-injector", 5),
-    ("kuma-cni", "src/programs/kuma-cni", 5),
-    ("kumactl", "src/programs/kumactl", 5),
-];
+/// A row of the table of crates in `ARCHITECTURE.md`. A crate uses crates of lower levels only.
+struct Crate {
+    directory: String,
+    level: u8,
+}
+
+/// The crates of the product, by name.
+fn read_crates() -> BTreeMap<String, Crate> {
+    let parse_row = |line: &str| {
+        let mut cells = line.split('|').skip(1).map(str::trim);
+        let level = cells.next()?.parse().ok()?;
+        let directory = cells.next()?.trim_matches('`').to_owned();
+        let manifest = read(&root().join(&directory).join("Cargo.toml"));
+        let name = manifest.lines().find_map(|line| line.strip_prefix("name = "))?.trim_matches('"').to_owned();
+        Some((name, Crate { directory, level }))
+    };
+    read(&root().join("ARCHITECTURE.md")).lines().filter_map(parse_row).collect()
+}
 
 /// Crates that must not depend on these: by name of the dependency.
 const ABSENT: &[(&str, &[&str])] = &[
@@ -52,7 +37,12 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("actors", &["axum", "openraft", "sled", "kubernetes-client"]),
     ("kubernetes-convert", &["tokio", "rand", "envoy-types", "openraft", "sled"]),
     ("webhooks", &["xds", "envoy-types"]),
+    ("history", &["axum", "http"]),
+    ("joining", &["axum", "http"]),
     ("api", &["openraft", "sled", "actix"]),
+    ("api-types", &["tokio", "store", "xds", "answers"]),
+    ("status", &["axum", "http", "openraft", "sled"]),
+    ("inspection", &["axum", "http", "openraft", "sled"]),
     ("kumactl", &["store", "xds", "actors", "openraft"]),
     ("kuma-injector", &["store", "xds", "actors", "openraft", "envoy-types"]),
     ("kuma-cni", &["store", "xds", "actors", "openraft", "envoy-types"]),
@@ -67,28 +57,33 @@ fn dependencies(directory: &str) -> BTreeSet<String> {
 }
 
 #[test]
+fn every_crate_of_the_product_has_a_level() {
+    let listed: BTreeSet<_> = read_crates().into_values().map(|row| format!("{}/Cargo.toml", row.directory)).collect();
+    let files = files_in(&["src", "raft", "actors", "zones"], &["toml"]);
+    let found: BTreeSet<_> = files.iter().filter(|file| file.ends_with("Cargo.toml")).map(|file| shown(file)).collect();
+    assert_eq!(listed, found, "the table of crates in ARCHITECTURE.md");
+}
+
+#[test]
 fn crates_use_lower_levels_only() {
-    let level: BTreeMap<_, _> = LEVELS.iter().map(|(name, _, level)| (*name, *level)).collect();
+    let crates = read_crates();
     let mut wrong = Vec::new();
-    for (name, directory, own) in LEVELS {
-        for dependency in dependencies(directory) {
-            // Crates of one level may not know each other, but for `api`, which knows the head of `zones`.
-            let is_neighbour = *name == "api" && dependency == "zones";
-            if level.get(dependency.as_str()).is_some_and(|used| used >= own) && !is_neighbour {
+    for (name, user) in &crates {
+        for dependency in dependencies(&user.directory) {
+            if crates.get(&dependency).is_some_and(|used| used.level >= user.level) {
                 wrong.push(format!("{name} uses {dependency}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "against the levels: {wrong:#?}");
+    assert!(wrong.is_empty(), "against the levels in ARCHITECTURE.md: {wrong:#?}");
 }
 
 #[test]
 fn what_a_crate_must_not_know_is_absent() {
+    let crates = read_crates();
     let mut wrong = Vec::new();
     for (name, absent) in ABSENT {
-        let directory =
-            LEVELS.iter().find(|(crate_name, ..)| crate_name == name).map_or("", |(_, directory, _)| directory);
-        for dependency in dependencies(directory) {
+        for dependency in dependencies(&crates[*name].directory) {
             if absent.contains(&dependency.as_str()) {
                 wrong.push(format!("{name} knows {dependency}"));
             }
