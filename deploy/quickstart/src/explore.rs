@@ -25,7 +25,7 @@ pub(crate) async fn run(sandbox: &Sandbox, mesh: RunningMesh<'_>) -> Result<()> 
     println!("\nThe mesh keeps running, with a few requests a second. Ctrl-C removes it. In another terminal, try:");
     println!("  alias kumactl='{}'", configure_kumactl(sandbox, &api).await?);
     println!("  kumactl top services");
-    let http = reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0).build()?;
+    let http = sandbox::http_client().pool_max_idle_per_host(0).build()?;
     let mut clients = JoinSet::new();
     for (description, port) in mesh.calls {
         let port = port.with_context(|| format!("{description} has no outbound"))?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use sandbox::{Calls, Proxy, Sandbox, TwoZones};
 use serde_json::{Value, json};
+use test_support::poll;
 use tokio::time::Instant;
 
 use crate::demo::{CHANGE_LIMIT, Steps, ms};
@@ -99,12 +100,8 @@ pub(crate) async fn zones_live_without_global(shown: &mut Federation, sandbox: &
     }
     steps.say("waiting until certificates are renewed, which are valid for 40 seconds here");
     for (client, before) in zones.clients.iter().zip(before) {
-        let deadline = Instant::now() + CHANGE_LIMIT;
-        let mut looks = tokio::time::interval(Duration::from_millis(100));
-        while client.certificate().await? == before {
-            ensure!(Instant::now() < deadline, "the certificate of {} is not renewed", client.name());
-            looks.tick().await;
-        }
+        let what = format!("a new certificate of {}", client.name());
+        poll(&what, CHANGE_LIMIT, async || client.certificate().await, |serial| *serial != before).await?;
         steps.say(format!("the certificate of {} was renewed", client.name()));
     }
     let made = [from_east.finish(), from_west.finish()].concat();

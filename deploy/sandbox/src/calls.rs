@@ -1,4 +1,4 @@
-//! Requests that follow each other: what a workload sees while something changes.
+//! HTTP clients, and series of requests that show what a workload sees while something changes.
 
 use std::time::Duration;
 
@@ -9,6 +9,15 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 /// How long an answer may take.
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
+
+/// A builder of clients that ignore proxy variables and trust no CA until one is added.
+///
+/// A default client reads all CAs of the system when it is built, which costs more than dozens of requests.
+pub fn http_client() -> reqwest::ClientBuilder {
+    // An error means that this process has already chosen its TLS implementation.
+    rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
+    reqwest::Client::builder().no_proxy().tls_certs_only([])
+}
 
 /// One request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +48,7 @@ impl Calls {
     /// # Errors
     /// When there is no HTTP client.
     pub fn start(port: u16, pause: Duration) -> Result<Self> {
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_LIMIT).pool_max_idle_per_host(0).build();
+        let http = http_client().timeout(ANSWER_LIMIT).pool_max_idle_per_host(0).build();
         let http = http.context("could not make an HTTP client")?;
         let (sender, made) = watch::channel(Vec::new());
         let task = tokio::spawn(async move {

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
+use test_support::poll;
 
 use crate::Sandbox;
+use crate::calls::http_client;
 use crate::ports::free_ports;
 use crate::process::Process;
 
@@ -126,7 +128,7 @@ impl ControlPlaneProcess {
         variables.extend(settings.variables);
         let log = sandbox.dir().join(format!("{name}.log"));
         let process = Process::start(name, Path::new(&command[0]), &command[1..], &variables, log.clone())?;
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_LIMIT).build();
+        let http = http_client().timeout(ANSWER_LIMIT).build();
         let http = http.context("could not make an HTTP client")?;
         Ok(Self {
             process,
@@ -350,17 +352,7 @@ impl ControlPlaneProcess {
     /// # Errors
     /// When it is not within `limit`; with what it was last.
     pub async fn until(&self, path: &str, limit: Duration, expected: impl Fn(&Value) -> bool) -> Result<Value> {
-        let deadline = tokio::time::Instant::now() + limit;
-        let mut looks = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            looks.tick().await;
-            let found = self.get(path).await;
-            match found {
-                Ok(value) if expected(&value) => return Ok(value),
-                last if tokio::time::Instant::now() > deadline => bail!("{path} is, after {limit:?}: {last:?}"),
-                _ => {}
-            }
-        }
+        poll(path, limit, async || Ok(self.get(path).await), |answer| answer.as_ref().is_ok_and(&expected)).await?
     }
 }
 

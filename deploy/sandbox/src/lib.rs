@@ -23,8 +23,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
+use test_support::poll_blocking;
 
-pub use calls::{Call, Calls};
+pub use calls::{Call, Calls, http_client};
 pub use control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 pub use load_balancer::TcpLoadBalancer;
 pub use ports::{free_port, free_ports};
@@ -62,7 +63,7 @@ impl Sandbox {
     ///
     /// # Errors
     /// When `kuma-cp` is missing; it says how to build it.
-    pub fn of_control_planes() -> Result<Self> {
+    pub fn for_control_planes() -> Result<Self> {
         rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
         Ok(Self { dir: directory()?, bin_dir: bin_dir(&["kuma-cp"])?, envoy: PathBuf::new() })
     }
@@ -86,12 +87,8 @@ impl Sandbox {
 impl Drop for Sandbox {
     fn drop(&mut self) {
         // A process that was just killed may still write its last file.
-        for _ in 0..20 {
-            if !self.dir.path().exists() || std::fs::remove_dir_all(self.dir.path()).is_ok() {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        let remove = || !self.dir.path().exists() || std::fs::remove_dir_all(self.dir.path()).is_ok();
+        poll_blocking("the directory is removed", Duration::from_secs(1), remove, |is_removed| *is_removed).ok();
     }
 }
 

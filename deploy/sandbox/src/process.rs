@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use test_support::poll;
 use tokio::process::{Child, Command};
 
 /// How long a process may take to end before it is killed.
@@ -78,25 +79,20 @@ impl Process {
         emptied.map(drop).with_context(|| format!("could not empty {}", self.log.display()))
     }
 
-    /// Waits until `done` says so.
+    /// Waits until `done` returns true.
     ///
     /// # Errors
     /// When the process ends before that or the time is over; with the end of its log.
     pub async fn wait_until(&mut self, what: &str, limit: Duration, mut done: impl AsyncFnMut() -> bool) -> Result<()> {
-        let deadline = tokio::time::Instant::now() + limit;
-        let mut looks = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            looks.tick().await;
-            if done().await {
-                return Ok(());
+        let check = async || {
+            let is_done = done().await;
+            if !is_done && let Some(status) = self.child.try_wait()? {
+                bail!("the process ended ({status})");
             }
-            if let Some(status) = self.child.try_wait().context("could not look after a process")? {
-                bail!("{} ended ({status}) before {what}; the end of its log:\n{}", self.name, self.log_tail());
-            }
-            if tokio::time::Instant::now() > deadline {
-                bail!("{}: {what} took longer than {limit:?}; the end of its log:\n{}", self.name, self.log_tail());
-            }
-        }
+            Ok(is_done)
+        };
+        let waited = poll(what, limit, check, |is_done| *is_done).await;
+        waited.map(drop).map_err(|error| anyhow!("{}: {error:#}; the end of its log:\n{}", self.name, self.log_tail()))
     }
 
     /// Sends a signal.

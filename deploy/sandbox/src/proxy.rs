@@ -5,10 +5,12 @@ mod join;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use serde_json::{Value, json};
+use test_support::poll;
 
 use crate::Sandbox;
+use crate::calls::http_client;
 use crate::control_plane::ControlPlaneProcess;
 use crate::ports::{free_port, free_ports};
 use crate::process::Process;
@@ -258,11 +260,7 @@ impl Proxy {
         ]);
         let log = sandbox.dir().join(format!("{name}.log"));
         let process = Process::start(name, &sandbox.bin("kuma-dp"), arguments, &variables, log)?;
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(ANSWER_LIMIT)
-            .build()
-            .context("could not make an HTTP client")?;
+        let http = http_client().timeout(ANSWER_LIMIT).build().context("could not make an HTTP client")?;
         let admin_socket = work_dir.join("kuma-envoy-admin.sock");
         Ok(Self { process, name: name.to_owned(), ports, admin_socket, http })
     }
@@ -314,8 +312,7 @@ impl Proxy {
     /// # Errors
     /// When Envoy does not answer.
     pub async fn admin(&self, path: &str) -> Result<String> {
-        let http = reqwest::Client::builder()
-            .no_proxy()
+        let http = http_client()
             .timeout(ANSWER_LIMIT)
             .unix_socket(self.admin_socket.as_path())
             .build()
@@ -358,20 +355,10 @@ impl Proxy {
     /// # Errors
     /// When it is not within `limit`; with the last answer.
     pub async fn call_until(&self, limit: Duration, expected: impl Fn(u16, &str) -> bool) -> Result<(u16, String)> {
-        let deadline = tokio::time::Instant::now() + limit;
-        let mut calls = tokio::time::interval(Duration::from_millis(2));
-        calls.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            calls.tick().await;
-            let answer = self.call("/").await;
-            match answer {
-                Ok((status, body)) if expected(status, &body) => return Ok((status, body)),
-                last if tokio::time::Instant::now() > deadline => {
-                    bail!("{} still gets, after {limit:?}: {last:?}", self.name)
-                }
-                _ => {}
-            }
-        }
+        let what = format!("{} gets the expected answer", self.name);
+        let is_expected =
+            |answer: &Result<(u16, String)>| answer.as_ref().is_ok_and(|(status, body)| expected(*status, body));
+        poll(&what, limit, async || Ok(self.call("/").await), is_expected).await?
     }
 }
 
@@ -407,7 +394,7 @@ fn dataplane(settings: &ProxySettings, inbound_port: u16, outbound_ports: &[u16]
 /// # Errors
 /// When nobody answers.
 pub async fn call(port: u16, path: &str) -> Result<(u16, String)> {
-    let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_LIMIT).build()?;
+    let http = http_client().timeout(ANSWER_LIMIT).build()?;
     let answer = http.get(format!("http://127.0.0.1:{port}{path}")).send().await?;
     let status = answer.status().as_u16();
     Ok((status, answer.text().await?))

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
+use test_support::{WAIT_TIMEOUT, until};
 
 use crate::Sandbox;
 use crate::control_plane::{ControlPlaneProcess, ControlPlaneSettings};
 use crate::ports::free_port;
-
-/// How long anything may take that must happen; a loaded machine is slow.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A replica, by its place in the group. A place is never given twice.
 pub type Place = usize;
@@ -53,7 +50,7 @@ impl Replicas {
     ///
     /// # Errors
     /// When they do not come up.
-    pub async fn of_three(sandbox: &Sandbox, variables: &[(&'static str, String)]) -> Result<Self> {
+    pub async fn start_three(sandbox: &Sandbox, variables: &[(&'static str, String)]) -> Result<Self> {
         let mut group = Self::default();
         for _ in 0..3 {
             let settings = ReplicaSettings { variables: variables.to_vec(), ..ReplicaSettings::default() };
@@ -110,7 +107,7 @@ impl Replicas {
     /// # Errors
     /// When it does not become so.
     pub async fn ready(&mut self, place: Place) -> Result<()> {
-        self.at(place)?.control_plane.ready(TIMEOUT).await
+        self.at(place)?.control_plane.ready(WAIT_TIMEOUT).await
     }
 
     /// The places of all replicas, the oldest first.
@@ -153,9 +150,9 @@ impl Replicas {
     /// When it does not become so, with the end of its log.
     pub async fn until(&mut self, place: Place, what: &str, wanted: impl Fn(&Value) -> bool) -> Result<Value> {
         let replica = self.at(place)?;
-        replica.control_plane.until("/raft", TIMEOUT, wanted).await.with_context(|| {
+        replica.control_plane.until("/raft", WAIT_TIMEOUT, wanted).await.with_context(|| {
             let log = replica.control_plane.process().log_tail();
-            format!("replica {place}: {what}: not within {TIMEOUT:?}; the end of its log:\n{log}")
+            format!("replica {place}: {what}; the end of its log:\n{log}")
         })
     }
 
@@ -172,17 +169,16 @@ impl Replicas {
     /// # Errors
     /// When nobody does for long.
     pub async fn leader_among(&self, places: &[Place]) -> Result<Place> {
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
-        let mut looks = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            looks.tick().await;
-            for (place, replica) in self.iter().filter(|(place, _)| places.contains(place)) {
+        let find_leader = async || {
+            for place in places {
+                let Some(replica) = self.all.get(place) else { continue };
                 if replica.control_plane.get("/raft").await.is_ok_and(|status| status["role"] == "leader") {
-                    return Ok(place);
+                    return Ok(*place);
                 }
             }
-            ensure!(tokio::time::Instant::now() < deadline, "nobody leads within {TIMEOUT:?}");
-        }
+            bail!("none of the replicas {places:?} leads")
+        };
+        until("a leader", find_leader, |_| true).await
     }
 
     /// The places of those that do not lead.
@@ -223,22 +219,17 @@ impl Replicas {
     /// When nobody does it for long; with the last answer.
     pub async fn change(&self, what: &str, place: Place) -> Result<()> {
         let id = self.get(place)?.id;
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
-        let mut tries = tokio::time::interval(Duration::from_millis(100));
-        loop {
-            tries.tick().await;
-            for (_, other) in self.iter().filter(|(other, _)| *other != place) {
-                let done = other.control_plane.post(&format!("/raft/{what}"), &json!({ "id": id })).await;
-                let Err(last) = done else { return Ok(()) };
-                // The one before had an unknown outcome, and was made.
-                if format!("{last:#}").contains("there is no replica") {
-                    return Ok(());
-                }
-                if tokio::time::Instant::now() > deadline {
-                    bail!("{what} {place}: not within {TIMEOUT:?}: {last:#}");
-                }
+        let mut others =
+            self.all.keys().copied().filter(|other| *other != place).collect::<Vec<_>>().into_iter().cycle();
+        let ask_next = async || {
+            let other = self.get(others.next().context("there is no other replica")?)?;
+            match other.control_plane.post(&format!("/raft/{what}"), &json!({ "id": id })).await {
+                // An earlier request had an unknown outcome, and succeeded.
+                Err(error) if format!("{error:#}").contains("there is no replica") => Ok(()),
+                result => result.map(drop),
             }
-        }
+        };
+        until(&format!("{what} {place}"), ask_next, |()| true).await
     }
 }
 

@@ -8,6 +8,7 @@ use raft::{Join, RaftSettings, RaftStore, ReplicaId, Role, Status};
 use store::{CommitError, Committed, Revision, Store, Txn};
 use store_conformance::fixture::canonical;
 use tempfile::TempDir;
+use test_support::poll;
 
 /// How long a test waits for an event.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -73,7 +74,7 @@ pub(crate) struct Group {
 
 impl Group {
     /// Creates a group of `count` replicas. Up to five of them vote.
-    pub(crate) async fn of(count: usize) -> Self {
+    pub(crate) async fn with_replicas(count: usize) -> Self {
         Self::with(count, listening).await
     }
 
@@ -140,15 +141,7 @@ impl Group {
 
 /// Waits until the status of a replica is as wanted.
 pub(crate) async fn until(store: &RaftStore, wanted: impl Fn(&Status) -> bool) {
-    let reached = async {
-        // There is no event for a changed status, so it is polled.
-        while !wanted(&store.status()) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    if tokio::time::timeout(TIMEOUT, reached).await.is_err() {
-        panic!("not reached: {:#?}", store.status());
-    }
+    poll("the status of a replica", TIMEOUT, async || Ok(store.status()), wanted).await.expect("it is reached");
 }
 
 pub(crate) async fn applied(store: &RaftStore, revision: Revision) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -12,6 +12,7 @@ use rand::{Rng, SeedableRng};
 use reqwest::StatusCode;
 use reqwest::header::IF_MATCH;
 use serde_json::{Value, json};
+use test_support::poll;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -98,10 +99,9 @@ impl Clients {
         for address in self.addresses.all() {
             for key in 0..keys {
                 for consistent in [true, false] {
-                    let start = Instant::now();
-                    while !matches!(caller.read(&address, key, consistent).await, Told::Read(_)) {
-                        ensure!(start.elapsed() < TIMEOUT, "{} does not answer", address.api);
-                    }
+                    let read = async || Ok(caller.read(&address, key, consistent).await);
+                    poll(&format!("{} answers", address.api), TIMEOUT, read, |told| matches!(told, Told::Read(_)))
+                        .await?;
                 }
             }
         }
@@ -172,7 +172,7 @@ struct Caller {
 impl Caller {
     fn new(history: History) -> Result<Self> {
         // A connection a request: none is left over from a replica that died.
-        let http = reqwest::Client::builder().no_proxy().timeout(ANSWER_LIMIT).pool_max_idle_per_host(0).build()?;
+        let http = sandbox::http_client().timeout(ANSWER_LIMIT).pool_max_idle_per_host(0).build()?;
         Ok(Self { http, history })
     }
 

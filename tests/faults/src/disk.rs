@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rand::Rng;
 use rand::rngs::StdRng;
+use test_support::poll;
 use tokio::process::Child;
 
 use crate::group::TIMEOUT;
@@ -86,19 +86,13 @@ impl Tampered {
             .kill_on_drop(true)
             .spawn();
         let mut strace = strace.map_err(|error| format!("strace: {error}"))?;
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
-        let mut looks = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            looks.tick().await;
-            let text = std::fs::read_to_string(said.path()).unwrap_or_default();
-            if text.contains("attached") {
-                return Ok(Self { strace });
-            }
-            let ended = strace.try_wait().map_err(|e| e.to_string())?.is_some();
-            if ended || tokio::time::Instant::now() > deadline {
-                return Err(format!("strace: {text}"));
-            }
-        }
+        let read_messages = async || {
+            let text = std::fs::read_to_string(said.path())?;
+            ensure!(text.contains("attached") || strace.try_wait()?.is_none(), "{text}");
+            Ok(text)
+        };
+        let attached = poll("strace attaches", TIMEOUT, read_messages, |text| text.contains("attached")).await;
+        attached.map(|_| Self { strace }).map_err(|error| format!("{error:#}"))
     }
 
     /// Lets the process be.

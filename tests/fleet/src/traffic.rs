@@ -152,7 +152,7 @@ impl Drop for CallTraffic {
 
 /// A client without TLS roots, which take long to load.
 pub(crate) fn http_client(timeout: Duration) -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy().tls_certs_only([]).timeout(timeout)
+    sandbox::http_client().timeout(timeout)
 }
 
 async fn call(kind: CallKind, port: u16, timeout: Duration) -> Result<String, String> {

@@ -2,9 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a step may take whose duration is not the subject of the test.
-const SETUP_TIMEOUT: Duration = seconds(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+use test_support::{WAIT_TIMEOUT, poll_blocking};
 
 /// A duration.
 pub const fn seconds(count: u64) -> Duration {
@@ -14,16 +12,15 @@ pub const fn seconds(count: u64) -> Duration {
 /// Like [`within`], with a generous timeout.
 #[track_caller]
 pub fn until(what: &str, condition: impl FnMut() -> bool) -> Duration {
-    within(SETUP_TIMEOUT, what, condition)
+    within(WAIT_TIMEOUT, what, condition)
 }
 
 /// Polls until the condition holds, and returns how long that took. Panics after the timeout.
 #[track_caller]
-pub fn within(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) -> Duration {
+pub fn within(timeout: Duration, what: &str, condition: impl FnMut() -> bool) -> Duration {
     let started = Instant::now();
-    while !condition() {
-        assert!(started.elapsed() < timeout, "not within {timeout:?}: {what}");
-        std::thread::sleep(POLL_INTERVAL);
+    if let Err(error) = poll_blocking(what, timeout, condition, |holds| *holds) {
+        panic!("{error}");
     }
     started.elapsed()
 }

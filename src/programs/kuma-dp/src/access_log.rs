@@ -102,20 +102,10 @@ mod tests {
         let address = backend.local_addr().unwrap();
         let stop = CancellationToken::new();
         let running = tokio::spawn(run(path.clone(), stop.clone()));
-        let write = |message: &'static str| {
-            let (path, stop) = (path.clone(), stop.clone());
-            async move {
-                let line = format!("{{\"address\":\"{address}\",\"message\":\"{message}\"}}\n");
-                // Until `run` has opened the pipe there is no reader.
-                while !stop.is_cancelled() {
-                    if let Ok(mut pipe) = pipe::OpenOptions::new().open_sender(&path)
-                        && pipe.write_all(line.as_bytes()).await.is_ok()
-                    {
-                        return;
-                    }
-                    tokio::task::yield_now().await;
-                }
-            }
+        let write = async |message: &str| {
+            let line = format!("{{\"address\":\"{address}\",\"message\":\"{message}\"}}\n");
+            let attempt = async || Ok(pipe::OpenOptions::new().open_sender(&path)?.write_all(line.as_bytes()).await?);
+            test_support::until("the pipe has a reader", attempt, |()| true).await.unwrap();
         };
         write("one").await;
         write("two").await;

@@ -88,8 +88,7 @@ impl Envoy {
 
     /// Reads a page of the admin API.
     pub(crate) async fn admin(&self, page: &str) -> Result<String> {
-        rustls::crypto::aws_lc_rs::default_provider().install_default().ok();
-        let client = reqwest::Client::builder().no_proxy().build()?;
+        let client = sandbox::http_client().build()?;
         Ok(client.get(format!("http://127.0.0.1:{}/{page}", self.admin_port)).send().await?.text().await?)
     }
 }

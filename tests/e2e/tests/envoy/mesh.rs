@@ -15,6 +15,7 @@ use model::labels::Site;
 use model::{Timestamp, registry};
 use serde_json::{Value, json};
 use store::{MemoryStore, Store};
+use test_support::poll;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 use tower::ServiceExt;
@@ -106,7 +107,7 @@ impl Mesh {
         let mut memory = ReconcileState::default();
         loop {
             let (state, mut focus) = (self.store.snapshot(), WorkSet::default());
-            let index = Index::of(&state, &settings, &mut focus);
+            let index = Index::from_state(&state, &settings, &mut focus);
             let mut pass = Pass::new(state, index, focus, Timestamp::now());
             reconcile_all(&mut pass, false, &settings, &mut memory);
             let (txn, _, faults) = pass.finish(self.store.leadership().borrow().term);
@@ -122,12 +123,11 @@ impl Mesh {
 
     /// Waits until so many proxies are connected.
     pub(crate) async fn until_connected(&self, count: usize) -> Result<()> {
-        let connected = async {
-            while self.control_plane.proxies().iter().filter(|proxy| proxy.answered.is_some()).count() < count {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(ANSWER_TIMEOUT, connected).await.context("no proxy connects")
+        let connected =
+            async || Ok(self.control_plane.proxies().iter().filter(|proxy| proxy.answered.is_some()).count());
+        poll(&format!("{count} proxies are connected"), ANSWER_TIMEOUT, connected, |found| *found >= count)
+            .await
+            .map(drop)
     }
 
     /// What the proxies said to everything that there is, and who is to blame for what they refused.
@@ -135,17 +135,12 @@ impl Mesh {
         let is_explained = |answers: &Propagation| {
             answers.rejected.iter().flat_map(|proxy| &proxy.rejections).all(|refusal| !refusal.causes.is_empty())
         };
-        let settled = async {
-            loop {
-                self.control_plane.settled(None).await;
-                let standing = self.control_plane.standing();
-                if standing.pending.is_empty() && is_explained(&standing) {
-                    return standing;
-                }
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
+        let read = async || {
+            self.control_plane.settled(None).await;
+            Ok(self.control_plane.standing())
         };
-        let answers = tokio::time::timeout(ANSWER_TIMEOUT, settled).await;
+        let is_complete = |answers: &Propagation| answers.pending.is_empty() && is_explained(answers);
+        let answers = poll("all proxies answer", ANSWER_TIMEOUT, read, is_complete).await;
         anyhow::ensure!(!self.control_plane.proxies().is_empty(), "Envoy is gone: it may have crashed");
         answers.with_context(|| format!("a proxy does not answer: {:?}", self.control_plane.standing()))
     }

@@ -1,11 +1,11 @@
 //! A real Envoy behind iptables refuses calls to services outside its scope, although its passthrough is open.
 
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use model::labels::IS_HEADLESS_SERVICE;
 use serde_json::{Value, json};
+use test_support::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
@@ -17,7 +17,6 @@ const IN_NAMESPACE: &str = "SCOPE_TEST_IN_NAMESPACE";
 /// All addresses are local. Only connections from the address of the application are redirected to Envoy.
 const NETWORK: &str = "PATH=$PATH:/usr/sbin:/sbin && ip link set lo up && ip route add local default dev lo src 127.0.0.1 \
     && iptables -t nat -A OUTPUT -p tcp -s 10.9.9.9 -j REDIRECT --to-ports 15001";
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Ports of the servers, which listen on every address.
 const SERVICE_PORT: u16 = 80;
@@ -70,18 +69,8 @@ async fn ask(stream: &mut TcpStream) -> Option<u16> {
 
 /// Waits until a call has this result. Envoy's workers apply a listener shortly after it is acknowledged.
 async fn expect(address: &str, port: u16, server: Option<u16>) -> Result<()> {
-    let calls = async {
-        let mut attempts = tokio::time::interval(Duration::from_millis(20));
-        loop {
-            attempts.tick().await;
-            if let Ok(mut stream) = connect(address, port).await
-                && ask(&mut stream).await == server
-            {
-                return;
-            }
-        }
-    };
-    tokio::time::timeout(TIMEOUT, calls).await.with_context(|| format!("{address}:{port} does not lead to {server:?}"))
+    let call = async || Ok(ask(&mut connect(address, port).await?).await);
+    until(&format!("{address}:{port} leads to {server:?}"), call, |found| *found == server).await.map(drop)
 }
 
 fn add_service(mesh: &Mesh, name: &str, address: &str) -> Result<()> {

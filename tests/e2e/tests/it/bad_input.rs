@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Process, Proxy, ProxySettings, RunningWorkload, Sandbox};
 use serde_json::json;
+use test_support::eventually;
 
 use crate::world::{SOON, World};
 
@@ -121,17 +122,13 @@ async fn an_agent_ends_with_its_envoy_and_envoy_with_its_agent() -> Result<()> {
     let admin = proxy.admin("/server_info").await?;
     assert!(admin.contains("LIVE"), "{admin}");
     proxy.process().kill().await?;
-    let deadline = tokio::time::Instant::now() + SOON;
-    while proxy.admin("/ready").await.is_ok() {
-        anyhow::ensure!(tokio::time::Instant::now() < deadline, "Envoy outlives its agent");
-    }
-    Ok(())
+    eventually("Envoy ends with its agent", async || proxy.admin("/ready").await.is_err()).await
 }
 
 /// The disk that is full may be the one that the log is on.
 #[test]
 fn a_control_plane_that_cannot_say_why_it_ends_ends_with_its_code() {
-    let sandbox = Sandbox::of_control_planes().unwrap();
+    let sandbox = Sandbox::for_control_planes().unwrap();
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let mut command = std::process::Command::new(sandbox.bin("kuma-cp"));
     let ended = command.args(["run", "-c", "/is/not/there"]).stderr(full).status().unwrap();
@@ -144,7 +141,7 @@ async fn long_messages_of_anonymous_clients_are_counted() -> Result<()> {
     let variables = vec![("KUMA_CLIENT_LIMITS_MESSAGE_BYTES", "20000".to_owned())];
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
     let authority = reqwest::Certificate::from_pem_bundle(&std::fs::read(control_plane.ca_file())?)?;
-    let client = reqwest::Client::builder().no_proxy().tls_certs_only(authority).build()?;
+    let client = sandbox::http_client().tls_certs_only(authority).build()?;
     // The prefix of a gRPC message, and its bytes.
     let message = [&[0][..], &50_000_u32.to_be_bytes(), &vec![0; 50_000]].concat();
     let paths = ["bootstrap", "envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources"];

@@ -6,7 +6,7 @@ use sandbox::{
     global_settings, zone_settings,
 };
 use serde_json::{Value, json};
-use test_cluster::eventually;
+use test_support::eventually;
 
 use crate::kumactl::Kumactl;
 use crate::status::{expect, resource};
@@ -30,7 +30,7 @@ fn dataplane(name: &str, workload: &str, address: &str, port: u16) -> Value {
 async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     let world = World::permitted("24h").await?;
     let (control_plane, port) = (&world.control_plane, world.backend.inbound_port());
-    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     until_codes(control_plane, &[]).await?;
     let report: Value = serde_json::from_str(&kumactl.ok(&["check", "-o", "json"], "").await?)?;
     assert_eq!(report, json!({"findings": [], "complete": true, "connectedProxies": 2}));
@@ -76,7 +76,7 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
 
 #[tokio::test]
 async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
     let mut variables = zone_settings(&sandbox, "east", &global, global.zone_port()).await?.variables;
     // The first replica brings its own certificate.
@@ -119,10 +119,10 @@ async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
 
 #[tokio::test]
 async fn faults_of_the_connection_have_codes() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned())];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
-    let (kumactl, api) = (Kumactl::of(&sandbox, &control_plane).await?, control_plane.api());
+    let (kumactl, api) = (Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
     let add = ["config", "control-planes", "add", "--name=test", "--address", &api, "--overwrite"];
     kumactl.run(&[&add[..], &["--auth-type=tokens", "--auth-conf=token=a.b.c"]].concat(), "").await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "error    TokenRefused").await?;

@@ -6,6 +6,7 @@ use sandbox::{
     zone_settings,
 };
 use serde_json::{Value, json};
+use test_support::until;
 
 use crate::kumactl::Kumactl;
 use crate::replicas::{mesh, restore};
@@ -24,8 +25,7 @@ async fn add(sandbox: &Sandbox, kumactl: &Kumactl, name: &str, prefix: &str) -> 
 async fn lead(replica: &mut ControlPlaneProcess) -> Result<()> {
     replica.ready(SOON).await?;
     let id = replica.until("/raft", SOON, |status| voters(status) == 2).await?["id"].clone();
-    let handover = async { while replica.post("/raft/handover", &json!({"id": id})).await.is_err() {} };
-    tokio::time::timeout(SOON, handover).await.context("no handover")?;
+    until("a handover", async || replica.post("/raft/handover", &json!({"id": id})).await, |_| true).await?;
     let log = replica.work_dir().with_extension("log");
     let has_led = async || std::fs::read_to_string(&log).is_ok_and(|log| log.contains("default resources exist"));
     replica.process().wait_until("leading", SOON, has_led).await
@@ -51,7 +51,7 @@ async fn a_replica_that_joins_a_global_control_plane_is_global_and_keeps_the_zon
     let east = zone_settings(sandbox, "east", &first, first.zone_port()).await?;
     let _east = ControlPlaneProcess::start(sandbox, "east", east).await?;
     let zone = first.until("/zones/east", SOON, |_| true).await?;
-    let kumactl = Kumactl::of(sandbox, &first).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &first).await?;
 
     let mut wrong = add(sandbox, &kumactl, "cp-1", "KUMA_MODE=zone").await?;
     expect_refusal(&mut wrong, r#"mode is "zone" here, but "global" in the group"#).await?;
@@ -91,7 +91,7 @@ async fn a_zone_is_renamed_on_all_replicas_also_on_one_that_was_down() -> Result
     first.launch_again()?;
     expect_refusal(&mut first, r#"multizone.zone.name is "west" here, but "east" in the group"#).await?;
 
-    let kumactl = Kumactl::of(sandbox, &group.get(group.followers().await?[0])?.control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &group.get(group.followers().await?[0])?.control_plane).await?;
     let backup = sandbox.dir().join("backup").display().to_string();
     kumactl.ok(&["backup", "create", &backup], "").await?;
     kumactl.ok(&["raft", "set", "--restart", "multizone.zone.name=west"], "").await?;
@@ -121,7 +121,7 @@ async fn a_standalone_zone_is_federated_and_a_new_replica_takes_over_its_connect
     settings.variables.retain(|(name, _)| !name.ends_with("GLOBAL_ADDRESS"));
     settings.variables.push(("KUMA_STORE_RAFT_LISTEN", format!("127.0.0.1:{}", free_port()?)));
     let first = ControlPlaneProcess::start(sandbox, "cp-0", settings).await?;
-    let kumactl = Kumactl::of(sandbox, &first).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &first).await?;
 
     let address = format!("multizone.zone.globalAddress=grpcs://localhost:{}", global.zone_port());
     kumactl.ok(&["raft", "set", "--restart", &address], "").await?;

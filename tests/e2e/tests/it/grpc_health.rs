@@ -1,7 +1,6 @@
 //! Health checks of a gRPC service.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use axum::body::{Body, Bytes};
@@ -14,6 +13,7 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use sandbox::Proxy;
 use serde_json::{Value, json};
+use test_support::poll;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -48,15 +48,9 @@ async fn check(State((answer, sent)): State<Health>, headers: HeaderMap, request
 }
 
 async fn until_flags(proxy: &Proxy, flags: &str) -> Result<()> {
-    let mut looks = tokio::time::interval(Duration::from_millis(50));
     let is_seen = |line: &str| line.starts_with("kri_msvc") && line.ends_with(&format!("::health_flags::{flags}"));
-    let seen = async {
-        while !proxy.admin("/clusters").await?.lines().any(is_seen) {
-            looks.tick().await;
-        }
-        Ok(())
-    };
-    timeout(SOON, seen).await.with_context(|| format!("the endpoint is not {flags}"))?
+    let what = format!("the endpoint is {flags}");
+    poll(&what, SOON, async || proxy.admin("/clusters").await, |clusters| clusters.lines().any(is_seen)).await.map(drop)
 }
 
 #[tokio::test]

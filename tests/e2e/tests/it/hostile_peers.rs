@@ -6,6 +6,7 @@ use anyhow::Result;
 use rustls::{ClientConfig, RootCertStore};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream};
 use serde_json::json;
+use test_support::poll;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -128,15 +129,8 @@ async fn an_address_that_leads_back_to_a_zone_ingress_keeps_no_connections() -> 
     // The caller has not closed its connection.
     let counters = ingress.admin("/stats?filter=^listener.self_zoneingress").await?;
     assert!(counters.contains("global_cx_overflow: 1\n"), "{counters}");
-    let is_idle = async {
-        while !ingress
-            .admin("/stats?filter=^listener.self_zoneingress[^.]*.downstream_cx_active")
-            .await?
-            .ends_with(": 0\n")
-        {}
-        anyhow::Ok(())
-    };
-    timeout(SOON, is_idle).await?
+    let active = async || ingress.admin("/stats?filter=^listener.self_zoneingress[^.]*.downstream_cx_active").await;
+    poll("the ingress closes the connection", SOON, active, |stat| stat.ends_with(": 0\n")).await.map(drop)
 }
 
 #[tokio::test]

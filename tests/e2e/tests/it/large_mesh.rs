@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox};
 use serde_json::{Value, json};
+use test_support::poll;
 
 use crate::kumactl::Kumactl;
 use crate::world::{allow_all, identity};
@@ -86,16 +87,9 @@ async fn resident_bytes(sidecar: &Proxy) -> Result<usize> {
 /// Waits until Envoy runs these outbounds, within its memory.
 async fn expect(sidecar: &Proxy, ports: usize, endpoints: usize, healthy_endpoints: usize) -> Result<()> {
     let expected = Outbounds { listeners: ports, checked_clusters: ports, endpoints, healthy_endpoints, warming: 0 };
-    let (start, mut attempts) = (tokio::time::Instant::now(), tokio::time::interval(Duration::from_secs(2)));
-    attempts.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        attempts.tick().await;
-        let found = outbounds(sidecar).await;
-        if found.as_ref().is_ok_and(|found| *found == expected) {
-            break;
-        }
-        ensure!(start.elapsed() < TIMEOUT, "expected {expected:?}, found {found:?}");
-    }
+    let start = tokio::time::Instant::now();
+    let is_expected = |found: &Result<Outbounds>| found.as_ref().is_ok_and(|found| *found == expected);
+    poll(&format!("{expected:?}"), TIMEOUT, async || Ok(outbounds(sidecar).await), is_expected).await??;
     let (bytes, heap) = (resident_bytes(sidecar).await?, stats(sidecar, "fixed_heap.pressure").await?);
     println!("{expected:?} after {:?}: {} MiB, {heap:?}", start.elapsed(), bytes >> 20);
     ensure!(bytes < MEMORY_BYTES, "the sidecar uses {} MiB", bytes >> 20);
@@ -123,7 +117,7 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_changes_of_every_listener_and_cl
     sidecar.ready().await?;
 
     // The next changes arrive while replaced listeners still drain.
-    let kumactl = Kumactl::of(&sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, control_plane).await?;
     let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/stdout"}}]});
     let limit = json!({"connectionLimits": {"maxConnections": 2000}});
     for mut change in [for_all_calls("MeshAccessLog", &log), for_all_calls("MeshCircuitBreaker", &limit)] {

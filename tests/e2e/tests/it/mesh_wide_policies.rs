@@ -1,13 +1,12 @@
 //! Logs, traces, metrics, affinity and patches for a whole mesh. Proxies share most of that configuration, but each must
 //! work with its own name, address, workload and labels.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use sandbox::{
     ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, RunningWorkload, Sandbox, Upstream, resources,
 };
 use serde_json::{Value, json};
+use test_support::until;
 
 use crate::application::{exchange, request};
 use crate::collector::Collector;
@@ -192,11 +191,13 @@ impl Mesh {
                 answers.push(answer);
             }
         }
+        // Envoy buffers logs and spans.
         for caller in &CALLERS {
-            eventually(async || self.check_reports(&path_of(caller), caller, server_of(caller))).await?;
+            let check = async || self.check_reports(&path_of(caller), caller, server_of(caller));
+            until("logs and spans", check, |()| true).await?;
         }
         for instance in SERVERS.iter().chain(&CALLERS) {
-            eventually(async || self.check_metrics(instance).await).await?;
+            until("metrics", async || self.check_metrics(instance).await, |()| true).await?;
         }
         Ok(answers)
     }
@@ -231,7 +232,7 @@ impl Mesh {
 
     async fn check_metrics(&self, instance: &Instance) -> Result<()> {
         let url = format!("http://{}:{}/metrics", instance.address, self.metrics_port);
-        let http = reqwest::Client::builder().no_proxy().timeout(SOON).build()?;
+        let http = sandbox::http_client().timeout(SOON).build()?;
         let text = http.get(&url).send().await?.text().await?;
         let samples: Vec<_> = text.lines().filter(|line| line.starts_with("envoy_http_downstream_rq")).collect();
         let label = format!("kuma_workload=\"{}\"", instance.workload);
@@ -240,18 +241,5 @@ impl Mesh {
             "{url}: no {label} in {samples:#?}"
         );
         Ok(())
-    }
-}
-
-/// Repeats a check until it passes: Envoy buffers logs and spans.
-async fn eventually(check: impl AsyncFn() -> Result<()>) -> Result<()> {
-    let deadline = tokio::time::Instant::now() + SOON;
-    let mut attempts = tokio::time::interval(Duration::from_millis(250));
-    loop {
-        attempts.tick().await;
-        let result = check().await;
-        if result.is_ok() || tokio::time::Instant::now() > deadline {
-            return result;
-        }
     }
 }

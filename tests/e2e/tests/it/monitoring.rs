@@ -8,9 +8,10 @@ use sandbox::{
 };
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
+use test_support::has_program;
 
 use crate::nack::patch;
-use crate::prometheus::{Prometheus, alert_rules, dashboard_queries, is_installed, project_file, selectors, shipped};
+use crate::prometheus::{Prometheus, alert_rules, dashboard_queries, project_file, selectors, shipped};
 use crate::status::resource;
 use crate::world::{SOON, allow, identity};
 
@@ -42,7 +43,7 @@ impl Monitored {
             global.apply(&resource).await?;
         }
         let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
-        let east = Replicas::of_three(sandbox, &settings.variables).await?;
+        let east = Replicas::start_three(sandbox, &settings.variables).await?;
         let replicas: Vec<_> = east.iter().map(|(_, replica)| &replica.control_plane).collect();
         let prometheus = Prometheus::start(sandbox, config_of_machines(&replicas, Some(&global))?)?;
 
@@ -83,7 +84,7 @@ impl Monitored {
 
 #[tokio::test]
 async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
-    if !is_installed("prometheus") {
+    if !has_program("prometheus") {
         return Ok(());
     }
     let (sandbox, workload) = (Sandbox::new().await?, RunningWorkload::start("backend").await?);
@@ -107,7 +108,7 @@ async fn dashboards_have_data_and_alerts_fire_only_on_faults() -> Result<()> {
     prometheus.until_firing("KumaZoneOffline", r#"zone_name="east""#).await?;
 
     // Nothing stays of the former leader and of a deleted zone.
-    test_cluster::eventually("the zone is deleted", async || global.delete("/zones/east").await.is_ok()).await?;
+    test_support::eventually("the zone is deleted", async || global.delete("/zones/east").await.is_ok()).await?;
     let stale = "raft_replica_lag_entries or kds_zone_active_connections or metrics_undeclared";
     prometheus.until(&format!("absent({stale}) and sum(up{{job='kuma-control-plane'}}) == 2")).await
 }
@@ -126,11 +127,11 @@ async fn run_pod(cluster: &TestCluster, metadata: Value, container: &str, ports:
 
 #[tokio::test]
 async fn prometheus_finds_pods_and_reports_a_lost_api_server() -> Result<()> {
-    if !is_installed("prometheus") {
+    if !has_program("prometheus") {
         return Ok(());
     }
     let Some(mut cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.create_namespace("shop", json!({"kuma.io/sidecar-injection": "enabled"})).await?;
     cluster.install_definitions().await?;
@@ -160,10 +161,10 @@ async fn prometheus_finds_pods_and_reports_a_lost_api_server() -> Result<()> {
 
 #[tokio::test]
 async fn prometheus_reports_a_lost_database() -> Result<()> {
-    if !is_installed("prometheus") {
+    if !has_program("prometheus") || !has_program("postgres") {
         return Ok(());
     }
-    let (sandbox, database) = (Sandbox::of_control_planes()?, Postgres::start().await?);
+    let (sandbox, database) = (Sandbox::for_control_planes()?, Postgres::start().await?);
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let mut prometheus = Prometheus::start(&sandbox, config_of_machines(&[&one, &other], None)?)?;
     prometheus.until("sum(up) == 2 and sum(leader) == 1 and sum(store_count) > 0").await?;
@@ -184,7 +185,7 @@ fn each_alert_has_a_runbook_and_fires_after_its_delay() -> Result<()> {
         assert!(std::fs::read_to_string(project_file(page))?.contains(&format!("### {name}\n")), "{page} lacks {name}");
         assert!(std::fs::read_to_string(&tests)?.contains(&format!("\"{name}\"")), "{name} has no test");
     }
-    if is_installed("promtool") {
+    if has_program("promtool") {
         let output = std::process::Command::new("promtool").args(["test", "rules"]).arg(tests).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     }

@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use test_support::until;
 
-use crate::world::{SOON, World};
+use crate::world::World;
 
 #[tokio::test]
 async fn a_proxy_shows_its_configuration_and_its_metrics() -> Result<()> {
@@ -24,19 +25,9 @@ async fn a_proxy_shows_its_configuration_and_its_metrics() -> Result<()> {
         },
     });
     world.control_plane.apply(&metrics).await?;
-    let http = reqwest::Client::builder().no_proxy().build().context("an HTTP client")?;
-    let scraped = async {
-        loop {
-            let answer = http.get(format!("http://127.0.0.1:{port}/metrics")).send().await;
-            if let Ok(answer) = answer
-                && let Ok(text) = answer.text().await
-                && text.contains("envoy_http_downstream_rq")
-                && text.contains("kuma_workload=\"backend\"")
-            {
-                return;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
-    };
-    tokio::time::timeout(SOON, scraped).await.context("no metrics of Envoy")
+    let http = sandbox::http_client().build().context("an HTTP client")?;
+    let scrape = async || Ok(http.get(format!("http://127.0.0.1:{port}/metrics")).send().await?.text().await?);
+    let is_complete =
+        |text: &String| text.contains("envoy_http_downstream_rq") && text.contains("kuma_workload=\"backend\"");
+    until("metrics of Envoy", scrape, is_complete).await.map(drop)
 }

@@ -4,7 +4,8 @@ use anyhow::{Result, ensure};
 use hyper::Method;
 use sandbox::{ControlPlaneProcess, Proxy, ProxySettings, Sandbox, TwoZones, global_settings};
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::eventually;
 
 use crate::kumactl::Kumactl;
 use crate::status::{WAIT, expect, resource};
@@ -23,7 +24,7 @@ async fn until_online(control_plane: &ControlPlaneProcess, count: u64) -> Result
 #[tokio::test]
 async fn diff_predicts_what_apply_does() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let (kumactl, none) = (&Kumactl::of(&world.sandbox, &world.control_plane).await?, &Value::Null);
+    let (kumactl, none) = (&Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?, &Value::Null);
     until_online(&world.control_plane, 2).await?;
     expect(kumactl, DIFF, &allow_all(), 0, "is unchanged").await?;
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTrafficPermission", "metadata": {"name": "allow"},
@@ -66,7 +67,7 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
 #[tokio::test]
 async fn diff_and_wait_name_open_connections_only_if_calls_become_denied() -> Result<()> {
     let world = World::permitted("24h").await?;
-    let kumactl = &Kumactl::of(&world.sandbox, &world.control_plane).await?;
+    let kumactl = &Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let permission = |list: &str, name: &str| {
         let id = json!({"spiffeID": {"type": "Exact", "value": "spiffe://default.default.mesh.local/workload/client"}});
         resource("MeshTrafficPermission", name, json!({"rules": [{"default": {list: [id]}}]})).to_string()
@@ -86,7 +87,7 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;
-    let kumactl = &Kumactl::of(sandbox, &global).await?;
+    let kumactl = &Kumactl::for_control_plane(sandbox, &global).await?;
     let id = "spiffe://default.east.mesh.local/workload/client";
     let permission = &allow("Exact", id);
     expect(kumactl, DIFF, permission, 1, "  client may now call backend:").await?;
@@ -122,7 +123,7 @@ async fn on_kubernetes_diff_takes_manifests_and_covers_the_proxies_of_other_repl
     let proxy =
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
     until_online(&first, 1).await?;
-    let kumactl = &Kumactl::of(&sandbox, &first).await?;
+    let kumactl = &Kumactl::for_control_plane(&sandbox, &first).await?;
     let timeout = |namespace: &str, field: &str| {
         json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTimeout", "metadata": {"name": "fast", "namespace": namespace},
             "spec": {"targetRef": {"kind": "Dataplane"}, "rules": [{"default": {field: "7s"}}]}})

@@ -58,12 +58,6 @@ pub(crate) fn dashboard_queries(name: &str, wants_row: impl Fn(&str) -> bool) ->
     Ok(queries.iter().flat_map(|query| selectors(query).chain([query.clone()])).collect())
 }
 
-/// Whether a program is on the PATH. If not, the test is reported as skipped.
-pub(crate) fn is_installed(program: &str) -> bool {
-    let found = std::process::Command::new(program).arg("--version").output();
-    found.inspect_err(|error| test_support::skip(format!("{program}: {error}"))).is_ok()
-}
-
 pub(crate) struct Prometheus {
     process: Process,
     url: String,
@@ -87,7 +81,7 @@ impl Prometheus {
         ];
         let process =
             Process::start("prometheus", Path::new("prometheus"), &arguments, &[], dir.join("prometheus.log"))?;
-        let http = reqwest::Client::builder().no_proxy().build()?;
+        let http = sandbox::http_client().build()?;
         Ok(Self { process, url: format!("http://{address}/api/v1/query"), http })
     }
 

@@ -80,7 +80,7 @@ async fn check(control_plane: &ControlPlaneProcess, expected: &Value) -> Result<
     }
     ensure!(control_plane.get("/meshes/deleted").await.is_err(), "a deleted mesh is back");
     let ca = reqwest::Certificate::from_pem_bundle(expected["ca"].as_str().context("no CA")?.as_bytes())?;
-    let http = reqwest::Client::builder().no_proxy().tls_certs_only(ca).build()?;
+    let http = sandbox::http_client().tls_certs_only(ca).build()?;
     http.get(control_plane.dp_server()).send().await.context("proxies no longer trust its certificate")?;
     let request = http.get(format!("{}/who-am-i", control_plane.api()));
     // A request from localhost would be that of the administrator, whatever its token.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Replicas, Sandbox, free_ports, voters};
 use serde_json::{Value, json};
+use test_support::poll;
 use tokio::process::Command;
 
 use crate::kumactl::Kumactl;
@@ -23,13 +24,8 @@ pub(crate) fn mesh(name: &str) -> Value {
 /// Writes until it is acknowledged; how long that took.
 async fn write_until_acknowledged(replica: &ControlPlaneProcess, resource: &Value) -> Result<Duration> {
     let start = Instant::now();
-    loop {
-        match replica.apply(resource).await {
-            Ok(()) => return Ok(start.elapsed()),
-            Err(error) if start.elapsed() > FAILOVER_MAX => return Err(error),
-            Err(_) => {}
-        }
-    }
+    poll("an acknowledged write", FAILOVER_MAX, async || Ok(replica.apply(resource).await), Result::is_ok).await??;
+    Ok(start.elapsed())
 }
 
 /// Restores a backup for the control plane that will be called `name`.
@@ -47,7 +43,7 @@ pub(crate) async fn restore(sandbox: &Sandbox, backup: &Path, name: &str) -> Res
 #[tokio::test]
 async fn a_group_of_three_survives_its_leader_and_a_backup_survives_the_group() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
-    let mut group = Replicas::of_three(sandbox, &[]).await?;
+    let mut group = Replicas::start_three(sandbox, &[]).await?;
     let leader = group.get(0)?.id;
 
     // Through a follower, and read consistently at another one.
@@ -108,7 +104,7 @@ async fn a_group_of_three_survives_its_leader_and_a_backup_survives_the_group() 
 async fn a_restore_warns_of_an_authority_that_it_leaves() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     let identity = |key: &str| {
         let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
         let ca = json!({"certificate": inline("certificate"), "privateKey": inline(&format!("PRIVATE KEY {key}"))});
@@ -185,7 +181,7 @@ async fn peers_with_one_configuration_found_a_group_and_replace_a_lost_disk() ->
 #[tokio::test]
 async fn a_leader_that_is_told_to_stop_hands_over_first() -> Result<()> {
     let sandbox = Sandbox::new().await?;
-    let mut group = Replicas::of_three(&sandbox, &[]).await?;
+    let mut group = Replicas::start_three(&sandbox, &[]).await?;
     let (leader, followers) = (group.leader().await?, group.followers().await?);
     let stopped = group.at(leader)?.control_plane.process();
     ensure!(stopped.stop().await?.success());
@@ -207,7 +203,7 @@ async fn a_leader_that_is_told_to_stop_hands_over_first() -> Result<()> {
 #[tokio::test]
 async fn a_removed_control_plane_ends_and_says_why() -> Result<()> {
     let sandbox = Sandbox::new().await?;
-    let mut group = Replicas::of_three(&sandbox, &[]).await?;
+    let mut group = Replicas::start_three(&sandbox, &[]).await?;
     let follower = group.followers().await?[0];
     let mut removed = group.take(follower)?;
     let kumactl = Kumactl { binary: sandbox.bin("kumactl"), config: sandbox.dir().join("kumactl-config") };

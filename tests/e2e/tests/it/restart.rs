@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::Value;
+use test_support::until;
 
 use crate::world::{SOON, World, allow, allow_all, identity};
 
@@ -17,11 +18,11 @@ async fn requests_go_on_while_the_control_plane_restarts_and_it_knows_everything
     let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let port = world.client.outbound_port(0).unwrap_or_default();
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
-    until_more(&answered, 20).await;
+    until_more(&answered, 20).await?;
     world.control_plane.process().kill().await?;
-    until_more(&answered, 50).await;
+    until_more(&answered, 50).await?;
     world.control_plane.start_again().await?;
-    until_more(&answered, 50).await;
+    until_more(&answered, 50).await?;
 
     let online = |overview: &Value| {
         let subscriptions = overview.pointer("/dataplaneInsight/subscriptions").and_then(Value::as_array);
@@ -80,10 +81,9 @@ pub(crate) async fn call_until(port: u16, stop: Arc<AtomicBool>, answered: Arc<A
     failed
 }
 
-pub(crate) async fn until_more(answered: &AtomicUsize, more: usize) {
+pub(crate) async fn until_more(answered: &AtomicUsize, more: usize) -> Result<()> {
     let goal = answered.load(Ordering::Acquire) + more;
-    let mut looks = tokio::time::interval(Duration::from_millis(10));
-    while answered.load(Ordering::Acquire) < goal {
-        looks.tick().await;
-    }
+    until(&format!("{goal} answers"), async || Ok(answered.load(Ordering::Acquire)), |count| *count >= goal)
+        .await
+        .map(drop)
 }

@@ -9,6 +9,9 @@ use crate::kumactl::Kumactl;
 use crate::status::{expect, resource};
 use crate::world::World;
 
+/// The pause between requests.
+const PACE: Duration = Duration::from_millis(20);
+
 pub(crate) const ROTATE: &[&str] = &["rotate", "mesh-ca", "--timeout", "90s"];
 
 #[tokio::test]
@@ -18,7 +21,9 @@ async fn certificates_are_renewed_before_they_expire_without_a_failed_request() 
     let deadline = tokio::time::Instant::now() + Duration::from_secs(120);
     let mut renewed = 0;
     let mut current = first;
+    let mut pace = tokio::time::interval(PACE);
     while renewed < 2 {
+        pace.tick().await;
         let (status, body) = world.client.call("/").await?;
         anyhow::ensure!(status == 200, "a request failed with {status}: {body}");
         let now = world.client.certificate().await?;
@@ -38,7 +43,9 @@ async fn the_ca_of_a_standalone_zone_is_rotated_without_a_failed_request() -> Re
     let trust = async || world.control_plane.get("/meshes/default/meshtrusts/identity").await;
     let (old_trust, old_certificate) = (trust().await?, world.client.certificate().await?);
     let calls = async {
+        let mut pace = tokio::time::interval(PACE / 4);
         loop {
+            pace.tick().await;
             let (status, body) = world.client.call("/").await?;
             anyhow::ensure!(status == 200, "a request failed with {status}: {body}");
         }

@@ -1,10 +1,9 @@
 //! A mesh with some applications, and a client that may call them.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream};
 use serde_json::{Value, json};
+use test_support::poll;
 
 use crate::application::{Application, exchange, request};
 use crate::world::{SOON, allow_all, identity};
@@ -104,14 +103,7 @@ pub(crate) async fn apply(
 
 /// Waits until no listener is about to take over from another: the connections of the former one end.
 async fn until_settled(proxy: &Proxy) -> Result<()> {
-    let deadline = tokio::time::Instant::now() + SOON;
-    let mut looks = tokio::time::interval(Duration::from_millis(50));
-    loop {
-        looks.tick().await;
-        let changing = proxy.admin("/stats?filter=listener_manager.total.*(warming|draining)").await?;
-        if !changing.is_empty() && changing.lines().all(|line| line.ends_with(": 0")) {
-            return Ok(());
-        }
-        anyhow::ensure!(tokio::time::Instant::now() < deadline, "{} is still changing: {changing}", proxy.name());
-    }
+    let changing = async || proxy.admin("/stats?filter=listener_manager.total.*(warming|draining)").await;
+    let is_none = |stats: &String| !stats.is_empty() && stats.lines().all(|line| line.ends_with(": 0"));
+    poll(&format!("the listeners of {} are settled", proxy.name()), SOON, changing, is_none).await.map(drop)
 }

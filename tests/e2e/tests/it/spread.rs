@@ -32,7 +32,7 @@ impl Crowd {
         let load_balancer = TcpLoadBalancer::open().await?;
         let mut variables = load_balancer.variables();
         variables.push(("KUMA_XDS_SERVER_VERIFY_VIEWS", "true".to_owned()));
-        let mut replicas = Replicas::of_three(&sandbox, &variables).await?;
+        let mut replicas = Replicas::start_three(&sandbox, &variables).await?;
         load_balancer.lead_to(replicas.iter().map(|(_, replica)| replica.control_plane.dp_port()).collect());
         let founder = &mut replicas.at(0)?.control_plane;
         founder.behind(load_balancer.port());
@@ -125,11 +125,11 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
     let (stop, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let port = crowd.proxies[0].outbound_port(0).context("a client has an outbound")?;
     let calls = tokio::spawn(call_until(port, Arc::clone(&stop), Arc::clone(&answered)));
-    until_more(&answered, 20).await;
+    until_more(&answered, 20).await?;
 
     crowd.replicas.at(2)?.control_plane.process().kill().await?;
     let without = crowd.until(0, |numbers| numbers.len() == 2 && all(numbers)).await?;
-    let kumactl = Kumactl::of(&crowd.sandbox, &crowd.replicas.get(1)?.control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&crowd.sandbox, &crowd.replicas.get(1)?.control_plane).await?;
     crowd.unknown_while_one_is_away(&kumactl).await?;
     let (again, first) = (crowd.sent(&[0, 1]).await? - sent, sent_to_some);
     println!("those that moved were sent {first} bytes when they first came, {again} when they came back");
@@ -141,7 +141,7 @@ async fn proxies_of_a_dead_replica_go_on_elsewhere_and_spread_again_when_it_is_b
 
     // What is sent from now on reaches all, wherever they are.
     let only_others = crate::world::allow("Exact", "spiffe://default.default.mesh.local/workload/other");
-    until_more(&answered, 20).await;
+    until_more(&answered, 20).await?;
     stop.store(true, Ordering::Release);
     let failed = calls.await?;
     ensure!(failed.is_empty(), "of {} calls these failed: {failed:?}", answered.load(Ordering::Acquire));

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::{Value, json};
-use test_cluster::eventually;
+use test_support::eventually;
 
 use crate::kumactl::Kumactl;
 use crate::world::{SOON, World, allow_all, identity};
@@ -46,7 +46,7 @@ pub(crate) fn route(from: &str, to: &str, port: u16) -> Value {
 async fn a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> {
     let world = World::permitted("24h").await?;
     let (control_plane, port) = (&world.control_plane, world.backend.inbound_port());
-    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     let gauge_is = async |value: f64| {
         control_plane.metric("unapplied_resources", "UnresolvedReference").await.is_ok_and(|found| found == value)
     };
@@ -75,7 +75,7 @@ async fn a_route_with_a_typo_shows_everywhere_until_it_is_fixed() -> Result<()> 
 async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
     let world = World::permitted("24h").await?;
     let control_plane = &world.control_plane;
-    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     let dataplane = json!({"type": "Dataplane", "mesh": "default", "name": "down-1", "labels": {"kuma.io/workload": "down"},
         "networking": {"address": "10.0.0.1", "inbound": [{"port": 80}]}});
     control_plane.apply(&dataplane).await?;
@@ -99,7 +99,7 @@ async fn wait_names_offline_proxies_and_fails_if_all_are() -> Result<()> {
 async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<()> {
     let world = World::permitted("24h").await?;
     let control_plane = &world.control_plane;
-    let kumactl = Kumactl::of(&world.sandbox, control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     control_plane.until("/meshes/default/meshservices/backend", SOON, |it| it["spec"]["state"] == "Available").await?;
     // A proxy that dies with unread responses resets its connection. Then it counts as offline, and its Dataplane stays.
     control_plane.get("/propagation?wait=10s").await?;
@@ -120,10 +120,10 @@ async fn dead_proxies_are_reported_after_their_dataplanes_are_gone() -> Result<(
 
 #[tokio::test]
 async fn stored_resources_without_effect_are_errors() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_IPAM_MESH_SERVICE_CIDR", "241.0.0.0/31".to_owned())];
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
-    let kumactl = Kumactl::of(&sandbox, &control_plane).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "all resources are applied").await?;
     for name in ["a", "b"] {
         control_plane.apply(&service(name)).await?;
@@ -167,7 +167,7 @@ async fn the_log_joins_request_commit_and_push_by_the_revision() -> Result<()> {
     let levels = world.control_plane.metrics().replace("/metrics", "/logging");
     for component in ["store", "actors.dataplane"] {
         let level = json!({"component": component, "level": "debug"});
-        reqwest::Client::builder().no_proxy().build()?.put(&levels).json(&level).send().await?.error_for_status()?;
+        sandbox::http_client().build()?.put(&levels).json(&level).send().await?.error_for_status()?;
     }
     let revision: u64 = world.control_plane.write(&allow_all()).await?.parse()?;
     world.client.call_until(SOON, |status, _| status == 200).await?;

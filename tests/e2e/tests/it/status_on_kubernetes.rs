@@ -5,7 +5,8 @@ use hyper::Method;
 use identity::client_tls::{Trust, client_config};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox};
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::{eventually, until};
 
 use crate::kumactl::Kumactl;
 use crate::nack::patch;
@@ -60,15 +61,14 @@ async fn until_event(cluster: &TestCluster, object: &str, reason: &str) -> Resul
 
 /// Waits until a policy has this status and reason in its condition `Ready`, for this generation.
 async fn until_ready(cluster: &TestCluster, policy: &str, generation: u8, expected: [&str; 2]) -> Result<()> {
-    let has_it = async || {
-        let object =
-            cluster.request(Method::GET, &format!("{OBJECTS}/{policy}"), &Value::Null).await.unwrap_or_default();
+    let read = async || Ok(cluster.request(Method::GET, &format!("{OBJECTS}/{policy}"), &Value::Null).await?);
+    let has_it = |object: &Value| {
         let (status, ready) = (&object["status"], &object["status"]["conditions"][0]);
         [&object["metadata"]["generation"], &status["observedGeneration"], &ready["observedGeneration"]]
             == [generation; 3]
             && [&ready["status"], &ready["reason"]] == expected
     };
-    eventually(&format!("{policy} is {expected:?}"), has_it).await
+    until(&format!("{policy} is {expected:?}"), read, has_it).await.map(drop)
 }
 
 /// Sets the subresources of the CRD of MeshRetry. Kuma's has none.
@@ -91,7 +91,7 @@ async fn only_replicas_may_ask(cluster: &TestCluster) -> Result<()> {
     let (certificate, key) = (other.cert.pem(), other.signing_key.serialize_pem());
     for own in [None, Some((&*certificate, &*key))] {
         let tls = client_config(&Trust::InsecureSkipVerify, own)?;
-        let client = reqwest::Client::builder().no_proxy().tls_backend_preconfigured(tls).build()?;
+        let client = sandbox::http_client().tls_backend_preconfigured(tls).build()?;
         assert!(client.post(&url).json("unapplied").send().await.is_err());
     }
     Ok(())
@@ -110,7 +110,7 @@ async fn replicas_on_kubernetes_report_on_each_others_proxies() -> Result<()> {
     eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
     let _proxy =
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
-    let kumactl = Kumactl::of(&sandbox, &first).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &first).await?;
     expect(&kumactl, &["check"], &Value::Null, 0, "connected proxies: 1").await?;
     only_replicas_may_ask(&cluster).await?;
 
@@ -176,7 +176,7 @@ async fn a_ca_in_kubernetes_is_rotated_for_the_proxy_of_another_replica() -> Res
         Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
     let before = proxy.certificate().await?;
 
-    expect(&Kumactl::of(&sandbox, &first).await?, ROTATE, &Value::Null, 0, "is replaced").await?;
+    expect(&Kumactl::for_control_plane(&sandbox, &first).await?, ROTATE, &Value::Null, 0, "is replaced").await?;
     assert_ne!(proxy.certificate().await?, before);
     let trust = cluster.request(Method::GET, &format!("{OBJECTS}/meshtrusts/id"), &Value::Null).await?;
     assert_eq!(trust["spec"]["caBundles"].as_array().map(Vec::len), Some(1));

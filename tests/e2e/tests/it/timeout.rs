@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use serde_json::json;
+use test_support::poll;
 
 use crate::world::{SOON, World};
 
@@ -26,12 +27,6 @@ async fn a_request_timeout_ends_slow_requests_and_its_removal_lets_them_through(
 
 /// Waits until slow requests end with a status.
 async fn until_status(world: &World, expected: u16) -> Result<()> {
-    let deadline = tokio::time::Instant::now() + SOON;
-    loop {
-        let (status, body) = world.client.call("/after/600").await?;
-        if status == expected {
-            return Ok(());
-        }
-        anyhow::ensure!(tokio::time::Instant::now() < deadline, "still {status}: {body}");
-    }
+    let call = async || world.client.call("/after/600").await;
+    poll(&format!("status {expected}"), SOON, call, |(status, _)| *status == expected).await.map(drop)
 }

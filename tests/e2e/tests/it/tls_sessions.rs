@@ -1,10 +1,9 @@
 //! When sidecars resume TLS sessions, and what ends a session.
 
-use std::time::Duration;
-
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use sandbox::ControlPlaneSettings;
 use serde_json::json;
+use test_support::poll;
 
 use crate::application::Application;
 use crate::services::Services;
@@ -41,14 +40,7 @@ async fn a_resumed_session_is_short_and_ends_with_its_permission() -> Result<()>
     limit_version(&mesh, "TLS12").await?;
     assert!(resumes(&mesh).await?);
 
-    let expires = async {
-        let mut calls = tokio::time::interval(Duration::from_millis(200));
-        while call_is_resumed(&mesh).await? {
-            calls.tick().await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(SOON, expires).await.context("a session that is in use never expires")??;
+    poll("a session in use expires", SOON, async || call_is_resumed(&mesh).await, |is_resumed| !is_resumed).await?;
     assert!(resumes(&mesh).await?);
 
     let id = json!({"type": "Exact", "value": "spiffe://default.default.mesh.local/workload/client"});

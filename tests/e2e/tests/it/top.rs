@@ -1,6 +1,6 @@
 //! `kumactl top` reports known rates, errors, denials and delays of real Envoys.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use axum::http::{StatusCode, Uri};
@@ -9,6 +9,7 @@ use sandbox::{
     ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, TwoZones, Upstream, global_settings,
 };
 use serde_json::{Value, json};
+use test_support::poll;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -71,10 +72,8 @@ fn row<'a>(report: &'a Value, name: &str) -> &'a Value {
 
 /// Measures until each row was within 20 % of its figures in `expected`, which is YAML: by row, and then by field.
 async fn measures(control_plane: &ControlPlaneProcess, path: &str, expected: &str) -> Result<Value> {
-    let (mut expected, start) = (model::yaml::read(expected)?.as_object().cloned().context("no rows")?, Instant::now());
-    let mut pace = tokio::time::interval(Duration::from_secs(1));
-    loop {
-        pace.tick().await;
+    let mut expected = model::yaml::read(expected)?.as_object().cloned().context("no rows")?;
+    let measure = async || {
         let report = control_plane.get(&format!("/meshes/default/_traffic{path}?window=2")).await;
         let report = report.unwrap_or_else(|error| json!(error.to_string()));
         let mut wrong = Vec::new();
@@ -88,11 +87,9 @@ async fn measures(control_plane: &ControlPlaneProcess, path: &str, expected: &st
             }
             wrong.len() > before
         });
-        if wrong.is_empty() {
-            return Ok(report);
-        }
-        ensure!(start.elapsed() < SOON, "{wrong:#?} in {report}");
-    }
+        Ok((wrong, report))
+    };
+    Ok(poll("the expected traffic", SOON, measure, |(wrong, _)| wrong.is_empty()).await?.1)
 }
 
 async fn prints(kumactl: &Kumactl, arguments: &str, code: i32, text: &str) -> Result<()> {
@@ -178,7 +175,7 @@ batch > db: {connections: 5, errors: 0, denied: 5}";
     let wrong: Vec<_> = [totals, of_web, of_batch].into_iter().filter_map(|it| Some(it.err()?.to_string())).collect();
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
 
-    let kumactl = &Kumactl::of(sandbox, control_plane).await?;
+    let kumactl = &Kumactl::for_control_plane(sandbox, control_plane).await?;
     std::fs::remove_file(sandbox.dir().join("batch/kuma-envoy-admin.sock"))?;
     tokio::try_join!(
         prints(kumactl, "services", 0, "not measured"),
@@ -202,7 +199,7 @@ bank@external: {requests: 15, denied: 10}";
     let sandbox = &Sandbox::new().await?;
     let global = &ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, global, global.zone_port(), "24h", |_| ()).await?;
-    let (kumactl, _bank) = (&Kumactl::of(sandbox, global).await?, TwoZones::start_bank(global).await?);
+    let (kumactl, _bank) = (&Kumactl::for_control_plane(sandbox, global).await?, TwoZones::start_bank(global).await?);
     global.apply(&allow("Prefix", "spiffe://default.west.mesh.local")).await?;
     let mut load = Load::default();
     for outbound in [TwoZones::BACKEND, TwoZones::ORDERS, TwoZones::BANK] {

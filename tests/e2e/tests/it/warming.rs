@@ -4,6 +4,7 @@
 use anyhow::{Context, Result};
 use sandbox::{ControlPlaneProcess, Proxy, ProxySettings, RunningWorkload, Upstream, call, free_port};
 use serde_json::{Value, json};
+use test_support::poll;
 
 use crate::world::{SOON, World};
 
@@ -33,21 +34,13 @@ async fn fetch_timeouts(proxy: &Proxy) -> Result<Vec<String>> {
 
 /// Waits until a local port leads to this service; `None`: to none.
 async fn until_leads_to(port: u16, service: Option<&str>) -> Result<()> {
-    let deadline = tokio::time::Instant::now() + SOON;
-    let mut looks = tokio::time::interval(std::time::Duration::from_millis(20));
-    loop {
-        looks.tick().await;
-        let answer = call(port, "/").await;
-        let found = answer.as_ref().ok().filter(|(status, _)| *status == 200).map(|(_, body)| body.as_str());
-        let is_there = match service {
-            Some(service) => found.is_some_and(|body| body.starts_with(service)),
-            None => answer.is_err(),
-        };
-        if is_there {
-            return Ok(());
-        }
-        anyhow::ensure!(tokio::time::Instant::now() < deadline, "port {port} does not lead to {service:?}: {answer:?}");
-    }
+    let is_there = |answer: &Result<(u16, String)>| match service {
+        Some(service) => answer.as_ref().is_ok_and(|(status, body)| *status == 200 && body.starts_with(service)),
+        None => answer.is_err(),
+    };
+    poll(&format!("port {port} leads to {service:?}"), SOON, async || Ok(call(port, "/").await), is_there)
+        .await
+        .map(drop)
 }
 
 #[tokio::test]

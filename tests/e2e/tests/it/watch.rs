@@ -25,11 +25,11 @@ async fn watch(sandbox: &Sandbox, addresses: &[String], arguments: &[&str]) -> R
 /// Waits for a text in the output, ignoring the widths of columns.
 async fn prints(kumactl: &Process, text: &str) -> Result<()> {
     let is_printed = async || kumactl.log().split_whitespace().collect::<Vec<_>>().join(" ").contains(text);
-    test_cluster::eventually(text, is_printed).await.with_context(|| kumactl.log())
+    test_support::eventually(text, is_printed).await.with_context(|| kumactl.log())
 }
 
 async fn open(control_plane: &ControlPlaneProcess, path: &str) -> Result<reqwest::Response> {
-    Ok(reqwest::Client::builder().no_proxy().timeout(SOON).build()?.get(control_plane.api() + path).send().await?)
+    Ok(sandbox::http_client().timeout(SOON).build()?.get(control_plane.api() + path).send().await?)
 }
 
 /// The path of a watch that continues the current list of meshes, without an epoch.
@@ -72,7 +72,7 @@ async fn a_global_control_plane_streams_the_proxies_of_two_zones() -> Result<()>
 
 #[tokio::test]
 async fn a_store_that_starts_empty_is_listed_again() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_STORE_TYPE", "memory".to_owned())];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
     let path = after_list(&control_plane).await?;
@@ -91,8 +91,8 @@ async fn a_store_that_starts_empty_is_listed_again() -> Result<()> {
 
 #[tokio::test]
 async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
-    let mut replicas = Replicas::of_three(&sandbox, &[("KUMA_API_SERVER_IDLE_TIMEOUT", "3s".to_owned())]).await?;
+    let sandbox = Sandbox::for_control_planes()?;
+    let mut replicas = Replicas::start_three(&sandbox, &[("KUMA_API_SERVER_IDLE_TIMEOUT", "3s".to_owned())]).await?;
     let addresses: Vec<_> = replicas.iter().map(|(_, replica)| replica.control_plane.api()).collect();
     let (kumactl, places) = (watch(&sandbox, &addresses, &["meshes", "-ojson"]).await?, replicas.places());
     prints(&kumactl, "default").await?;
@@ -117,7 +117,7 @@ async fn replicas_continue_a_watch_until_they_lose_their_quorum() -> Result<()> 
 #[tokio::test]
 async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
     let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
     let mut control_plane = start(&sandbox, &cluster, "kuma-cp", &[]).await?;
@@ -136,7 +136,10 @@ async fn replicas_on_kubernetes_do_not_share_revisions() -> Result<()> {
 
 #[tokio::test]
 async fn replicas_on_postgres_report_a_lost_database() -> Result<()> {
-    let (sandbox, database) = (Sandbox::of_control_planes()?, sandbox::Postgres::start().await?);
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (sandbox, database) = (Sandbox::for_control_planes()?, sandbox::Postgres::start().await?);
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let kumactl = watch(&sandbox, &[one.api()], &["meshes"]).await?;
     let path = after_list(&other).await?;

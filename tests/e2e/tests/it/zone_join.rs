@@ -3,7 +3,8 @@
 use anyhow::Result;
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Sandbox};
 use serde_json::json;
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::until;
 
 use crate::kumactl::Kumactl;
 use crate::status_on_kubernetes::start;
@@ -12,14 +13,13 @@ use crate::status_on_kubernetes::start;
 async fn global(sandbox: &Sandbox) -> Result<(ControlPlaneProcess, Kumactl, ControlPlaneSettings)> {
     let variables = vec![("KUMA_MODE", "global".to_owned())];
     let global = ControlPlaneProcess::start(sandbox, "global", ControlPlaneSettings { variables }).await?;
-    let kumactl = Kumactl::of(sandbox, &global).await?;
+    let kumactl = Kumactl::for_control_plane(sandbox, &global).await?;
     let (_, line, _) = kumactl.run(&["generate", "join-token", "--zone", "east", "--address", "127.0.0.1"], "").await?;
     Ok((global, kumactl, ControlPlaneSettings { variables: vec![("KUMA_MULTIZONE_ZONE_JOIN_TOKEN", line)] }))
 }
 
 async fn until_zone_is(kumactl: &Kumactl, status: &str) -> Result<()> {
-    eventually(status, async || kumactl.ok(&["inspect", "zones"], "").await.is_ok_and(|text| text.contains(status)))
-        .await
+    until(status, async || kumactl.ok(&["inspect", "zones"], "").await, |text| text.contains(status)).await.map(drop)
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use sandbox::{
     Call, Calls, ControlPlaneProcess, JoinRole, Proxy, Replicas, Sandbox, TcpLoadBalancer, TwoZones, global_settings,
 };
 use serde_json::{Value, json};
+use test_support::{poll, until};
 
 use crate::world::SOON;
 
@@ -156,11 +157,8 @@ async fn an_ingress_moves(zones: &mut TwoZones, sandbox: &Sandbox) -> Result<()>
     let mut orders = calls(&zones.clients[0], TwoZones::ORDERS)?;
     let next = Proxy::join(sandbox, &zones.west.control_plane, "west-ingress-2", JoinRole::Ingress).await?;
     let address = format!("127.0.0.1:{}", next.inbound_port());
-    let deadline = tokio::time::Instant::now() + SOON;
-    while !zones.clients[0].admin("/clusters").await?.contains(&address) {
-        ensure!(tokio::time::Instant::now() < deadline, "the client does not know {address}");
-        orders.more(1, SOON).await?;
-    }
+    let clusters = async || zones.clients[0].admin("/clusters").await;
+    poll(&format!("the client knows {address}"), SOON, clusters, |clusters| clusters.contains(&address)).await?;
     zones.west.ingress.process().stop().await?;
     orders.more(50, SOON).await?;
     finish(orders)
@@ -187,7 +185,7 @@ async fn until_in_both(zones: &TwoZones, timeout: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_request_fails_while_control_planes_die_and_the_link_is_cut() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
-    let mut group = Replicas::of_three(sandbox, &global_settings().variables).await?;
+    let mut group = Replicas::start_three(sandbox, &global_settings().variables).await?;
     let load_balancer = TcpLoadBalancer::open().await?;
     let ports = |group: &Replicas| group.iter().map(|(_, replica)| replica.control_plane.zone_port()).collect();
     load_balancer.lead_to(ports(&group));
@@ -204,11 +202,8 @@ async fn no_request_fails_while_control_planes_die_and_the_link_is_cut() -> Resu
     let leader = group.leader().await?;
     group.at(leader)?.control_plane.process().kill().await?;
     let follower = group.places().into_iter().find(|place| *place != leader).context("nobody is left")?;
-    let written = async {
-        while group.get(follower)?.control_plane.apply(&timeout("after-the-leader")).await.is_err() {}
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(SOON, written).await.context("nobody takes a write")??;
+    let write = async || group.get(follower)?.control_plane.apply(&timeout("after-the-leader")).await;
+    until("a follower accepts a write", write, |()| true).await?;
     until_in_both(&zones, "after-the-leader").await?;
 
     // The link is cut; both sides go on, and have everything when it is there again.

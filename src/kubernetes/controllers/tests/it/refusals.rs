@@ -4,7 +4,8 @@ use http::Method;
 use kubernetes_controllers::GenerationErrors;
 use model::UnappliedReason::CallersNotChecked;
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::eventually;
 
 use crate::running::{KUMA, cluster, create_mesh, request, settings, start_as};
 
@@ -61,8 +62,7 @@ async fn until_reported(errors: &GenerationErrors, expected: &[&str]) {
         items.sort();
         items
     };
-    let result = eventually("the refusals are reported", async || reported() == expected).await;
-    assert!(result.is_ok(), "{:?} instead of {expected:?}", reported());
+    test_support::until(&format!("{expected:?}"), async || Ok(reported()), |items| items == expected).await.unwrap();
 }
 
 /// Runs the controllers with all rights, except those for APIServices and CRDs.

@@ -7,7 +7,7 @@ use model::registry::MESH_TRACE;
 use model::{Key, Labels, Spec};
 use serde_json::json;
 use store::{Store, Txn};
-use test_cluster::eventually;
+use test_support::eventually;
 
 use crate::cluster::Fixture;
 
@@ -16,7 +16,7 @@ const TRACE: &str = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshtraces/a"
 /// Writes the status of the resource, and checks that the store then has it.
 async fn put_status(store: &KubernetesStore, key: &Key, reason: &str) {
     let status = ConditionsStatus { conditions: vec![Condition::holds("BackendRefsResolved", reason, "")] };
-    store.commit(Txn::new().put_status(key.clone(), Spec::of(status.clone()).unwrap())).await.unwrap();
+    store.commit(Txn::new().put_status(key.clone(), Spec::from_typed(status.clone()).unwrap())).await.unwrap();
     assert_eq!(store.snapshot().get(key).unwrap().status(), Some(&status));
 }
 

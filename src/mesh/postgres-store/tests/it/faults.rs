@@ -6,13 +6,17 @@ use anyhow::Result;
 use postgres_store::{PostgresSettings, PostgresStore};
 use store::{CommitError, Event, GuardFailure, KindFilter, Store};
 use store_conformance::fixture::{commit, config, number, put, refused};
+use test_support::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::fixture::{agree, migrated, open, until};
+use crate::fixture::{agree, migrated, open};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_loses_no_acknowledged_write_and_a_restore_is_noticed() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = migrated().await?;
     server.sql("ALTER DATABASE kuma SET synchronous_commit = off").await?;
     let (a, b) = (open(&settings).await?, open(&settings).await?);
@@ -25,11 +29,11 @@ async fn a_crash_loses_no_acknowledged_write_and_a_restore_is_noticed() -> Resul
         }
     };
     let crash = async {
-        until("both write", async || next.get() > 100).await?;
+        eventually("both write", async || next.get() > 100).await?;
         server.crash().await
     };
     tokio::join!(crash, write(&a), write(&a), write(&b)).0?;
-    until("the outage is reported", async || a.outage().is_some() && !a.leadership().borrow().leads).await?;
+    eventually("the outage is reported", async || a.outage().is_some() && !a.leadership().borrow().leads).await?;
     assert!(matches!(a.commit(put(config("refused"), number(1))).await, Err(CommitError::Unavailable(_))));
     server.start_again().await?;
     agree(&settings, &[&a, &b]).await?;
@@ -78,6 +82,9 @@ async fn forward(mut client: TcpStream, port: u16) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_goes_silent_with_the_lock_is_replaced_and_fenced() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = migrated().await?;
     let (listener, port) = (TcpListener::bind("127.0.0.1:0").await?, server.port());
     let faulty = PostgresSettings { port: listener.local_addr()?.port(), ..settings.clone() };
@@ -88,11 +95,11 @@ async fn a_leader_that_goes_silent_with_the_lock_is_replaced_and_fenced() -> Res
     });
     let (a, b) = (open(&faulty).await?, open(&settings).await?);
     assert!(matches!(a.commit(put(config(GETS_NO_ANSWER), number(1))).await, Err(CommitError::Unknown)));
-    until("it reads its own write", async || a.snapshot().get(&config(GETS_NO_ANSWER)).is_some()).await?;
+    eventually("it reads its own write", async || a.snapshot().get(&config(GETS_NO_ANSWER)).is_some()).await?;
 
     let term = a.leadership().wait_for(|now| now.leads).await?.term;
     let (silent, replaced) = tokio::join!(a.commit(put(config(NEVER_ARRIVES), number(1))), async {
-        until("the other one leads", async || b.leadership().borrow().leads).await?;
+        eventually("the other one leads", async || b.leadership().borrow().leads).await?;
         assert!(a.outage().is_some() && !a.leadership().borrow().leads);
         anyhow::Ok(commit(&b, put(config("meanwhile"), number(1))).await)
     });

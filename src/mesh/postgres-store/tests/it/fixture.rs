@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use postgres_store::{PostgresError, PostgresSettings, PostgresStore, PostgresTls, migrate};
 use sandbox::Postgres;
 use store::Store;
+use test_support::eventually;
 
 pub(crate) fn settings(server: &Postgres) -> PostgresSettings {
     PostgresSettings {
@@ -34,22 +35,12 @@ pub(crate) async fn open(settings: &PostgresSettings) -> Result<PostgresStore, P
     PostgresStore::open(settings.clone(), "test", Arc::new(|_| Ok(Vec::new()))).await
 }
 
-pub(crate) async fn until(what: &'static str, mut holds: impl AsyncFnMut() -> bool) -> Result<()> {
-    let mut looks = tokio::time::interval(Duration::from_millis(10));
-    let wait = async {
-        while !holds().await {
-            looks.tick().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.context(what)
-}
-
 /// Checks that running replicas have what a new one reads from the table, including versions and times.
 pub(crate) async fn agree(settings: &PostgresSettings, replicas: &[&PostgresStore]) -> Result<()> {
     let new = open(settings).await?;
     new.close().await;
     for replica in replicas {
-        until("it is connected", async || replica.consistent().await.is_ok()).await?;
+        eventually("it is connected", async || replica.consistent().await.is_ok()).await?;
         let (found, expected) = (replica.snapshot(), new.snapshot());
         ensure!(found.revision() == expected.revision() && found.len() == expected.len(), "{found:?}, {expected:?}");
         let difference = found.iter().zip(expected.iter()).find(|(found, expected)| found != expected);

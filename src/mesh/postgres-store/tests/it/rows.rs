@@ -8,11 +8,15 @@ use postgres_store::{PostgresSettings, import, migrate, read_rows};
 use sandbox::Postgres;
 use store::{CommitError, State, Store, Txn};
 use store_conformance::fixture::{canonical, commit, config, global, number, number_in, put, stored, text};
+use test_support::eventually;
 
-use crate::fixture::{agree, migrated, open, settings, until};
+use crate::fixture::{agree, migrated, open, settings};
 
 #[tokio::test]
 async fn kuma_and_this_store_take_turns() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = migrated().await?;
     let store = open(&settings).await?;
     let long = config(&"o".repeat(253));
@@ -36,7 +40,7 @@ async fn kuma_and_this_store_take_turns() -> Result<()> {
     server
         .sql(&format!("UPDATE store_head SET lease_expires = NULL; UPDATE locks SET owner = 'kuma-1'; {as_kuma}"))
         .await?;
-    until("Kuma is reported", async || store.outage().is_some_and(|why| why.contains("kuma-1"))).await?;
+    eventually("Kuma is reported", async || store.outage().is_some_and(|why| why.contains("kuma-1"))).await?;
     assert!(matches!(store.commit(put(config("b"), number(1))).await, Err(CommitError::Unavailable(_))));
     server.sql("DELETE FROM locks").await?;
     agree(&settings, &[&store]).await?;
@@ -55,6 +59,9 @@ async fn kuma_and_this_store_take_turns() -> Result<()> {
 
 #[tokio::test]
 async fn only_an_unused_database_takes_an_import_and_only_kuma_3_schemas_are_opened() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let server = Postgres::start().await?;
     let (settings, mut state) = (settings(&server), State::new());
     let owned = |txn: Txn, n: u64| txn.put_owned(config(&n.to_string()), Labels::new(), number(n), global("owner"));

@@ -175,7 +175,7 @@ mod tests {
             // A proxy that gives up does not cancel its review.
             let known = reviewer.answers().len();
             assert!(futures::FutureExt::now_or_never(reviewer.review(token, Timestamp::MIN)).is_none());
-            test_cluster::eventually("the answer is kept", async || reviewer.answers().len() > known).await.unwrap();
+            test_support::eventually("the answer is kept", async || reviewer.answers().len() > known).await.unwrap();
             for form in [token.to_owned(), format!("Bearer {token}")] {
                 let account = reviewer.review(&form, Timestamp::MIN).await.unwrap();
                 assert_eq!((account.namespace.as_str(), account.name.as_str()), ("shop", "default"));

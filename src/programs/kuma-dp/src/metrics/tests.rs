@@ -36,7 +36,7 @@ envoy_cluster_upstream_cx_length_ms_count{envoy_cluster_name=\"web\"} 2
 
 fn names(sidecar: serde_json::Value) -> Vec<String> {
     let sidecar: Sidecar = serde_json::from_value(sidecar).unwrap();
-    let families = Selection::of(&sidecar).apply(parse(ENVOY).unwrap());
+    let families = Selection::from_sidecar(&sidecar).apply(parse(ENVOY).unwrap());
     families.into_iter().map(|family| family.name).collect()
 }
 
@@ -85,7 +85,7 @@ fn profiles_select_families_and_exceptions_win() {
 
 #[test]
 fn basic_does_not_tell_of_internal_parts() {
-    let families = Selection::of(&Sidecar::default()).apply(parse(ENVOY).unwrap());
+    let families = Selection::from_sidecar(&Sidecar::default()).apply(parse(ENVOY).unwrap());
     assert!(!write(&families).contains("system_ads"));
 }
 
@@ -169,7 +169,7 @@ async fn envoy_and_workloads_are_told_together() {
     let config = Config::parse(document.to_string().as_bytes()).unwrap().shared();
     let address = AdminAddress::Socket(admin.display().to_string());
     let client = AdminClient::new(&address, std::time::Duration::from_secs(20)).unwrap();
-    let (own, _guard) = OwnMetrics::of_this_thread();
+    let (own, _guard) = OwnMetrics::for_this_thread();
     metrics::counter!("dns_queries_refused_total").increment(3);
     let scraper = Scraper::new(Some(client), "127.0.0.1", false, config, "3.0.0").unwrap();
     let scraper = Arc::new(scraper.with_own(own));
@@ -181,12 +181,8 @@ async fn envoy_and_workloads_are_told_together() {
         async move { hijacker::serve(scraper, &socket, stop).await }
     });
     let http = crate::http::client_builder().unix_socket(socket.as_path()).build().unwrap();
-    let answer = loop {
-        match http.get("http://localhost/meshmetric").send().await {
-            Ok(answer) => break answer,
-            Err(_) => tokio::task::yield_now().await,
-        }
-    };
+    let scrape = async || Ok(http.get("http://localhost/meshmetric").send().await?);
+    let answer = test_support::until("the socket answers", scrape, |_| true).await.unwrap();
     assert!(answer.headers()["content-type"].to_str().unwrap().starts_with("text/plain; version=0.0.4"));
     let text = answer.text().await.unwrap();
     assert!(text.contains("app_requests{otel_scope_name=\"kuma\",otel_scope_version=\"3.0.0\",mesh=\"default\"} 5\n"));

@@ -66,12 +66,8 @@ async fn what_envoy_sends_reaches_the_collector_and_its_answer_comes_back() {
     shared.send_replace(Arc::new(plan(document)));
 
     let envoy = Channel::to_socket(socket.to_str().unwrap());
-    let answer = loop {
-        match envoy.send(Signal::Traces, grpc::frame(b"spans")).await {
-            Ok(answer) => break answer,
-            Err(_) => tokio::task::yield_now().await,
-        }
-    };
+    let send = async || Ok(envoy.send(Signal::Traces, grpc::frame(b"spans")).await);
+    let answer = test_support::until("the socket answers", send, Result::is_ok).await.unwrap().unwrap();
     assert_eq!(told.recv().await.unwrap(), (Signal::Traces.method().to_owned(), grpc::frame(b"spans")));
     let body = answer.into_body().collect().await.unwrap();
     assert_eq!(body.trailers().unwrap()[&grpc::STATUS], "0");

@@ -87,10 +87,11 @@ async fn neither_the_token_nor_a_file_is_for_other_users() {
     assert!(own.contains("--name=web") && !own.contains(TOKEN), "the same process, without the token: {own}");
     let work = dir.path().join("work");
     let inherited = dir.path().join("envoy.files");
-    while !is_complete(&work) || !inherited.exists() {
+    let has_files = async || {
         assert!(agent.try_wait().unwrap().is_none(), "the agent ended");
-        tokio::task::yield_now().await;
-    }
+        is_complete(&work) && inherited.exists()
+    };
+    test_support::eventually("the files are written", has_files).await.unwrap();
     for entry in std::fs::read_dir(&work).unwrap().flatten() {
         let mode = entry.metadata().unwrap().permissions().mode() & 0o777;
         assert_eq!(mode, 0o600, "{}: {mode:o}", entry.path().display());

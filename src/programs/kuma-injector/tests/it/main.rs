@@ -56,7 +56,7 @@ async fn pods_get_their_sidecar_from_a_program_of_its_own() {
     let tls = client_config(&Trust::Pem(pair.certificate_pem), None).unwrap();
     let client = reqwest::Client::builder().tls_backend_preconfigured(tls).no_proxy().build().unwrap();
     let diagnostics = format!("http://127.0.0.1:{diagnostics}");
-    test_cluster::eventually("the injector is ready", async || {
+    test_support::eventually("the injector is ready", async || {
         client.get(format!("{diagnostics}/ready")).send().await.is_ok_and(|answer| answer.status() == 200)
     })
     .await

@@ -4,12 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use model::{Key, Labels, Spec, registry};
 use raft::{Join, RaftSettings, RaftStore, Role};
 use serde_json::json;
 use store::{Store, Txn};
 use tempfile::TempDir;
+use test_support::poll;
 
 /// How long a group may take to be as it should.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +28,11 @@ pub(crate) fn settings(dir: &Path) -> RaftSettings {
 
 impl Group {
     /// A group of voters, the directories of which are below `dir`.
-    pub(crate) async fn of(count: usize, below: &Path, adapt: impl Fn(RaftSettings) -> RaftSettings) -> Result<Self> {
+    pub(crate) async fn with_replicas(
+        count: usize,
+        below: &Path,
+        adapt: impl Fn(RaftSettings) -> RaftSettings,
+    ) -> Result<Self> {
         let dir = tempfile::tempdir_in(below).context("could not make a directory")?;
         let mut group = Self { replicas: Vec::new(), dir };
         for _ in 0..count {
@@ -69,19 +74,13 @@ impl Group {
 
 /// Waits until a replica is as wanted.
 pub(crate) async fn until(replica: &RaftStore, wanted: impl Fn(&raft::Status) -> bool) -> Result<()> {
-    let start = std::time::Instant::now();
-    let mut looks = tokio::time::interval(Duration::from_millis(5));
-    while !wanted(&replica.status()) {
-        looks.tick().await;
-        ensure!(start.elapsed() < TIMEOUT, "not within {TIMEOUT:?}: {:?}", replica.status());
-    }
-    Ok(())
+    poll("the status of a replica", TIMEOUT, async || Ok(replica.status()), wanted).await.map(drop)
 }
 
 /// A write of about 1 KB.
 pub(crate) fn write(name: u64, value: u64) -> Result<Txn> {
     // What it costs to make must not count.
     let text = format!("{value:016}{}", "x".repeat(1008));
-    let spec = Spec::of(json!({ "config": text }))?;
+    let spec = Spec::from_typed(json!({ "config": text }))?;
     Ok(Txn::new().put(Key::global(registry::CONFIG, &format!("c{name}")), Labels::new(), spec))
 }

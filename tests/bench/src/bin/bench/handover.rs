@@ -67,7 +67,7 @@ impl Group {
     async fn start_three() -> Result<Self> {
         let sandbox = Sandbox::new().await?;
         let replicas = Replicas::start_three(&sandbox, &[]).await?;
-        let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build()?;
+        let http = sandbox::http_client().timeout(TIMEOUT).build()?;
         Ok(Self { _sandbox: sandbox, replicas, http })
     }
 

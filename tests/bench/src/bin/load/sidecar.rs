@@ -61,7 +61,7 @@ async fn measure(program: Option<&Path>, mesh: Mesh, workers: usize) -> Result<F
     let mut agent = start_agent(&target, workers).await?;
     let usage = Usage::read(child_of(agent.id().context("kuma-dp has ended")?)?)?;
     let socket = target.sandbox.dir().join(NAME).join("kuma-envoy-admin.sock");
-    let admin = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).unix_socket(socket).build()?;
+    let admin = sandbox::http_client().timeout(TIMEOUT).unix_socket(socket).build()?;
     let get = async |path: &str| admin.get(format!("http://localhost/{path}")).send().await?.json::<Value>().await;
     let heap_bytes: f64 = get("memory").await?["allocated"].as_str().context("Envoy reports no heap")?.parse()?;
     ensure!(heap_bytes > 0.0, "Envoy reports no heap: use a build with tcmalloc");
@@ -111,7 +111,7 @@ async fn start_agent(target: &Target, workers: usize) -> Result<Process> {
         ("KUMA_DATAPLANE_RESOURCES_MAX_MEMORY_BYTES", MEMORY_BYTES.to_string()),
     ];
     let mut agent = Process::start("kuma-dp", &target.program.with_file_name("kuma-dp"), &arguments, &variables, log)?;
-    let http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT).build()?;
+    let http = sandbox::http_client().timeout(TIMEOUT).build()?;
     let url = format!("http://127.0.0.1:{readiness}/ready");
     let is_ready = async || http.get(&url).send().await.is_ok_and(|response| response.status().is_success());
     agent.wait_until("being ready", TIMEOUT, is_ready).await?;

@@ -14,7 +14,7 @@ const SECRET: &str = "c2VjcmV0LXZhbHVl";
 
 /// Sends a request that does not count as local. An empty token is none.
 async fn remote(api: &str, token: &str, method: Method, path: &str, body: &Value) -> Result<(u16, Value)> {
-    let request = reqwest::Client::builder().no_proxy().build()?.request(method, format!("{api}{path}"));
+    let request = sandbox::http_client().build()?.request(method, format!("{api}{path}"));
     let request = request.header("X-Forwarded-For", "10.9.9.9").json(body);
     let response = if token.is_empty() { request } else { request.bearer_auth(token) }.send().await?;
     Ok((response.status().as_u16(), response.json().await?))
@@ -31,9 +31,9 @@ pub(super) fn audited(log: &str, wanted: &Value) -> Result<()> {
 
 #[tokio::test]
 async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let (kumactl, api) = (&Kumactl::of(&sandbox, &control_plane).await?, control_plane.api());
+    let (kumactl, api) = (&Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
     let secret =
         control_plane.write(&json!({"type": "Secret", "mesh": "default", "name": "key", "data": SECRET})).await?;
     let pair = rcgen::generate_simple_self_signed(["bank".to_owned()])?;
@@ -64,7 +64,7 @@ async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<
 
 #[tokio::test]
 async fn the_audit_log_has_writes_refusals_and_tokens_but_no_secret() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
     let user = |name: &str, group: &str| json!({"name": name, "groups": [group], "validFor": "1h"});
     let alice = &control_plane.token("user", &user("alice", "mesh-system:admin")).await?;
@@ -90,7 +90,7 @@ async fn the_audit_log_has_writes_refusals_and_tokens_but_no_secret() -> Result<
         (alice, Method::POST, "/tokens/revoke", json!({"token": bob}), json!({"action": "revoke", "detail": revoked})),
     ] {
         remote(&control_plane.api(), token, method, path, &body).await?;
-        test_cluster::eventually(&line.to_string(), async || audited(&control_plane.process().log(), &line).is_ok())
+        test_support::eventually(&line.to_string(), async || audited(&control_plane.process().log(), &line).is_ok())
             .await?;
     }
     let log = control_plane.process().log();

@@ -5,7 +5,8 @@ use hyper::Method;
 use model::kinds::secret::Secret;
 use sandbox::{ControlPlaneProcess, Proxy, ProxySettings, Sandbox, free_port};
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::eventually;
 
 use super::access::audited;
 use super::rollback::run;
@@ -83,7 +84,7 @@ async fn only_stored_writes_are_recorded_and_kubectl_applies_the_rollback() -> R
     eventually("the proxy has lost it", async || !runs_it().await).await?;
     first.until("/history", SOON, |page| page["total"] == 2).await?;
 
-    let kumactl = &Kumactl::of(sandbox, &first).await?;
+    let kumactl = &Kumactl::for_control_plane(sandbox, &first).await?;
     run(kumactl, "history meshtimeout fast", 0, "Kubernetes does not tell the addresses").await?;
     let roll_back = async || {
         let (code, manifest, preview) = kumactl.run(&Vec::from_iter(ROLLBACK.split(' ')), "").await?;

@@ -23,7 +23,7 @@ fn typo() -> Value {
 #[tokio::test]
 async fn a_rollback_repairs_traffic_also_after_a_crash() -> Result<()> {
     let mut world = World::start("24h").await?;
-    let kumactl = &Kumactl::of(&world.sandbox, &world.control_plane).await?;
+    let kumactl = &Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let created = world.control_plane.write(&allow_all()).await?;
     run(kumactl, ROLLBACK, 1, &format!("to delete it, add --before {created}")).await?;
     let broken = world.control_plane.write(&typo()).await?;
@@ -53,9 +53,9 @@ async fn a_rollback_repairs_traffic_also_after_a_crash() -> Result<()> {
 
 #[tokio::test]
 async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()> {
-    let sandbox = Sandbox::of_control_planes()?;
+    let sandbox = Sandbox::for_control_planes()?;
     let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
-    let kumactl = &Kumactl::of(&sandbox, &control_plane).await?;
+    let kumactl = &Kumactl::for_control_plane(&sandbox, &control_plane).await?;
     let version = |number: u32| allow("Exact", &format!("spiffe://td/{number}"));
     for number in 0..55 {
         control_plane.apply(&version(number)).await?;
@@ -64,7 +64,7 @@ async fn the_history_is_bounded_and_states_cascades_and_restores() -> Result<()>
         &control_plane.until("/history?offset=49", SOON, |page| page["total"] == 50).await?["items"][0]["revision"];
     let outdated = control_plane.get(&format!("/history/{oldest}")).await?["restore"]["write"].take();
     run(kumactl, &format!("{ROLLBACK} --before {oldest}"), 0, "from spiffe://td/54 to spiffe://td/4\n").await?;
-    let late = reqwest::Client::builder().no_proxy().build()?.put(control_plane.api() + PERMISSION);
+    let late = sandbox::http_client().build()?.put(control_plane.api() + PERMISSION);
     let late = late.header("If-Match", outdated["ifMatch"].to_string()).json(&outdated["document"]);
     assert_eq!(late.send().await?.status(), 412);
 
@@ -90,7 +90,7 @@ async fn the_global_control_plane_lists_the_writes_of_zones_and_names_a_silent_o
     let sandbox = &Sandbox::new().await?;
     let global = ControlPlaneProcess::start(sandbox, "global", global_settings()).await?;
     let mut zones = TwoZones::start(sandbox, &global, global.zone_port(), "24h", |_| ()).await?;
-    let kumactl = &Kumactl::of(sandbox, &global).await?;
+    let kumactl = &Kumactl::for_control_plane(sandbox, &global).await?;
     global.apply(&allow("Exact", "spiffe://default.east.mesh.local/workload/client")).await?;
     zones.clients[0].call_until(SOON, |status, _| status == 200).await?;
     global.apply(&typo()).await?;
@@ -116,7 +116,10 @@ async fn the_global_control_plane_lists_the_writes_of_zones_and_names_a_silent_o
 
 #[tokio::test]
 async fn replicas_on_postgres_share_a_history_that_survives_other_programs() -> Result<()> {
-    let (sandbox, database) = (Sandbox::of_control_planes()?, Postgres::start().await?);
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (sandbox, database) = (Sandbox::for_control_planes()?, Postgres::start().await?);
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
     let created = one.write(&allow_all()).await?;
     one.apply(&typo()).await?;
@@ -127,7 +130,7 @@ async fn replicas_on_postgres_share_a_history_that_survives_other_programs() -> 
     database.sql(foreign).await?;
     other.until("/meshes/default/meshtrafficpermissions", SOON, |list| list["total"] == 0).await?;
     assert_eq!(other.get("/history").await?, history);
-    let kumactl = &Kumactl::of(&sandbox, &other).await?;
+    let kumactl = &Kumactl::for_control_plane(&sandbox, &other).await?;
     run(kumactl, ROLLBACK, 1, "has changed since its last recorded change").await?;
     run(kumactl, &format!("{ROLLBACK} --to {created}"), 0, "would be created").await?;
     one.until(PERMISSION, SOON, |stored| stored["spec"] == allow_all()["spec"]).await?;

@@ -105,7 +105,7 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
         (&world.control_plane, &ControlPlaneProcess::start(&world.sandbox, "global", global_settings()).await?);
     let _east = ControlPlaneProcess::join(&world.sandbox, "east", global, global.zone_port()).await?;
     global.until("/zone-insights/east", SOON, |_| true).await?;
-    let (http, document) = (reqwest::Client::builder().no_proxy().build()?, zone.get("/openapi.json").await?);
+    let (http, document) = (sandbox::http_client().build()?, zone.get("/openapi.json").await?);
     let mut checker = Checker { http, document, problems: BTreeSet::new(), succeeded: BTreeSet::new() };
 
     for resource in examples()? {

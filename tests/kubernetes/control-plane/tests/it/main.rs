@@ -9,7 +9,8 @@ use std::time::Duration;
 use http::Method;
 use sandbox::{Process, Sandbox, free_ports};
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::TestCluster;
+use test_support::eventually;
 
 const MESHES: &str = "/apis/kuma.io/v1alpha1/meshes";
 
@@ -39,15 +40,19 @@ fn start_with(sandbox: &Sandbox, cluster: &TestCluster, name: &str, more: &[(&st
     (process, format!("http://127.0.0.1:{api}"))
 }
 
+async fn get(url: String) -> reqwest::Result<reqwest::Response> {
+    sandbox::http_client().build()?.get(url).send().await
+}
+
 async fn total(api: &str, path: &str) -> Option<u64> {
-    let answer = reqwest::get(format!("{api}{path}")).await.ok()?;
+    let answer = get(format!("{api}{path}")).await.ok()?;
     answer.json::<Value>().await.ok()?["total"].as_u64()
 }
 
 #[tokio::test]
 async fn a_control_plane_starts_on_an_empty_cluster_and_another_takes_over() {
     let Some(cluster) = TestCluster::start_or_skip().await else { return };
-    let sandbox = Sandbox::of_control_planes().unwrap();
+    let sandbox = Sandbox::for_control_planes().unwrap();
     cluster.create_namespace("kuma-system", json!({})).await.unwrap();
 
     // Without definitions it says what to do.
@@ -103,7 +108,7 @@ async fn a_control_plane_starts_on_an_empty_cluster_and_another_takes_over() {
 #[tokio::test]
 async fn a_zone_on_kubernetes_takes_policies_of_its_global_control_plane() {
     let Some(cluster) = TestCluster::start_or_skip().await else { return };
-    let sandbox = Sandbox::of_control_planes().unwrap();
+    let sandbox = Sandbox::for_control_planes().unwrap();
     cluster.create_namespace("kuma-system", json!({})).await.unwrap();
     cluster.install_definitions().await.unwrap();
     let port = sandbox::free_port().unwrap().to_string();

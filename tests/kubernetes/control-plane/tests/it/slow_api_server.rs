@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use test_cluster::TestCluster;
 
 use crate::throttle::{self, Throttle};
-use crate::{MESHES, start_with, total};
+use crate::{MESHES, get, start_with, total};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -23,7 +23,7 @@ fn kubeconfig(cluster: &TestCluster, pointer: &str, value: Value) -> (&'static s
 
 /// The status and text of a probe.
 async fn probe(port: u16, path: &str) -> String {
-    let Ok(answer) = reqwest::get(format!("http://127.0.0.1:{port}{path}")).await else { return String::new() };
+    let Ok(answer) = get(format!("http://127.0.0.1:{port}{path}")).await else { return String::new() };
     format!("{} {}", answer.status(), answer.text().await.unwrap_or_default())
 }
 
@@ -96,7 +96,7 @@ async fn a_slow_api_server_kills_nothing_and_fails_the_check() {
     // The replica still writes its heartbeats, but misses changes. A check that asks the other one fails too.
     assert!(kumactl(&sandbox, &["config", "control-planes", "add", "--name=test", "--address", &api]).await.0);
     throttle.send_replace(Throttle::Matching("/meshes"));
-    let faults = async || reqwest::get(format!("{own_api}/faults")).await.unwrap().text().await.unwrap();
+    let faults = async || get(format!("{own_api}/faults")).await.unwrap().text().await.unwrap();
     let has_faults = async || faults().await.contains(&format!("{MESHES} for"));
     replica.wait_until("it reports the outage", TIMEOUT, has_faults).await.unwrap();
     let (is_green, report) = kumactl(&sandbox, &["check"]).await;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_support::until;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::inbound::{deny_all, policy, server, without_sidecar};
 use super::kubeconfig::ClusterUser;
-use crate::harness::{Cluster, Namespace, deployment, pod, run, service, until, with};
+use crate::harness::{Cluster, Namespace, deployment, pod, run, service, with};
 
 /// It has its own cluster, because `check` covers all namespaces, and the control plane restarts.
 pub(super) async fn all(cluster: &Cluster) -> Result<()> {

@@ -4,9 +4,10 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_support::until;
 
 use super::kubeconfig::ClusterUser;
-use crate::harness::{Cluster, NODE_FILES, NODES, Namespace, Node, container, pod, run, service, until, with};
+use crate::harness::{Cluster, NODE_FILES, NODES, Namespace, Node, container, pod, run, service, with};
 
 const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/charts/kuma");
 const INSTALLERS: &str = "/api/v1/namespaces/kube-system/pods?labelSelector=app%3Dkuma-cni";

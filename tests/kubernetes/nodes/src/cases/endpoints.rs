@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use test_support::until;
 
-use crate::harness::{Namespace, container, has_condition, pod, service, until, with};
+use crate::harness::{Namespace, container, has_condition, pod, service, with};
 
 /// A Pod with the label `app: web`, and changes to its container and its spec.
 #[expect(clippy::needless_pass_by_value, reason = "patches are literals")]

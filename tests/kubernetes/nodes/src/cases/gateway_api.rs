@@ -4,8 +4,9 @@ pub(crate) mod conformance;
 
 use anyhow::Result;
 use serde_json::Value;
+use test_support::until;
 
-use crate::harness::{Namespace, pod, service, until};
+use crate::harness::{Namespace, pod, service};
 
 /// A route of the owner of a Service applies to a caller in another namespace.
 pub(super) async fn fields(ns: &Namespace) -> Result<()> {

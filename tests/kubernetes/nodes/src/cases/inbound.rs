@@ -4,8 +4,9 @@ pub(super) mod source_address;
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use test_support::until;
 
-use crate::harness::{Namespace, container, pod, service, until, with};
+use crate::harness::{Namespace, container, pod, service, with};
 
 /// HTTP on 808x, a greeting and then an echo on 252x, a byte count on 7000, and an upgraded connection on 7001.
 const SERVERS: &str = r#"

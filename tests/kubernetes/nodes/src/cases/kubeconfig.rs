@@ -5,8 +5,9 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::until;
 
-use crate::harness::{Namespace, pod, program, run, run_with, service, until};
+use crate::harness::{Namespace, pod, program, run, run_with, service};
 
 /// Somebody with a kubeconfig and a home directory.
 pub(super) struct ClusterUser(TempDir);

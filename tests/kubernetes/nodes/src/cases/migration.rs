@@ -3,9 +3,10 @@
 use anyhow::Result;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
+use test_support::until;
 
 use super::kubeconfig::ClusterUser;
-use crate::harness::{Load, Namespace, container, deployment, pod, service, until, with};
+use crate::harness::{Load, Namespace, container, deployment, pod, service, with};
 
 const INJECTION: &str = "kuma.io/sidecar-injection";
 

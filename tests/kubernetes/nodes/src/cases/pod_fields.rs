@@ -4,9 +4,10 @@ pub(super) mod host_network;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_support::until;
 
 use super::kubeconfig::ClusterUser;
-use crate::harness::{Namespace, container, pod, run, service, until, with};
+use crate::harness::{Namespace, container, pod, run, service, with};
 
 /// The ports that a sidecar has by default.
 const SIDECAR_PORTS: [u16; 6] = [9001, 9901, 9902, 15001, 15006, 15053];

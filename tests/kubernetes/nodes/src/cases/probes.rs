@@ -4,8 +4,9 @@ pub(super) mod sidecar;
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use test_support::until;
 
-use crate::harness::{Namespace, container, pod, service, until, with};
+use crate::harness::{Namespace, container, pod, service, with};
 
 /// The results of a probe, as the kubelet's metrics name them. It does not count one that it discards.
 const PASSES: &str = "successful";

@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
+use test_support::until;
 
-use crate::harness::{NODE_ADDRESS, NODES, Namespace, container, on_node, pod, run, service, until, with};
+use crate::harness::{NODE_ADDRESS, NODES, Namespace, container, on_node, pod, run, service, with};
 
 /// An address from the range for documentation. kube-proxy serves it on the node.
 const EXTERNAL_IP: &str = "203.0.113.47";

@@ -1,8 +1,9 @@
 //! Real servers, deployed as their own manuals say.
 
 use anyhow::{Context, Result, ensure};
+use test_support::until;
 
-use crate::harness::{NODE_ADDRESS, Namespace, deployment, pod, run, service, until};
+use crate::harness::{NODE_ADDRESS, Namespace, deployment, pod, run, service};
 
 /// Ordinary HTTP requests. With sidecars they must use mTLS, or no case would prove anything about it.
 pub(super) async fn http(ns: &Namespace) -> Result<()> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::unistd::Uid;
+use test_support::poll;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -96,14 +97,13 @@ fn cgroups(directory: &Path) -> Vec<PathBuf> {
 async fn remove_cgroups(directory: &Path) {
     let groups = cgroups(directory);
     // The processes inside end a moment later than the first one.
-    for _ in 0..100 {
+    let remove = async || {
         groups.iter().for_each(|group| remove_group(group));
-        if !groups.iter().any(|group| group.exists()) {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        Ok(groups.iter().filter(|group| group.exists()).collect::<Vec<_>>())
+    };
+    if let Err(error) = poll("no control group is left", Duration::from_secs(5), remove, Vec::is_empty).await {
+        eprintln!("{error}");
     }
-    eprintln!("control groups are left: {}/*/{}-*", CGROUPS, directory.file_name().unwrap_or_default().display());
 }
 
 /// Removes a group and those in it. The files in their directories are not files.

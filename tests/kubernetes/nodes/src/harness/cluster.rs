@@ -1,21 +1,19 @@
 //! The administrator's access to a running cluster.
 
-use std::fmt::{Debug, Display};
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
+use test_support::until;
 
 use super::commands::{run, run_with};
 use super::nodes::NODES;
 
 /// Inside a cluster, this variable names its directory.
 pub(crate) const CLUSTER_VARIABLE: &str = "KUMA_TEST_CLUSTER";
-
-/// How long to wait for what takes seconds on an idle machine.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The cluster in whose Linux namespaces this process runs. `KUBECONFIG` and `PATH` are set for it.
 #[derive(Clone)]
@@ -108,25 +106,6 @@ impl Cluster {
 /// A program of the project, such as `kumactl`.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     Ok(std::env::current_exe().context("could not find this executable")?.with_file_name(name))
-}
-
-/// Repeats `read` until it returns a wanted value. After [`TIMEOUT`], fails with the last result.
-pub(crate) async fn until<T: Debug>(
-    what: &str,
-    mut read: impl AsyncFnMut() -> Result<T>,
-    wanted: impl Fn(&T) -> bool,
-) -> Result<T> {
-    let started = Instant::now();
-    loop {
-        let last = match read().await {
-            Ok(value) if wanted(&value) => return Ok(value),
-            Ok(value) => format!("{value:?}"),
-            Err(error) => format!("{error:#}"),
-        };
-        ensure!(started.elapsed() < TIMEOUT, "timed out waiting for \"{what}\"; last result: {last:.3000}");
-        // Long waits poll less often, and leave the CPU to the cluster.
-        tokio::time::sleep((started.elapsed() / 8).clamp(Duration::from_millis(20), Duration::from_secs(2))).await;
-    }
 }
 
 /// Whether a condition of an object is true.

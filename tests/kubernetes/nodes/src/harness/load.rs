@@ -3,10 +3,10 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result};
+use test_support::until;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use super::cluster::until;
 use crate::workload::Tally;
 
 /// `workload load` in a Pod. It stops when this is dropped.

@@ -9,7 +9,7 @@ mod nodes;
 mod objects;
 
 pub(crate) use case::{Case, Run, run_cases};
-pub(crate) use cluster::{CLUSTER_VARIABLE, Cluster, has_condition, program, until};
+pub(crate) use cluster::{CLUSTER_VARIABLE, Cluster, has_condition, program};
 pub(crate) use commands::{run, run_with};
 pub(crate) use load::Load;
 pub(crate) use namespace::Namespace;

@@ -5,8 +5,9 @@ use std::fmt::Display;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_support::until;
 
-use super::cluster::{Cluster, has_condition, until};
+use super::cluster::{Cluster, has_condition};
 use super::load::Load;
 
 /// Marks the namespaces that are deleted together.
@@ -33,15 +34,15 @@ impl Namespace {
     /// Creates a namespace whose name starts with `prefix`.
     pub(crate) async fn create(cluster: &Cluster, prefix: &str, has_sidecars: bool) -> Result<Self> {
         let name = format!("{prefix}-{}{}", if has_sidecars { "mesh" } else { "plain" }, std::process::id());
-        Self::of_run(cluster, &name, name.clone(), has_sidecars).await
+        Self::create_for_run(cluster, &name, name.clone(), has_sidecars).await
     }
 
     /// Creates one more namespace, which is deleted with this one. Observations are recorded on `self` only.
     pub(crate) async fn sibling(&self, suffix: &str, has_sidecars: bool) -> Result<Self> {
-        Self::of_run(&self.cluster, &self.name, format!("{}-{suffix}", self.name), has_sidecars).await
+        Self::create_for_run(&self.cluster, &self.name, format!("{}-{suffix}", self.name), has_sidecars).await
     }
 
-    async fn of_run(cluster: &Cluster, run: &str, name: String, has_sidecars: bool) -> Result<Self> {
+    async fn create_for_run(cluster: &Cluster, run: &str, name: String, has_sidecars: bool) -> Result<Self> {
         let mut labels = json!({RUN_LABEL: run});
         if has_sidecars {
             labels["kuma.io/sidecar-injection"] = "enabled".into();

@@ -2,9 +2,10 @@
 
 use anyhow::{Result, ensure};
 use serde_json::json;
+use test_support::until;
 
 use super::{policy, server};
-use crate::harness::{Namespace, pod, service, until, with};
+use crate::harness::{Namespace, pod, service, with};
 
 /// Answers with the address of the caller.
 const NGINX: &str = r#"echo 'daemon off; pid /tmp/pid; events {}

@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use anyhow::Result;
 use serde_json::Value;
+use test_support::until;
 
 use super::shop::Shop;
 use crate::cases::kubeconfig::ClusterUser;
-use crate::harness::until;
 
 /// How many answers the client must get after a change.
 const MORE: u64 = 100;

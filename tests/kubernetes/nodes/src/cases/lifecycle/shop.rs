@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use test_support::until;
 
-use crate::harness::{Cluster, has_condition, until};
+use crate::harness::{Cluster, has_condition};
 use crate::workload::Tally;
 
 /// The namespace.

@@ -2,9 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_support::until;
 
 use crate::cases::kubeconfig::ClusterUser;
-use crate::harness::{NODES, Namespace, pod, service, until, with};
+use crate::harness::{NODES, Namespace, pod, service, with};
 
 /// A DaemonSet behind an ordinary and a headless Service, like an exporter of metrics.
 pub(crate) async fn skipped(ns: &Namespace) -> Result<()> {

@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 use serde_json::{Value, json};
+use test_support::until;
 
-use crate::harness::{Namespace, container, has_condition, pod, service, until, with};
+use crate::harness::{Namespace, container, has_condition, pod, service, with};
 
 /// Each has 25 Services with two ports. `KUMA_TEST_TEAMS` sets another number.
 const TEAMS: usize = 30;
