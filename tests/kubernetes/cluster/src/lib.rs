@@ -5,20 +5,23 @@
 
 mod credentials;
 mod programs;
+mod shared;
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use http::{Method, Request};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use sandbox::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_support::eventually;
 
 pub use programs::programs;
+pub use shared::SharedCluster;
 
 /// How long a server may take to start. It takes a few seconds on a machine that does nothing else.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -127,11 +130,8 @@ impl TestCluster {
     /// # Errors
     /// What the API server answers; [`kube::Error::Api`] has its reason.
     pub async fn request(&self, method: Method, path: &str, object: &Value) -> Result<Value, kube::Error> {
-        let body = if object.is_null() { Vec::new() } else { object.to_string().into_bytes() };
-        let media_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
-        let request = Request::builder().method(method).uri(path).header("content-type", media_type).body(body);
         let client = self.client().await.map_err(|error| kube::Error::Service(error.into()))?;
-        client.request(request.map_err(kube::Error::HttpError)?).await
+        send(&client, method, path, object).await
     }
 
     /// Creates a namespace with labels, and the service account that Pods need there.
@@ -152,9 +152,9 @@ impl TestCluster {
     /// What the API server answers.
     pub async fn install_definitions(&self) -> Result<()> {
         const PATH: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-        let definitions = model::crd::definitions();
+        let (client, definitions) = (self.client().await?, model::crd::definitions());
         for definition in &definitions {
-            match self.request(Method::POST, PATH, definition).await {
+            match send(&client, Method::POST, PATH, definition).await {
                 Err(kube::Error::Api(status)) if status.is_already_exists() => {}
                 created => drop(created?),
             }
@@ -162,7 +162,7 @@ impl TestCluster {
         for definition in &definitions {
             let path = format!("{PATH}/{}", definition["metadata"]["name"].as_str().unwrap_or_default());
             eventually("a definition is served", async || {
-                let stored = self.request(Method::GET, &path, &Value::Null).await.unwrap_or_default();
+                let stored = send(&client, Method::GET, &path, &Value::Null).await.unwrap_or_default();
                 let conditions = stored["status"]["conditions"].as_array().cloned().unwrap_or_default();
                 conditions.iter().any(|condition| condition["type"] == "Established" && condition["status"] == "True")
             })
@@ -199,22 +199,17 @@ impl TestCluster {
     }
 }
 
-/// Waits until something holds that the API server brings about by itself.
-///
-/// # Errors
-/// When it does not hold in time.
-pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) -> Result<()> {
-    let mut looks = tokio::time::interval(Duration::from_millis(20));
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
-    while !holds().await {
-        ensure!(tokio::time::Instant::now() < deadline, "not in time: {what}");
-        looks.tick().await;
-    }
-    Ok(())
+async fn send(client: &Client, method: Method, path: &str, object: &Value) -> Result<Value, kube::Error> {
+    let body = if object.is_null() { Vec::new() } else { object.to_string().into_bytes() };
+    let media_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+    let request = Request::builder().method(method).uri(path).header("content-type", media_type).body(body);
+    client.request(request.map_err(kube::Error::HttpError)?).await
 }
 
 fn process(programs: &Path, name: &str, directory: &Path, arguments: &[String]) -> Result<Process> {
-    Process::start(name, &programs.join(name), arguments, &[], directory.join(format!("{name}.log")))
+    // Collecting garbage less often saves a sixth of the time of a start.
+    let variables = [("GOGC", "400".to_owned())];
+    Process::start(name, &programs.join(name), arguments, &variables, directory.join(format!("{name}.log")))
 }
 
 fn start_api_server(programs: &Path, directory: &Path, etcd_url: &str, address: SocketAddrV4) -> Result<Process> {

@@ -2,7 +2,8 @@
 
 use http::Method;
 use serde_json::{Value, json};
-use test_cluster::{TestCluster, eventually};
+use test_cluster::{SharedCluster, TestCluster};
+use test_support::eventually;
 
 use crate::running::{cluster, create_mesh, define, request, settings, start, start_with, until};
 
@@ -15,94 +16,97 @@ async fn with_gateway_api() -> Option<TestCluster> {
     Some(cluster)
 }
 
-#[tokio::test]
-async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status() {
-    let Some(cluster) = with_gateway_api().await else { return };
+#[test]
+fn http_routes_are_reconciled() {
+    let Some(shared) = SharedCluster::start(with_gateway_api()) else { return };
+    shared.run(an_http_route_of_a_service_is_a_mesh_http_route_with_a_status);
+    shared.run(a_parent_whose_route_cannot_be_written_keeps_no_other_back);
+    // Last, because it changes a CRD.
+    shared.run(a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused);
+}
+
+async fn an_http_route_of_a_service_is_a_mesh_http_route_with_a_status(cluster: &TestCluster) {
     let settings = settings();
     let errors = settings.errors.clone();
-    let _running = start_with(&cluster, settings).await;
+    let _running = start_with(cluster, settings).await;
     let routes = "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes";
     let route = json!({"apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "HTTPRoute", "metadata": {"name": "r"},
         "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
             "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]}});
-    request(&cluster, Method::POST, routes, route).await;
+    request(cluster, Method::POST, routes, route).await;
     let path = format!("{routes}/r");
     let reason = |condition: u8| format!("/status/parents/0/conditions/{condition}/reason");
-    until(&cluster, &path, &reason(0), json!("NoMatchingParent")).await;
+    until(cluster, &path, &reason(0), json!("NoMatchingParent")).await;
     assert!(errors.unapplied()[0].message.contains("describe httproutes r"));
 
     let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
-    request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
-    until(&cluster, &path, &reason(0), json!("Accepted")).await;
-    until(&cluster, &path, &reason(1), json!("ResolvedRefs")).await;
+    request(cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    until(cluster, &path, &reason(0), json!("Accepted")).await;
+    until(cluster, &path, &reason(1), json!("ResolvedRefs")).await;
     eventually("the error is cleared", async || errors.unapplied().is_empty()).await.unwrap();
     let made = "/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/r-shop-web.shop";
-    until(&cluster, made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
-    request(&cluster, Method::DELETE, &path, Value::Null).await;
-    until(&cluster, made, "/metadata", Value::Null).await;
+    until(cluster, made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
+    request(cluster, Method::DELETE, &path, Value::Null).await;
+    until(cluster, made, "/metadata", Value::Null).await;
 }
 
-#[tokio::test]
-async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back() {
-    let Some(cluster) = with_gateway_api().await else { return };
-    let _running = start(&cluster).await;
+async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back(cluster: &TestCluster) {
+    let _running = start(cluster).await;
     // Together they are too long for a name.
     let (name, services) = ("r".repeat(200), ["a".repeat(60), "web".to_owned()]);
     for name in &services {
         let service = json!({"metadata": {"name": name}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
-        request(&cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+        request(cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
     }
     let parents = services.map(|name| json!({"group": "", "kind": "Service", "name": name}));
     let route = json!({"apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "HTTPRoute", "metadata": {"name": name},
         "spec": {"parentRefs": parents, "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]}});
-    request(&cluster, Method::POST, "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes", route).await;
+    request(cluster, Method::POST, "/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes", route).await;
     let made = format!("/apis/kuma.io/v1alpha1/namespaces/shop/meshhttproutes/{name}-shop-web.shop");
-    until(&cluster, &made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
+    until(cluster, &made, "/spec/to/0/targetRef/kind", json!("MeshService")).await;
     let path = format!("/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes/{name}");
-    until(&cluster, &path, "/status/parents/0/conditions/0/reason", json!("Pending")).await;
-    until(&cluster, &path, "/status/parents/1/conditions/0/reason", json!("Accepted")).await;
+    until(cluster, &path, "/status/parents/0/conditions/0/reason", json!("Pending")).await;
+    until(cluster, &path, "/status/parents/1/conditions/0/reason", json!("Accepted")).await;
 }
 
-#[tokio::test]
-async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused() {
-    let Some(cluster) = with_gateway_api().await else { return };
-    let _running = start(&cluster).await;
+async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused(cluster: &TestCluster) {
+    let _running = start(cluster).await;
     for namespace in ["shop", "default"] {
         let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
-        request(&cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), service).await;
+        request(cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), service).await;
     }
     let (version, api) = ("gateway.networking.k8s.io/v1beta1", "/apis/gateway.networking.k8s.io/v1beta1/namespaces");
     let route = json!({"apiVersion": version, "kind": "HTTPRoute", "metadata": {"name": "r"},
         "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}],
             "rules": [{"backendRefs": [{"name": "web", "namespace": "default", "port": 80}]}]}});
-    request(&cluster, Method::POST, &format!("{api}/shop/httproutes"), route).await;
+    request(cluster, Method::POST, &format!("{api}/shop/httproutes"), route).await;
     let made = "/apis/kuma.io/v1alpha1/namespaces/kuma-system/meshhttproutes/r-shop-web.shop";
     let backend = "/spec/to/0/rules/0/default/backendRefs/0/labels/k8s.kuma.io~1namespace";
     let without_grant = made.replace("kuma-system", "shop");
-    until(&cluster, &without_grant, backend, json!("shop")).await;
+    until(cluster, &without_grant, backend, json!("shop")).await;
     let grant = json!({"apiVersion": version, "kind": "ReferenceGrant", "metadata": {"name": "g"}, "spec": {
         "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
         "to": [{"group": "", "kind": "Service"}]}});
-    request(&cluster, Method::POST, &format!("{api}/default/referencegrants"), grant).await;
-    until(&cluster, made, backend, json!("default")).await;
-    until(&cluster, &without_grant, "/metadata", Value::Null).await;
-    request(&cluster, Method::DELETE, made, Value::Null).await;
-    until(&cluster, made, backend, json!("default")).await;
+    request(cluster, Method::POST, &format!("{api}/default/referencegrants"), grant).await;
+    until(cluster, made, backend, json!("default")).await;
+    until(cluster, &without_grant, "/metadata", Value::Null).await;
+    request(cluster, Method::DELETE, made, Value::Null).await;
+    until(cluster, made, backend, json!("default")).await;
 
     // From now on the API server refuses all rules.
     let definition = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/meshhttproutes.kuma.io";
-    let mut stricter = request(&cluster, Method::GET, definition, Value::Null).await;
+    let mut stricter = request(cluster, Method::GET, definition, Value::Null).await;
     stricter["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["to"]["maxItems"] =
         json!(0);
-    request(&cluster, Method::PUT, definition, stricter).await;
-    let mut changed = request(&cluster, Method::GET, made, Value::Null).await;
+    request(cluster, Method::PUT, definition, stricter).await;
+    let mut changed = request(cluster, Method::GET, made, Value::Null).await;
     changed["spec"]["to"][0]["targetRef"]["sectionName"] = json!("other");
     let dry_run = format!("{made}?dryRun=All");
     eventually("it is refused", async || cluster.request(Method::PUT, &dry_run, &changed).await.is_err())
         .await
         .unwrap();
-    request(&cluster, Method::DELETE, &format!("{api}/default/referencegrants/g"), Value::Null).await;
-    until(&cluster, made, "/metadata", Value::Null).await;
+    request(cluster, Method::DELETE, &format!("{api}/default/referencegrants/g"), Value::Null).await;
+    until(cluster, made, "/metadata", Value::Null).await;
 }
 
 #[tokio::test]

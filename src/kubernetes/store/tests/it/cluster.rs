@@ -1,5 +1,6 @@
 //! The API server of a test.
 
+use std::borrow::Borrow;
 use std::time::Duration;
 
 use http::Method;
@@ -14,6 +15,12 @@ pub(crate) const SYSTEM: &str = "kuma-system";
 /// An API server with the system namespace and the CRDs.
 pub(crate) struct Fixture {
     pub(crate) cluster: TestCluster,
+}
+
+impl Borrow<TestCluster> for Fixture {
+    fn borrow(&self) -> &TestCluster {
+        &self.cluster
+    }
 }
 
 impl Fixture {

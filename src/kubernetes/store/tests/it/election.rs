@@ -8,6 +8,7 @@ use model::registry::CONFIG;
 use model::{Key, Labels, Spec};
 use serde_json::json;
 use store::{CommitError, GuardFailure, Leadership, Store, Txn};
+use test_cluster::SharedCluster;
 
 use crate::cluster::Fixture;
 
@@ -19,9 +20,14 @@ async fn until(store: &KubernetesStore, leads: bool) -> Leadership {
     *tokio::time::timeout(Duration::from_secs(30), changed).await.unwrap().unwrap()
 }
 
-#[tokio::test]
-async fn one_leads_and_another_follows_when_it_ends() {
-    let Some(fixture) = Fixture::start().await else { return };
+#[test]
+fn the_lease_decides_who_leads() {
+    let Some(shared) = SharedCluster::start(Fixture::start()) else { return };
+    shared.run(one_leads_and_another_follows_when_it_ends);
+    shared.run(a_leader_that_lost_the_lease_writes_nothing_any_more);
+}
+
+async fn one_leads_and_another_follows_when_it_ends(fixture: &Fixture) {
     let first = fixture.open("test").await;
     let term = until(&first, true).await.term;
     let second = fixture.open("second").await;
@@ -34,9 +40,7 @@ async fn one_leads_and_another_follows_when_it_ends() {
     second.close().await;
 }
 
-#[tokio::test]
-async fn a_leader_that_lost_the_lease_writes_nothing_any_more() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn a_leader_that_lost_the_lease_writes_nothing_any_more(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let term = until(&store, true).await.term;
     // Somebody who does not renew it either.

@@ -8,17 +8,23 @@ use model::registry::{CONFIG, MESH};
 use model::{Key, Labels, Spec};
 use serde_json::{Value, json};
 use store::{CommitError, Event, GuardFailure, KindFilter, Store, Txn};
-use test_cluster::TestCluster;
+use test_cluster::{SharedCluster, TestCluster};
 
 use crate::cluster::{Fixture, SYSTEM, election};
 
 fn config(name: &str, text: &str) -> Txn {
-    Txn::new().put(Key::global(CONFIG, name), Labels::new(), Spec::of(json!({"config": text})).unwrap())
+    Txn::new().put(Key::global(CONFIG, name), Labels::new(), Spec::from_typed(json!({"config": text})).unwrap())
 }
 
-#[tokio::test]
-async fn of_two_processes_each_notices_what_the_other_wrote() {
-    let Some(fixture) = Fixture::start().await else { return };
+#[test]
+fn other_writers_and_missing_definitions_are_noticed() {
+    let Some(shared) = SharedCluster::start(Fixture::start()) else { return };
+    shared.run(two_processes_notice_each_others_writes);
+    // Last, because it deletes a CRD.
+    shared.run(missing_definitions_and_rights_are_named_with_what_mends_them);
+}
+
+async fn two_processes_notice_each_others_writes(fixture: &Fixture) {
     let (one, two) = (fixture.open("test").await, fixture.open("second").await);
     let c = Key::global(CONFIG, "c");
     one.commit(config("c", "1")).await.unwrap();
@@ -30,7 +36,7 @@ async fn of_two_processes_each_notices_what_the_other_wrote() {
     let replaced = two
         .commit(
             config("a", "")
-                .put(c.clone(), Labels::new(), Spec::of(json!({"config": "4"})).unwrap())
+                .put(c.clone(), Labels::new(), Spec::from_typed(json!({"config": "4"})).unwrap())
                 .require_version(c.clone(), version),
         )
         .await;
@@ -66,9 +72,7 @@ async fn the_store_outlives_its_api_server() {
     store.commit(config("c", "3")).await.unwrap();
 }
 
-#[tokio::test]
-async fn missing_definitions_and_rights_are_named_with_what_mends_them() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn missing_definitions_and_rights_are_named_with_what_mends_them(fixture: &Fixture) {
     let config = fixture.cluster.config_of("system:serviceaccount:kuma-system:nobody", &["system:authenticated"]).await;
     let api = kubernetes_client::connect(Some(config.unwrap())).await.unwrap();
     let error = KubernetesStore::open(api, SYSTEM, election("nobody")).await.err().unwrap();
@@ -78,7 +82,7 @@ async fn missing_definitions_and_rights_are_named_with_what_mends_them() {
 
     const DEFINITION: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/workloads.kuma.io";
     fixture.request(Method::DELETE, DEFINITION, Value::Null).await;
-    let error = test_cluster::eventually("the definition is gone", async || {
+    let error = test_support::eventually("the definition is gone", async || {
         fixture.cluster.request(Method::GET, DEFINITION, &Value::Null).await.is_err()
     });
     error.await.unwrap();

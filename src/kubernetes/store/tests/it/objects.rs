@@ -9,6 +9,7 @@ use model::registry::{CONFIG, DATAPLANE, MESH, MESH_TIMEOUT, SECRET};
 use model::{Key, Labels, Spec};
 use serde_json::{Value, json};
 use store::{CommitError, Event, KindFilter, Store, Txn, Watch};
+use test_cluster::SharedCluster;
 
 use crate::cluster::Fixture;
 
@@ -25,9 +26,18 @@ async fn next_change(watch: &mut Watch) -> store::Change {
     }
 }
 
-#[tokio::test]
-async fn resources_are_stored_as_kuma_stores_them() {
-    let Some(fixture) = Fixture::start().await else { return };
+#[test]
+fn resources_are_kept_as_objects() {
+    let Some(shared) = SharedCluster::start(Fixture::start()) else { return };
+    shared.run(resources_are_stored_as_kuma_stores_them);
+    shared.run(what_others_write_arrives_by_itself);
+    shared.run(what_only_a_newer_version_knows_survives_a_write);
+    shared.run(what_kubernetes_cannot_store_is_refused_with_the_reason);
+    shared.run(a_name_moves_to_another_mesh_in_one_transaction);
+    shared.run(a_dataplane_keeps_its_registration_and_loses_removed_labels);
+}
+
+async fn resources_are_stored_as_kuma_stores_them(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let mesh = Key::global(MESH, "default");
     let dataplane = Key::new(DATAPLANE, "default", "web.1.kuma-system");
@@ -77,9 +87,7 @@ async fn resources_are_stored_as_kuma_stores_them() {
     assert_eq!(state.get(&dataplane).unwrap().meta.labels, labels);
 }
 
-#[tokio::test]
-async fn what_others_write_arrives_by_itself() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn what_others_write_arrives_by_itself(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let mut watch = store.watch(Some(store.snapshot().revision()), KindFilter::All);
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "MeshTimeout", "metadata": {"name": "t"},
@@ -108,9 +116,7 @@ async fn what_others_write_arrives_by_itself() {
     assert_eq!(&*next_change(&mut watch).await.key.name, "own");
 }
 
-#[tokio::test]
-async fn what_only_a_newer_version_knows_survives_a_write() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn what_only_a_newer_version_knows_survives_a_write(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "spec": {"new": 1},
         "metadata": {"name": "m", "annotations": {"own": "x"}, "finalizers": ["example.com/f"]}});
@@ -133,9 +139,7 @@ async fn what_only_a_newer_version_knows_survives_a_write() {
     assert_eq!(next_change(&mut watch).await.after, None);
 }
 
-#[tokio::test]
-async fn what_kubernetes_cannot_store_is_refused_with_the_reason() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn what_kubernetes_cannot_store_is_refused_with_the_reason(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let timeout = |name: &str| {
         Txn::new().put(Key::new(MESH_TIMEOUT, "default", name), Labels::new(), spec(MESH_TIMEOUT, json!({})))
@@ -159,9 +163,7 @@ async fn what_kubernetes_cannot_store_is_refused_with_the_reason() {
     }
 }
 
-#[tokio::test]
-async fn a_name_moves_to_another_mesh_in_one_transaction() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn a_name_moves_to_another_mesh_in_one_transaction(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let key = |mesh| Key::new(MESH_TIMEOUT, mesh, "t.kuma-system");
     let put = |mesh| Txn::new().put(key(mesh), Labels::new(), spec(MESH_TIMEOUT, json!({})));
@@ -170,9 +172,7 @@ async fn a_name_moves_to_another_mesh_in_one_transaction() {
     assert_eq!(["a", "b"].map(|mesh| store.snapshot().get(&key(mesh)).is_some()), [true, false]);
 }
 
-#[tokio::test]
-async fn a_dataplane_keeps_its_registration_and_loses_removed_labels() {
-    let Some(fixture) = Fixture::start().await else { return };
+async fn a_dataplane_keeps_its_registration_and_loses_removed_labels(fixture: &Fixture) {
     let store = fixture.open("test").await;
     let (mesh, key) = (Key::global(MESH, "default"), Key::new(DATAPLANE, "default", "web.kuma-system"));
     let put = |txn: Txn, labels: Labels| {
