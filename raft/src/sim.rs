@@ -22,7 +22,8 @@ use run::{Bug, run};
 fn seeds() -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let first = number("RAFT_SIM_SEED");
-    let count = number("RAFT_SIM_SEEDS").unwrap_or(if first.is_some() { 1 } else { 4 });
+    let count =
+        number("RAFT_SIM_SEEDS").unwrap_or(if first.is_some() { 1 } else { test_support::short_or_long(4, 200) });
     let first = first.unwrap_or(0);
     first..first + count
 }

@@ -73,7 +73,8 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn new(id: ReplicaId, disk_lies: bool) -> Self {
-        let dir = tempfile::tempdir().expect("a directory");
+        // Snapshots and keys are real files that are synced often, so they are kept in memory where possible.
+        let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).expect("a directory");
         let disk = Disk::new(disk_lies);
         Self { id, disk, dir, condition: Condition::Absent, running: None, clock: Arc::default() }
     }

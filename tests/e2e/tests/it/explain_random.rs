@@ -1,13 +1,13 @@
 //! For random policies and requests, real Envoys do what `_explain/request` says.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
 use model::kinds::duration::GoDuration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use test_support::short_or_long;
 
 use crate::application::Application;
 use crate::routes::header;
@@ -170,11 +170,12 @@ async fn compare_request(mesh: &Services, applications: &[Application; 2], gener
     Ok(seen.status)
 }
 
-async fn compare(seeds: Range<u64>) -> Result<()> {
+#[tokio::test]
+async fn envoy_does_what_is_explained() -> Result<()> {
     let applications = [Application::start(NAMES[0], None).await?, Application::start(NAMES[1], None).await?];
     let mesh = Services::start(&[(NAMES[0], &applications[0]), (NAMES[1], &applications[1])]).await?;
     let mut statuses = BTreeSet::new();
-    for seed in seeds {
+    for seed in 0..short_or_long(3, 33) {
         let mut generator =
             Generator { random: StdRng::seed_from_u64(seed), ports: [0, 1].map(|at| mesh.proxies[at].inbound_port()) };
         let policies = [
@@ -196,14 +197,4 @@ async fn compare(seeds: Range<u64>) -> Result<()> {
     }
     ensure!(statuses.is_superset(&[200, 403, 404, 503].into()), "these seeds only lead to {statuses:?}");
     Ok(())
-}
-
-#[tokio::test]
-async fn envoy_does_what_is_explained_for_a_few_seeds() -> Result<()> {
-    compare(0..3).await
-}
-
-#[tokio::test]
-async fn envoy_does_what_is_explained_for_many_seeds() -> Result<()> {
-    compare(3..33).await
 }

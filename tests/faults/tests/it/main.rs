@@ -1,6 +1,7 @@
 //! Real processes under faults: what clients were told holds.
 
 use faults::{Fault, Plan};
+use test_support::short_or_long;
 
 /// A run, which must break no promise and stop no traffic between workloads.
 async fn bear(plan: Plan, again: &str) -> anyhow::Result<()> {
@@ -14,9 +15,11 @@ async fn bear(plan: Plan, again: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The short run has one fault of each kind; the long one has every variant, and takes minutes.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_promise_is_broken_under_one_fault_of_each_sort() -> anyhow::Result<()> {
-    bear(Plan::short(4), "--short").await
+async fn no_promise_is_broken_under_all_faults() -> anyhow::Result<()> {
+    let (plan, flags) = short_or_long((Plan::short(4), "--short"), (Plan::long(0, rand::random()), "--more 0"));
+    bear(plan, flags).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,10 +34,4 @@ async fn no_promise_is_broken_when_what_is_cut_is_lost_without_a_word() -> anyho
         "--namespaces --only kill-leader --only isolate-leader --only half-wires --only snapshot",
     )
     .await
-}
-
-/// Takes minutes, so only `./test.sh --all` runs it.
-#[tokio::test(flavor = "multi_thread")]
-async fn no_promise_is_broken_under_all_faults() -> anyhow::Result<()> {
-    bear(Plan::long(0, rand::random()), "--more 0").await
 }
