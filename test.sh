@@ -27,6 +27,8 @@ export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
 # Most long tests wait for other processes, so three of them keep one core busy.
 export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 [ $mode != all ] || export LONG_TESTS=1
+# Incremental compilation slows down a first build by a third. It is used once you build by hand or run single tests.
+[ $mode = named ] || compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 mkdir -p "$target"
 : >"$log"
 : >"$steps"
