@@ -5,6 +5,19 @@
 //! of the mesh and notifies the affected proxies. The actor of each proxy generates its configuration and
 //! passes it to its session, which sends the difference. Answers are reported to `propagation` and to
 //! `insights`. Decisions are made by plain types such as `xds::Session`; actors only receive and send.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `admission` | who may open a stream: the token is checked in `authenticate.rs`, the inline Dataplane stored, and each proxy gets one connection |
+//! | `ads` | the aggregated discovery service: gRPC streams in, encoded responses out |
+//! | `dataplane` | the actor of one connected proxy; `nack_diagnosis.rs` finds the cause of a NACK |
+//! | `health` | the health discovery service (HDS): proxies report the health of their workloads |
+//! | `identities` | certificates of proxies, and the certificate authority of a mesh |
+//! | `ingress_replica` | the non-voting replica of a zone ingress: its feed in the group, its log on disk, and its reports |
+//! | `insights` | DataplaneInsights and the presence of connected proxies, written in batches |
+//! | `mesh` | the actor of one mesh, and the publisher that notifies proxies of changes |
+//! | `propagation` | which proxies run a revision, and which rejected it |
+//! | `token_status` | which proxies are locked out and why, and when the tokens of the others expire |
 
 mod admission;
 mod ads;

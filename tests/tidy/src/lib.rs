@@ -1,1 +1,1 @@
-//! Holds the tree to what `ARCHITECTURE.md` says of it; see `tests/it`.
+//! Checks that the tree follows the rules of `ARCHITECTURE.md`; see `tests/it`.

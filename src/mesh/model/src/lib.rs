@@ -6,6 +6,21 @@
 //!
 //! The table of kinds is [`registry::KINDS`]; each kind that has a typed spec has a file under
 //! `kinds/`. Adding one costs its file and one line in the table.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `defaults` | the default policies of a mesh, and other resources that a control plane creates |
+//! | `document` | the JSON and YAML of resources in the REST API |
+//! | `envoy` | validation of texts that Envoy parses: access log formats and regular expressions |
+//! | `go` | parses texts as Go does, where clients would notice a difference |
+//! | `identifiers` | names of resources and workloads: KRI, DNS names, TLS server names, SPIFFE IDs |
+//! | `input` | unknown fields and variables, with the nearest name or the successor of a name from Kuma 2.x |
+//! | `kinds` | one file a kind: spec, schema, validation |
+//! | `labels` | labels that Kuma reads, and who may set them |
+//! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
+//! | `templates` | the template languages that users write: Go's and Mustache |
+//! | `unapplied` | the reasons why an accepted resource is not in effect |
+//! | `yaml` | reads and writes YAML |
 
 pub mod codec;
 pub mod crd;
@@ -31,7 +46,7 @@ pub mod yaml;
 
 pub use codec::{Codec, DecodeError, Document};
 pub use descriptor::{Descriptor, Form, KdsFlags, Kind, Scope};
-pub use document::json_size::parsed_json_len;
+pub use document::json_size::{parsed_json_len, to_bounded_json};
 pub use identifiers::kri::Kri;
 pub use identifiers::{address, kri, names, sni, spiffe, version};
 pub use jiff::Timestamp;

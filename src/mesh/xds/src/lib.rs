@@ -2,6 +2,43 @@
 //! proxy, and the xDS session that delivers it.
 //!
 //! This crate is pure: no I/O, no clock, no randomness. Times are passed in.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `bootstrap` | the Envoy bootstrap, and the node metadata by which a proxy introduces itself |
+//! | `constraints` | checks the constraints that Envoy's API defines for its fields |
+//! | `encode` | canonical protobuf: equal content, equal bytes |
+//! | `excluded_policies` | runs a proxy without the policies that made it reject a resource |
+//! | `generators` | listeners, clusters, endpoints and secrets, before policies edit them |
+//! | `generators/zone_proxy` | the listeners of zone ingresses and zone egresses |
+//! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
+//! | `json` | converts Envoy's messages to JSON and back |
+//! | `policies` | one file a policy, and their list in `registry.rs` |
+//! | `policies/failover` | defaults by which traffic leaves silent endpoints: pings, keepalives, retries, outlier detection |
+//! | `policies/pod_addresses` | calls to the addresses of Pods: the table of their identities, and the mTLS tunnel |
+//! | `proxy_builder` | from the view of a mesh to the configuration of one proxy, in parts that proxies share |
+//! | `proxy_config` | the encoded configuration of one proxy |
+//! | `resource_set` | the Envoy resources that policies edit |
+//! | `session` | the delta xDS protocol with one proxy: versions, ACK, NACK |
+//! | `view` | the immutable view of one mesh, updated change by change |
+//! | `view/unapplied` | finds the resources of a view that are not in effect |
+//!
+//! The configuration of a proxy is a list of references to parts. The key of a part is a hash of the values that it reads. It is
+//! generated, patched and encoded by the first proxy that needs it, and dropped with the last one.
+//!
+//! | part | shared by proxies with the same | generated again when this changes |
+//! |---|---|---|
+//! | one outbound | rules for its destination | the port, its rules, the backends of its routes |
+//! | endpoints of one cluster | load balancing rules and affinity; node or availability zone, if a Service asks for that | these endpoints |
+//! | inbounds | ports and inbound rules | these rules |
+//! | passthrough | ports, MeshTLS and MeshPassthrough | these; with a MeshScope, the addresses of services |
+//! | ports of a Pod without an inbound | ports, MeshTLS and permissions | these |
+//! | one of 30 shards of the table of Pods | Pods in that shard of their scope | the address or identity of such a Pod |
+//! | documents for `kuma-dp` | workload and reachable services | DNS names, telemetry policies |
+//! | base (admin, Prometheus, zone listeners), secrets | not shared | the Dataplane, its certificates; on a zone proxy, services |
+//!
+//! Listeners have placeholders for the name, address and workload of the proxy (`proxy_config/values.rs`). They are filled in while a
+//! response is written to the socket.
 
 pub mod bootstrap;
 pub mod constraints;
@@ -27,6 +64,7 @@ pub mod view;
 pub use excluded_policies::ExcludedPolicies;
 pub use model::Kri;
 pub use model::kinds::protocol::{self, Protocol};
+pub use policies::validation::validate_resource;
 pub use proxy_builder::{Counters, IdentitySource, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
 pub use proxy_config::{
     ContentHash, EncodedResource, ProxyConfig, ProxyResource, ProxyValues, ResourceType, VersionedResource,

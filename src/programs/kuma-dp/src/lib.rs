@@ -1,6 +1,20 @@
 //! `kuma-dp`: the agent beside a workload. It registers the workload's Dataplane, gets Envoy's
 //! bootstrap from the control plane, runs Envoy, watches it, drains it and stops it, and gives it
 //! what it needs on this machine: DNS, readiness, access logs, dynamic configuration.
+//!
+//! | directory | what it contains |
+//! |---|---|
+//! | `access_log` | forwards access logs from a named pipe over TCP |
+//! | `control_plane` | requests to the control plane, its addresses in Envoy's bootstrap (in an EDS file for a joined proxy), and why Envoy is refused |
+//! | `credentials` | the token and the CA of the control plane: hidden from the process list, passed to Envoy when their files change |
+//! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
+//! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
+//! | `health` | readiness of the proxy, and probes of the application |
+//! | `joining` | `join` and `leave`: preconditions, the state directory, the user, the systemd unit, iptables rules and the process that updates them, renewal of the token |
+//! | `machine` | information about the host, and files that only their owner can read |
+//! | `metrics` | the merged metrics of Envoy and the application |
+//! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
+//! | `settings` | flags, environment and configuration file |
 
 mod access_log;
 mod bootstrap;
