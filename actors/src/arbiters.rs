@@ -5,6 +5,10 @@ use std::sync::mpsc;
 
 use actix::prelude::*;
 use actix_rt::ArbiterHandle;
+use tracing::{Instrument, Span};
+
+/// The default of actix.
+const MAILBOX_LEN_MAX: usize = 16;
 
 #[derive(Debug)]
 pub enum Arbiters {
@@ -63,19 +67,27 @@ impl Arbiters {
         }
     }
 
-    /// Starts an actor on the next thread.
-    pub fn spawn<A, F>(&self, make: F) -> Addr<A>
+    /// Starts an actor on the next thread. It runs in `span` until it stops.
+    pub fn spawn<A, F>(&self, span: Span, make: F) -> Addr<A>
     where
         A: Actor<Context = Context<A>>,
         F: FnOnce(&mut Context<A>) -> A + Send + 'static,
     {
+        // The steps of `Actor::start_in_arbiter`, which cannot take a span.
+        let (sender, receiver) = actix::dev::channel::channel(MAILBOX_LEN_MAX);
+        let start = move || {
+            let mut context = Context::with_receiver(receiver);
+            let actor = make(&mut context);
+            actix::spawn(context.into_future(actor).instrument(span));
+        };
         match self {
             Self::Threads { handles, next, .. } => {
                 let turn = next.fetch_add(1, Ordering::Relaxed) % handles.len();
-                A::start_in_arbiter(&handles[turn], make)
+                handles[turn].spawn_fn(start);
             }
-            Self::Local => A::create(make),
+            Self::Local => start(),
         }
+        Addr::new(sender)
     }
 
     /// Stops the threads and all actors.

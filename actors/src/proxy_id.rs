@@ -27,6 +27,11 @@ pub enum ProxyIdError {
 }
 
 impl ProxyId {
+    /// Names the proxy in the current span, which is that of its stream. Call it only after the proxy was admitted.
+    pub(crate) fn record_in_span(&self) {
+        tracing::Span::current().record("mesh", &*self.mesh).record("dataplane", &*self.name);
+    }
+
     /// Splits the id at the first dot. Names of meshes contain no dot, names of Dataplanes may.
     ///
     /// # Errors

@@ -12,6 +12,8 @@ use tokio::sync::mpsc;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::server::NamedService;
 use tonic::{Status, body::Body};
+use tracing::Instrument;
+use tracing::field::Empty;
 
 use super::response_body::OutgoingBody;
 use super::stream::{self, Peer};
@@ -53,7 +55,8 @@ impl AdsService {
         let closing = parts.extensions.get::<ConnectionDrain>().map(ConnectionDrain::begin_stream).unwrap_or_default();
         let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), closing);
         let opened = stream::Opened { peer, client, headers: parts.headers, requests };
-        self.shared.spawn(stream::serve(Arc::clone(&self.shared), opened, out));
+        let span = tracing::info_span!(parent: None, "xds", mesh = Empty, dataplane = Empty);
+        self.shared.spawn(stream::serve(Arc::clone(&self.shared), opened, out).instrument(span));
         let mut response = http::Response::new(Body::new(body));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

@@ -106,6 +106,7 @@ where
     };
     match admitted {
         Ok(mut admitted) => {
+            admitted.slot.id.record_in_span();
             admitted.slot.departure.peer = Some(client.peer());
             let counted = StreamCounts { _token: token, _authenticated: client.authenticated_stream() };
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
@@ -174,7 +175,7 @@ async fn refuse(out: &OutgoingSender, node: &str, error: AdmissionError) {
     end(out, error.into()).await;
 }
 
-/// What the client is told.
+/// Converts the error to the status that the client receives.
 pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
     match why {
         FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),

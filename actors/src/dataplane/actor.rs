@@ -108,7 +108,8 @@ impl DataplaneActor {
         let actor_shared = Arc::clone(shared);
         let is_replica = matches!(delivery, Delivery::ToReplica(_));
         let is_resumed = is_replica || first.has_initial_versions();
-        shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
+        // The actor continues the span `xds` in which its stream was admitted.
+        shared.arbiters.spawn(tracing::Span::current(), move |ctx: &mut Context<Self>| {
             // First, so that a token that was revoked just now gets nothing.
             ctx.add_stream(WhenWoken::new(once(ended(Arc::clone(&actor_shared), admitted.token.clone()))));
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));

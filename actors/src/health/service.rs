@@ -19,6 +19,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::server::{Grpc, NamedService};
 use tonic::{Request, Response, Status, Streaming};
+use tracing::Instrument;
+use tracing::field::Empty;
 use wire::BoundedCodec;
 use xds::bootstrap::ProxyMetadata;
 use xds::health::{after_report, has_probes, specifier};
@@ -95,7 +97,7 @@ impl HealthService {
         let requests = request.into_inner();
         let (out, specifiers) = mpsc::channel(1);
         let shared = Arc::clone(&self.shared);
-        self.shared.spawn(async move {
+        let stream = async move {
             let draining = shared.draining.clone();
             let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out)).await;
             let end = served.unwrap_or_else(|| Err(Status::unavailable("the control plane is shutting down")));
@@ -103,7 +105,8 @@ impl HealthService {
                 // The proxy may have closed the stream already.
                 drop(out.send(Err(short_status(status))).await);
             }
-        });
+        };
+        self.shared.spawn(stream.instrument(tracing::info_span!(parent: None, "hds", mesh = Empty, dataplane = Empty)));
         Response::new(ReceiverStream::new(specifiers))
     }
 }
@@ -138,6 +141,7 @@ async fn serve(
         Status::unknown("dataplane not found. Create Dataplane in Kuma CP first or pass it as an argument to kuma-dp")
     })?;
     let (stream_token, grants) = admit_reporter(shared, Arc::clone(&token), &id)?;
+    id.record_in_span();
     let reporter = Reporter::new(&id, &token, grants, metadata.agent_id());
     // Before it takes anything from that proxy.
     reporter.check_now(shared)?;

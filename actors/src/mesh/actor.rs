@@ -72,7 +72,7 @@ impl MeshActor {
         let (lookups, results) = PendingLookups::new(shared);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
-        let actor = shared.arbiters.spawn(move |ctx: &mut Context<Self>| {
+        let actor = shared.arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
             ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(Results));
             Self {

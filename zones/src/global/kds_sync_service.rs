@@ -14,6 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tracing::Instrument;
 use wire::kds::kds_sync_service_server::{KdsSyncService, KdsSyncServiceServer};
 use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
 
@@ -62,7 +63,7 @@ fn has_feature(headers: &MetadataMap, feature: &str) -> bool {
     headers.get_all("features").iter().any(|value| value == feature)
 }
 
-/// How a stream ends, as the zone is told; `None` when it ended the stream itself.
+/// The status with which a stream ends; `None` if the zone ended it.
 fn status(end: &StreamEnd) -> Option<Status> {
     match end {
         // A message of the zone is too long, before or after decompression.
@@ -103,7 +104,9 @@ impl KdsSyncService for SyncService {
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), state, len_max);
         let requests = stream::iter([Ok(first)]).chain(credential.rate_limited(requests));
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
-        tokio::spawn(send_resources(Arc::clone(&self.context), credential, zone, publisher, requests, responses));
+        let span = credential.span();
+        let sent = send_resources(Arc::clone(&self.context), credential, zone, publisher, requests, responses);
+        tokio::spawn(sent.instrument(span));
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
     }
 
@@ -116,9 +119,10 @@ impl KdsSyncService for SyncService {
         self.context.refuse_second(&credential.zone, insight::resource_holder).await?;
         let entry = note_stream(&self.context, &credential, |streams| &mut streams.zone_to_global).await?;
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
+        let span = credential.span();
         let taken = take_resources(Arc::clone(&self.context), credential, request.into_inner(), requests);
         tokio::spawn(async move {
-            taken.await;
+            taken.instrument(span).await;
             drop((sender, entry));
         });
         Ok(Response::new(ReceiverStream::new(receiver).boxed()))
@@ -155,7 +159,7 @@ impl SyncService {
 /// One of the streams in a ZoneInsight.
 pub(super) type StreamField = fn(&mut KdsStreams) -> &mut Option<KdsStream>;
 
-/// Notes in the ZoneInsight that a stream ends here, and creates the Zone if it does not exist.
+/// Records in the ZoneInsight that this replica holds a stream, and creates the Zone if it does not exist.
 pub(super) async fn note_stream(
     context: &GlobalContext,
     credential: &ZoneCredential,

@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Status, Streaming};
+use tracing::Instrument;
 use wire::zone_link::{Changes, Received, ZoneMessage, ZoneReport, zone_message};
 
 use super::admission::ZoneCredential;
@@ -64,7 +65,7 @@ impl Message for Shipped {
     type Result = ();
 }
 
-/// The link must end; the zone is told this.
+/// Ends the link with this status.
 struct EndLink(Status);
 
 impl Message for EndLink {
@@ -76,14 +77,15 @@ impl ZoneActor {
     pub(super) fn start(context: Arc<GlobalContext>, link: OpenedLink) {
         let OpenedLink { slot, credential, inbox, outbox, subscription, outgoing, changes, questions, messages } = link;
         let own_context = Arc::clone(&context);
-        context.arbiters.spawn(move |ctx: &mut Context<Self>| {
+        let span = credential.span();
+        context.arbiters.spawn(span.clone(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(credential.rate_limited(messages));
             ctx.add_stream(ReceiverStream::new(questions));
             let (ended, actor, call) = (CancellationToken::new(), ctx.address(), credential.clone());
             let end =
                 until_end(Arc::clone(&own_context), credential, slot.closing.clone(), subscription.id().to_owned());
             // In a task of its own: the actor notices nothing while it stores a message, and a zone chooses how long that takes.
-            let run = until_ended(end, ship(outbox, changes, actor.clone()), ended.clone());
+            let run = until_ended(end, ship(outbox, changes, actor.clone()), ended.clone()).instrument(span);
             actix_rt::spawn(async move { run.await.into_iter().for_each(|why| actor.do_send(EndLink(why))) });
             Self {
                 context: own_context,
@@ -188,7 +190,7 @@ impl ZoneActor {
     }
 }
 
-/// Waits until the link must end, and gives what the zone is told.
+/// Waits until the link must end, and returns the status for the zone.
 async fn until_end(
     context: Arc<GlobalContext>,
     credential: ZoneCredential,

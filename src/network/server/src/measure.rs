@@ -10,6 +10,8 @@ use axum::middleware::{Next, from_fn, map_request};
 use axum::response::Response;
 use http::Method;
 use metrics::Gauge;
+use tracing::Instrument;
+use tracing::field::Empty;
 
 /// The time since `start`, for the histograms that Kuma serves in milliseconds.
 pub fn elapsed_ms(start: Instant) -> f64 {
@@ -81,15 +83,19 @@ impl HttpMetrics {
         response
     }
 
-    /// Measures all requests of a router.
+    /// Measures all requests of a router, and runs each in the span `http`. A handler may record `mesh` and `dataplane`
+    /// in that span.
     pub fn measure_all(self, router: Router) -> Router {
         router.layer(from_fn(move |request: Request, next: Next| {
-            let route = RouteTemplate(matched_path(&request).into());
-            self.measure(method_label(request.method()), async move {
+            let (method, route) = (method_label(request.method()), RouteTemplate(matched_path(&request).into()));
+            let span = tracing::info_span!("http", method, route = &*route.0, mesh = Empty, dataplane = Empty);
+            let answer = async move {
                 let mut response = next.run(request).await;
+                tracing::debug!(status = response.status().as_u16(), "answered");
                 response.extensions_mut().insert(route);
                 response
-            })
+            };
+            self.measure(method, answer.instrument(span))
         }))
     }
 }

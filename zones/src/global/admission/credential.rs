@@ -43,6 +43,11 @@ pub(crate) struct ZoneCredential {
 }
 
 impl ZoneCredential {
+    /// A new span for a stream of this zone.
+    pub(crate) fn span(&self) -> tracing::Span {
+        tracing::info_span!(parent: None, "zone_stream", zone = %self.zone)
+    }
+
     /// Applies the message rate to a stream from this zone.
     pub(crate) fn rate_limited<S: Stream>(&self, messages: S) -> impl Stream<Item = S::Item> + Unpin + use<S> {
         server::limits::rate_limited(messages, format!("zone {}", self.zone))
