@@ -137,13 +137,14 @@ async fn quotas_are_followed_if_they_can_be_read() {
 }
 
 #[tokio::test]
-async fn only_the_namespace_is_read_for_a_pod_without_a_sidecar() {
+async fn the_objects_for_a_sidecar_are_not_read_for_a_pod_without_one() {
     let objects = Objects::installed();
     let requested = Arc::clone(&objects.requested);
     let serving = Serving::start(objects).await;
     let response = serving.review(Webhook::Injector.path(), &review("CREATE", "bank", pod(&json!({})))).await;
     assert_eq!((&response["allowed"], &response["patch"]), (&json!(true), &Value::Null));
-    assert_eq!(*requested.lock().unwrap(), [types::NAMESPACES]);
+    // The first two belong to the check that a namespace is in one mesh.
+    assert_eq!(*requested.lock().unwrap(), [types::NAMESPACES, types::DATAPLANES, types::NAMESPACES]);
     serving.stop().await;
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use http::Method;
 use kubernetes_client::KubernetesApi;
 use model::labels::Site;
-use model::{yaml};
+use model::yaml;
 use serde_json::{Value, json};
 use test_cluster::TestCluster;
 use tokio::task::JoinHandle;
@@ -103,6 +103,9 @@ async fn serve_webhooks(api: &KubernetesApi, dir: &std::path::Path, stop: &Cance
     };
     let (tree, _) = settings::load(None, &variable, Ok).unwrap();
     let site = Site::Zone { name: "default".to_owned(), federated: false, kubernetes: true };
-    let webhooks = ControlPlaneWebhooks::bind(api, &tree, site, |kind, document| (kind.codec.validate)(document), dir, None, None).await.unwrap();
+    let webhooks =
+        ControlPlaneWebhooks::bind(api, &tree, site, |kind, document| (kind.codec.validate)(document), dir, None, None)
+            .await
+            .unwrap();
     (webhooks.address().unwrap().port(), tokio::spawn(webhooks.run(stop.clone())))
 }
