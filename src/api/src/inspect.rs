@@ -21,45 +21,35 @@ use crate::request::routes::Routes;
 /// Adds the inspect endpoints.
 pub(crate) fn add(routes: &mut Routes) {
     const DATAPLANE: &str = "/meshes/{mesh}/dataplanes/{name}";
+    const READ: Needs = Needs::Read(registry::DATAPLANE);
     let dataplane_path = |rest: &str| format!("{DATAPLANE}/{rest}");
+    let read = READ;
     routes
-        .get(&dataplane_path("_rules"), Needs::Read(registry::DATAPLANE), rules::rules)
+        .get(&dataplane_path("_rules"), read, rules::rules)
         .summary("List all rules that apply to a proxy")
         .returns::<rules::AllRules<'_>>();
     routes
-        .get(&dataplane_path("_policies"), Needs::Read(registry::DATAPLANE), policies::list_for_proxy)
+        .get(&dataplane_path("_policies"), read, policies::list_for_proxy)
         .summary("Get the merged policies for a whole proxy")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(
-            &dataplane_path("_inbounds/{inbound}/_policies"),
-            Needs::Read(registry::DATAPLANE),
-            policies::list_for_inbound,
-        )
+        .get(&dataplane_path("_inbounds/{inbound}/_policies"), read, policies::list_for_inbound)
         .summary("Get the policy rules of an inbound")
         .returns::<policies::InboundPolicies<'_>>();
     routes
-        .get(
-            &dataplane_path("_outbounds/{outbound}/_policies"),
-            Needs::Read(registry::DATAPLANE),
-            policies::list_for_outbound,
-        )
+        .get(&dataplane_path("_outbounds/{outbound}/_policies"), read, policies::list_for_outbound)
         .summary("Get the merged policies of an outbound")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(&dataplane_path("_outbounds/{outbound}/_routes"), Needs::Read(registry::DATAPLANE), policies::routes)
+        .get(&dataplane_path("_outbounds/{outbound}/_routes"), read, policies::routes)
         .summary("List the routes of an outbound")
         .returns::<policies::OutboundRoutes>();
     routes
-        .get(
-            &dataplane_path("_outbounds/{outbound}/_routes/{route}/_policies"),
-            Needs::Read(registry::DATAPLANE),
-            policies::list_for_route,
-        )
+        .get(&dataplane_path("_outbounds/{outbound}/_routes/{route}/_policies"), read, policies::list_for_route)
         .summary("Get the merged policies of a route")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(&dataplane_path("_layout"), Needs::Read(registry::DATAPLANE), layout::layout)
+        .get(&dataplane_path("_layout"), read, layout::layout)
         .summary("List the inbounds and outbounds of a proxy")
         .returns::<layout::DataplaneLayout<'_>>();
     // This shows the same as `xds` of a running proxy, so it needs the same permission.
@@ -70,7 +60,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("include", "`diff` adds the changes that these policies make.")
         .responds(Payload::Json(config::schema));
     routes
-        .get(&dataplane_path("policies"), Needs::Read(registry::DATAPLANE), proxies::policies_of)
+        .get(&dataplane_path("policies"), read, proxies::policies_of)
         .summary("List the policies that select a proxy")
         .returns::<proxies::SelectingPolicies>();
     routes

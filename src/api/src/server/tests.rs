@@ -21,8 +21,8 @@ use crate::state::ApiState;
 
 const HEAD: &str = "\
 Who may call each route: (a)nonymous, a signed-in (u)ser, an ad(m)inistrator. A dash means status 403.
-The first column is for the default rules, and the second for rules that grant nothing to other users than administrators.
-`{kind}` stands for all kinds that have the same row.
+The first column is for the default rules, and the second for rules that reserve all they can for administrators.
+`{kind}` stands for all kinds that have the same row. A write that needs `Nothing` is for a read-only kind, and always gets 405.
 
 ";
 
