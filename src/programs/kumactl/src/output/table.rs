@@ -1,5 +1,7 @@
 //! Tables that fit a terminal. `-o wide` shows all columns in full.
 
+use std::cmp::Reverse;
+
 use model::printable;
 
 use crate::cli::Format;
@@ -75,17 +77,21 @@ pub(crate) fn table(format: Format, headers: &[(&str, Fit)], rows: impl IntoIter
     text
 }
 
-/// Narrows and removes columns until they fit.
+/// Gives the room to the optional columns, the highest rank first, and removes those for which none is left.
 fn shrink(columns: &mut Vec<Column>) {
-    while let excess @ 1.. = columns.iter().map(|it| it.width + GAP).sum::<usize>().saturating_sub(WIDTH_MAX + GAP) {
-        let can_be_cut = |it: &&mut Column| matches!(it.fit, Fit::Cut(_)) && it.width >= CUT_WIDTH_MIN + excess;
-        if let Some(cut) = columns.iter_mut().find(can_be_cut) {
-            cut.width -= excess;
-            return;
+    let fixed_width = columns.iter().filter(|it| it.fit.rank().is_none()).map(|it| it.width + GAP).sum::<usize>();
+    let mut room = (WIDTH_MAX + GAP).saturating_sub(fixed_width);
+    let least_width = |it: &Column| if matches!(it.fit, Fit::Cut(_)) { it.width.min(CUT_WIDTH_MIN) } else { it.width };
+    let mut optional: Vec<_> = columns.iter().copied().filter(|it| it.fit.rank().is_some()).collect();
+    optional.sort_by_key(|it| Reverse(it.fit.rank()));
+    for column in optional {
+        match room.checked_sub(least_width(&column) + GAP) {
+            Some(rest) => room = rest,
+            None => columns.retain(|it| it.index != column.index),
         }
-        let ranks = columns.iter().enumerate().filter_map(|(at, it)| Some((it.fit.rank()?, at)));
-        let Some((_, lowest)) = ranks.min() else { return };
-        columns.remove(lowest);
+    }
+    if let Some(cut) = columns.iter_mut().find(|it| matches!(it.fit, Fit::Cut(_))) {
+        cut.width = cut.width.min(CUT_WIDTH_MIN + room);
     }
 }
 

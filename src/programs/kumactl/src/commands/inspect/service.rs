@@ -1,7 +1,9 @@
 //! `kumactl inspect` of one service: who may call it, and which services it may call.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
-use api_types::{NeighborPage, ServiceNeighbors};
+use api_types::{NeighborPage, PortDecision, ServiceNeighbors};
 
 use crate::cli::Format;
 use crate::client::{Client, escaped, query_string};
@@ -31,8 +33,13 @@ fn render(title: &str, page: &NeighborPage, format: Format) -> String {
         ("ACCESS", Fit::Always),
         ("DECISION", Fit::Cut(1)),
     ];
+    let zones: BTreeSet<_> = page.items.iter().flat_map(|it| &it.decisions).map(|it| &it.zone).collect();
+    let names_zones = format == Format::Wide || zones.len() > 1;
+    let describe = |PortDecision { port, zone, message, .. }: &PortDecision| {
+        if names_zones { format!("port {port} in {zone}: {message}") } else { format!("port {port}: {message}") }
+    };
     let rows = page.items.iter().map(|it| {
-        let decisions = it.decisions.iter().map(|it| format!("port {} in {}: {}", it.port, it.zone, it.message));
+        let decisions = it.decisions.iter().map(describe);
         row![it.party.name, it.party.zone, variant_name(it.access), decisions.collect::<Vec<_>>().join("; ")]
     });
     let more = format!("{} of {} are shown: use --offset for the others.\n", page.items.len(), page.total);
@@ -41,7 +48,7 @@ fn render(title: &str, page: &NeighborPage, format: Format) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api_types::{AccessDecision, AccessReason, CallParty, Neighbor, PortDecision};
+    use api_types::{AccessDecision, AccessReason, CallParty, Neighbor};
 
     use super::*;
     use crate::testing::{SERVICE, ZONE, check_tables};

@@ -69,9 +69,12 @@ pub(crate) async fn fetch_overviews(query: &ListQuery<'_>, client: &Client) -> R
 pub(crate) async fn table(query: &ListQuery<'_>, client: &Client) -> Result<String> {
     let (body, states) = (fetch_overviews(query, client).await?, fetch_states(client).await?);
     let overviews = body.decode::<List<Overview>>()?.items;
+    // A zone has its own Zone resource, but only a global control plane knows whether zones are connected.
+    let is_zone = states.is_none() && client.index().await.is_ok_and(|index| !index.release.is_empty());
     let rows = overviews.iter().filter(|it| query.name.matches(&it.header.name)).map(|overview| {
         let reported = states.iter().flat_map(|states| &states.items).find(|zone| zone.name == overview.header.name);
-        let mut row = cells(&reported.cloned().unwrap_or_else(|| summarize(overview)), query.now);
+        let derived = || ZoneSummary { unconfirmed: is_zone, ..summarize(overview) };
+        let mut row = cells(&reported.cloned().unwrap_or_else(derived), query.now);
         add_insight(&mut row, overview, query.now);
         row
     });

@@ -39,7 +39,8 @@ pub(crate) async fn run(flags: &HistoryFlags, client: &Client, now: Timestamp) -
             eprintln!("There are {} changes; older ones follow with --offset {end}", page.total);
         }
         notes(&page).for_each(|note| eprintln!("{note}"));
-        if let Some((subject, name)) = named.filter(|_| page.total == 0) {
+        // The notes of the control plane have a suggestion only for a single kind.
+        if let Some((subject, name)) = named.filter(|(subject, _)| page.total == 0 && subject.single_kind().is_none()) {
             let hint = resources::suggest(subject, flags.mesh.as_deref().unwrap_or("default"), name, client).await;
             if !hint.is_empty() {
                 eprintln!("note: there is no {subject} with name {name:?}{hint}");

@@ -144,7 +144,8 @@ async fn last_revision(subject: Subject, mesh: &str, name: &str, client: &Client
         return Ok(last.revision);
     }
     let what = key.map_or_else(|| format!("{subject} {name:?}"), |key| key.to_string());
-    let hint = resources::suggest(subject, mesh, name, client).await;
+    // The notes of the control plane have a suggestion only for a single kind.
+    let hint = if kind.is_none() { resources::suggest(subject, mesh, name, client).await } else { String::new() };
     let missing = format!("no change of {what} is recorded at this control plane: see `kumactl history`{hint}");
     bail!(Vec::from_iter(std::iter::once(missing).chain(history::notes(&page))).join("\n"))
 }
