@@ -68,7 +68,7 @@ fn ports_are_found_by_name_or_number_or_if_there_is_only_one() {
     assert_eq!(port("kri_msvc_m___one_"), Some(80));
     assert_eq!(port("kri_msvc_m___one_8080"), None);
     assert_eq!(port("kri_extsvc_m___e_any"), Some(443));
-    assert_eq!(port("kri_msvc_m___two_81"), None);
+    assert_eq!(port("kri_msvc_m___two_81"), Some(81));
     assert_eq!(port("kri_msvc_m___gone_80"), None);
 }
 
