@@ -386,7 +386,8 @@ async fn two_services_never_share_a_hostname() {
 
 #[test]
 fn subscriptions_of_a_control_plane_are_closed_together_when_none_moves() {
-    let settings = ControllerSettings::default();
+    let settings =
+        ControllerSettings { dataplane_idle_timeout: std::time::Duration::from_mins(5), ..Default::default() };
     let subscription = |instance: &str, generation: u32| json!({"id": "s", "controlPlaneInstanceId": instance, "connectTime": "2020-01-01T00:00:00Z", "generation": generation});
     let mut state = State::new();
     let put = |state: &mut State, name: &str, instance: &str, generation: u32| {

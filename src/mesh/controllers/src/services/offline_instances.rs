@@ -162,7 +162,9 @@ mod tests {
 
     #[test]
     fn a_new_leader_waits_for_proxies_and_retires_only_those_that_others_replace() {
-        let (mut state, settings, mut leader) = (zone(), ControllerSettings::default(), ReconcileState::default());
+        let settings =
+            ControllerSettings { dataplane_idle_timeout: std::time::Duration::from_mins(5), ..Default::default() };
+        let (mut state, mut leader) = (zone(), ReconcileState::default());
         let at = |second| Timestamp::from_second(second).unwrap();
         let (serving, offline) = (Some(Presence::Serving), Some(Presence::Offline(at(1041))));
         for (second, expected, db_state, next) in [
