@@ -131,14 +131,6 @@ fn what_cannot_be_used_is_refused() {
             "envconfig.Process: assigning KUMA_API_SERVER_HTTP_PORT: converting '' to type int",
         ),
         ("", vec![("KUMA_XDS_SERVER_NACK_BACKOFF", "5")], "converting '5' to type time.Duration"),
-        ("dpServer: {port: 70000}", vec![], "DpServer validation failed: .Port must be in the range [0, 65535]"),
-        ("bootstrapServer: {params: {xdsPort: -1}}", vec![], "XdsPort must be in the range [0, 65535]"),
-        (
-            "clientLimits: {messages: -1}",
-            vec![],
-            "clientLimits validation failed: messages: expected a positive number",
-        ),
-        ("store: {raft: {entriesKept: -1}}", vec![], "store.raft.entriesKept: expected 0 or more, got -1"),
         ("a: [", vec![], "parsing configuration from file 'FILE' failed: "),
     ] {
         let error = loaded(yaml, &variables).unwrap_err();
@@ -146,6 +138,19 @@ fn what_cannot_be_used_is_refused() {
     }
     let missing = load(Some(std::path::Path::new("/no/such")), &|_| None).unwrap_err().to_string();
     assert!(missing.starts_with("unable to access configuration file '/no/such', please check"), "{missing}");
+}
+
+#[test]
+fn numbers_out_of_range_are_refused_with_kumas_message_if_it_has_one() {
+    for (yaml, message) in [
+        ("dpServer: {port: 70000}", "DpServer validation failed: .Port must be in the range [0, 65535]"),
+        ("bootstrapServer: {params: {xdsPort: -1}}", "XdsPort must be in the range [0, 65535]"),
+        ("clientLimits: {messages: -1}", "clientLimits validation failed: messages: expected a positive number"),
+        ("store: {raft: {entriesKept: -1}}", "store.raft.entriesKept: expected 0 or more, got -1"),
+    ] {
+        let error = loaded(yaml, &[]).unwrap_err();
+        assert!(error.contains(message), "{yaml}: {error}");
+    }
 }
 
 #[test]

@@ -166,7 +166,7 @@ fn xds_server(tree: &SettingsTree) -> Messages {
     );
     check(
         &mut errors,
-        tree.is_in_range(keys::XDS_POLICY_MATCHING_CACHE_SIZE),
+        tree.json(keys::XDS_POLICY_MATCHING_CACHE_SIZE.path()).is_u64(),
         "PolicyMatchingCacheSize must be non-negative",
     );
     errors
