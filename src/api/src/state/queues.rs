@@ -63,15 +63,13 @@ pub(crate) async fn run_read<T: Send + 'static>(
     forwarding: Option<RequestQueue>,
     read: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, PoolError> {
-    // The pool and the task below poll the read outside the task of the request.
-    let read = read.in_current_span();
     let Some(queue) = forwarding else { return pool.run_future(&key, read).await };
     let permit = queue.acquire(&key).await?;
     let with_permit = async move {
         let _permit = permit;
         pool.run_future(&key, read).await
     };
-    tokio::spawn(with_permit).await?
+    tokio::spawn(with_permit.in_current_span()).await?
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::sync::Notify;
 use tokio::task::JoinError;
+use tracing::Instrument;
 
 use super::request_queue::{QueueFull, QueuePermit, RequestQueue};
 use crate::limits::process::process_memory_mib;
@@ -70,7 +71,8 @@ impl BlockingPool {
         key: &str,
         future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, PoolError> {
-        let (mut future, woken) = (Box::pin(future), Arc::new(Woken(Notify::new())));
+        // The threads of the pool do not know the span of the caller.
+        let (mut future, woken) = (Box::pin(future.in_current_span()), Arc::new(Woken(Notify::new())));
         let mut permit = self.0.acquire(key).await?;
         loop {
             let waker = Waker::from(Arc::clone(&woken));
