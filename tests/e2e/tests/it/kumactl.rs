@@ -82,7 +82,7 @@ async fn resources_are_applied_shown_and_deleted() -> Result<()> {
     let (code, _, error) = kumactl.run(&["delete", "meshtimeout", "t", "-m", "shop"], "").await?;
     assert_eq!(code, Some(1));
     assert_eq!(error, "Error: there is no MeshTimeout with name \"t\"\n");
-    let (_, _, error) = kumactl.run(&["delete", "meshretries", "t"], "").await?;
+    let (_, _, error) = kumactl.run(&["delete", "meshrerty", "t"], "").await?;
     assert!(error.contains("did you mean \"meshretry\"?"), "{error}");
 
     let (code, _, error) = kumactl.run(&["apply", "-f", "-"], "type: Nothing\nname: x\n").await?;
