@@ -73,13 +73,13 @@ fn start_leader_tasks(tasks: &Tasks, settings: &Settings, status: &Arc<StatusSer
     tasks.on_leader("controllers", (Arc::clone(store), settings.controllers()?), |(store, settings), now| {
         controllers::run(store, settings, now.term)
     });
-    // Polls the proxies while a stage of a new CA is pending.
+    // Every 0.5 to 5 seconds while a stage of a new CA is pending.
     tasks.on_leader(
         "CA stages",
         Arc::clone(status),
         |status, _| async move { status::acknowledge_trusts(&status).await },
     );
-    // Polls the proxies while an endpoint is joining.
+    // Waits up to 10 seconds for the proxies when an endpoint joins.
     tasks.on_leader("joining endpoints", Arc::clone(status), |status, _| async move {
         status::admit_joining_endpoints(&status).await;
     });
@@ -122,7 +122,7 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
             gossip_payload::run(replica, instance, inputs.proxies.clone(), connections, spreads),
         );
     }
-    // See `SystemdState::check_interval`.
+    // Every 3 seconds, and every 200 ms until it is ready.
     if SystemdState::is_watched() {
         tasks.always("systemd status", Arc::clone(&inputs.readiness).report_to_systemd(Arc::clone(&open.store)));
     }
