@@ -26,7 +26,7 @@ mod signing;
 
 pub use addresses::JoinAddressError;
 pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
-pub use records::{belongs_to_joining, delete_expired, members};
+pub use records::{belongs_to_joining, delete_expired, ingress_members, members};
 pub use revoke::{RevokeError, plan_revocation};
 pub use service::{JoinServer, JoinService};
 pub use signing::{find_signing_key, key_ring};

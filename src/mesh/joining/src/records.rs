@@ -60,6 +60,15 @@ pub fn members(state: &State) -> impl Iterator<Item = JoinedMember> {
     state.list_kind(CONFIG).filter_map(|record| JoinedMember::read(record))
 }
 
+/// The members that are zone ingresses. It parses only records that name such a grant, so it is cheap with many machines.
+pub fn ingress_members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    let candidates = state.list_kind(CONFIG).filter(|record| {
+        JoinedMember::is_key(&record.key)
+            && record.spec::<Config>().is_some_and(|it| it.config.contains(r#""zoneIngress":"#))
+    });
+    candidates.filter_map(|record| JoinedMember::read(record))
+}
+
 /// The member with this name. `mesh` is empty for a zone.
 pub(crate) fn member(state: &State, mesh: &str, name: &str) -> Option<JoinedMember> {
     JoinedMember::read(state.get(&JoinedMember::key(mesh, name))?)

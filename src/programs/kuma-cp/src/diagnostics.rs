@@ -14,6 +14,7 @@ use metric_catalog::MetricRegistry;
 use serde_json::{Value, json};
 use server::http::Json;
 use server::limits::BlockingPool;
+use status::StatusService;
 
 use crate::log_levels::{LevelError, LogLevels};
 use crate::readiness::Readiness;
@@ -42,7 +43,7 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
         .route("/ready", get(ready))
         .route(
             "/metrics",
-            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api) })
+            get(move |State(diagnostics): State<Diagnostics>| async move { scrape(&diagnostics, &api.status) })
                 .layer(middleware::from_fn_with_state(BlockingPool::new("metrics"), server::http::run_in_pool)),
         )
         .merge(guarded)
@@ -59,9 +60,9 @@ async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
     (StatusCode::SERVICE_UNAVAILABLE, format!("not serving: {}\n", missing.join(", ")))
 }
 
-fn scrape(diagnostics: &Diagnostics, api: &ApiState) -> Response {
+fn scrape(diagnostics: &Diagnostics, status: &StatusService) -> Response {
     let mut scrape = diagnostics.metrics.scrape();
-    crate::metrics::state::add(&mut scrape, api);
+    crate::metrics::state::add(&mut scrape, status);
     let text = scrape.render(&[("zone", &*diagnostics.zone)]);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text).into_response()
 }

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::{ApiState, PolicyGeneration, ReadinessTracker, UnappliedList};
+use api_types::UnappliedList;
 use futures::{StreamExt, stream};
 use kubernetes_store::{KubernetesStore, PolicyObject, StatusWriteError};
 use model::Key;
 use model::kinds::conditions::{Condition, ConditionStatus};
+use status::{PolicyGeneration, ReadinessTracker, StatusService};
 use tokio::sync::watch;
 
 /// The most writes for one kind in one update. The others are evaluated again first, so that no outdated result is written.
@@ -37,8 +38,8 @@ impl<'a> PolicyStatusWriter<'a> {
     }
 
     /// Writes the conditions that differ. `list` is what all replicas report.
-    pub(super) async fn update(&mut self, api: &ApiState, list: UnappliedList) {
-        let mut writes = self.evaluate(api, list).await;
+    pub(super) async fn update(&mut self, status: &StatusService, list: UnappliedList) {
+        let mut writes = self.evaluate(status, list).await;
         let mut refused = std::mem::take(&mut self.refused);
         // Errors and recent changes come first. A policy whose writes are refused keeps no other back.
         writes.sort_by_key(|(policy, ready)| {
@@ -66,7 +67,7 @@ impl<'a> PolicyStatusWriter<'a> {
         }
     }
 
-    async fn evaluate(&mut self, api: &ApiState, list: UnappliedList) -> Vec<StatusWrite> {
+    async fn evaluate(&mut self, status: &StatusService, list: UnappliedList) -> Vec<StatusWrite> {
         let objects = self.store.policy_objects();
         let generation = |it: &PolicyObject| PolicyGeneration {
             key: it.key.clone(),
@@ -74,7 +75,7 @@ impl<'a> PolicyStatusWriter<'a> {
             generation: it.generation,
         };
         let policies: Vec<_> = objects.iter().map(|object| (generation(object), object.ready())).collect();
-        let conditions = self.tracker.evaluate(api, list, &policies).await;
+        let conditions = self.tracker.evaluate(status, list, &policies).await;
         let all = objects.into_iter().zip(conditions).zip(policies);
         all.filter(|((_, wanted), (_, stored))| stored.as_ref() != Some(wanted)).map(|(write, _)| write).collect()
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use api::DirectAdmin;
 use async_trait::async_trait;
+use inspection::DirectAdmin;
 use kubernetes_controllers::{SidecarAway, Sidecars};
 use model::Resource;
 
