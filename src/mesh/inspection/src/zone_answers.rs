@@ -108,7 +108,7 @@ mod tests {
             format!(r#"{{"neighbors":{{"service":"kri_msvc_m_east__web_","participants":{participants}}}}}"#)
         };
         for (query, expected) in [
-            (r#"{"explain":{"mesh":"m","question":{"dataplane":{"name":"web","to":null}}}}"#, r#"{"Err":{"NotFound":"#),
+            (r#"{"explain":{"mesh":"m","question":{"dataplane":{"name":"web","to":null}}}}"#, r#"{"Err":{"Invalid":"#),
             (&neighbors("null"), r#""workloads":"#),
             (&neighbors(&participants), r#""callees":[]"#),
             (r#"{"search":"web"}"#, "[]"),
