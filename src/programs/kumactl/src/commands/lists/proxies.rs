@@ -183,14 +183,14 @@ mod tests {
 
     fn overview(name: &str, zone: &str, is_connected: bool, states: &[InboundState]) -> Overview {
         let inbound =
-            states.iter().zip(8080..).map(|(state, port)| Inbound { port, state: state.clone(), ..Inbound::default() });
+            states.iter().zip(8080..).map(|(state, port)| Inbound { port, state: *state, ..Inbound::default() });
         let networking =
             Networking { address: "10.244.113.201".to_owned(), inbound: inbound.collect(), ..Networking::default() };
         let stream = DiscoverySubscription { connect_time: Some(ProtoTime(seconds_ago(300))), ..Default::default() };
         let labels = Some([(ZONE.to_owned(), zone.to_owned())].into());
         Overview {
             header: ResourceHeader { name: name.to_owned(), labels, ..ResourceHeader::default() },
-            dataplane: Dataplane { networking: Some(networking), ..Dataplane::default() },
+            dataplane: Dataplane { networking: Some(networking) },
             insight: is_connected.then(|| DataplaneInsight { subscriptions: vec![stream], ..Default::default() }),
         }
     }
