@@ -173,7 +173,9 @@ impl FleetMachine {
     fn command(&self, script: &str) -> Command {
         let mut command = Command::new("/bin/bash");
         command.args(["--norc", "-e", "-c", script]).current_dir(&self.home).stdin(Stdio::null());
-        let path = format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin", self.home.display());
+        // The inherited `PATH` has the test tools. It comes last, so that `python3` is the one with Debian's modules.
+        let inherited = std::env::var("PATH").unwrap_or_default();
+        let path = format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin:{inherited}", self.home.display());
         command.env_clear().env("HOME", &self.home).env("TMPDIR", &self.home).env("PATH", path);
         command
     }

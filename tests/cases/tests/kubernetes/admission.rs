@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cases::{Tally, family_dir};
 use kubernetes_convert::admission::{AdmissionSettings, ClusterState, answer, check_resource, request};
-use model::Violations;
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -40,7 +39,7 @@ fn settings(site: Site) -> AdmissionSettings {
         allows_user_addresses: false,
         skips_mesh_owner: false,
         one_mesh_a_namespace: false,
-        rules_of_envoy: |_| Violations::new(),
+        validate: |kind, document| (kind.codec.validate)(document),
     }
 }
 

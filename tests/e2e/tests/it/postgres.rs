@@ -27,9 +27,12 @@ pub(crate) async fn two_replicas(
 
 #[tokio::test]
 async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
     let (mut one, other) = two_replicas(&sandbox, &database, "zone").await?;
-    let kumactl = Kumactl::of(&sandbox, &one).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &one).await?;
     one.apply(&identity("24h")).await?;
     other.apply(&allow_all()).await?;
     let (workload, port) = (RunningWorkload::start("backend").await?, free_port()?);
@@ -66,6 +69,9 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
 
 #[tokio::test]
 async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
     let (one, other) = two_replicas(&sandbox, &database, "global").await?;
     // The token of one replica works at the other.
@@ -83,7 +89,7 @@ async fn a_zone_follows_a_global_control_plane_whose_database_is_restored() -> R
 
 #[tokio::test]
 async fn a_migration_warns_of_a_misspelled_setting() -> Result<()> {
-    let mut migrate = tokio::process::Command::new(Sandbox::of_control_planes()?.bin("kuma-cp"));
+    let mut migrate = tokio::process::Command::new(Sandbox::for_control_planes()?.bin("kuma-cp"));
     let output = migrate.args(["migrate", "up"]).env("KUMA_STORE_POSTGRES_PROT", "5432").output().await?;
     ensure!(String::from_utf8(output.stderr)?.contains("KUMA_STORE_POSTGRES_PORT"));
     Ok(())

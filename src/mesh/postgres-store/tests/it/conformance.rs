@@ -11,6 +11,9 @@ use crate::fixture::{agree, migrated, open};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn it_passes_the_suite_and_other_replicas_see_the_same() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = migrated().await?;
     let follower: RefCell<Option<PostgresStore>> = RefCell::default();
     let empty = async || {
@@ -37,6 +40,9 @@ async fn it_passes_the_suite_and_other_replicas_see_the_same() -> Result<()> {
 
 #[test]
 fn random_histories_agree_with_the_model() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = tokio::runtime::Runtime::new()?.block_on(migrated())?;
     history::agrees_with_the_model(4, || async {
         server

@@ -10,6 +10,9 @@ use crate::fixture::migrated;
 
 #[tokio::test]
 async fn each_mode_checks_what_it_promises() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
     let (server, settings) = migrated().await?;
     let without_tls = read_rows(&PostgresSettings { tls: VerifyNone, ..settings.clone() }).await;
     assert!(without_tls.is_err(), "there is no fallback to plaintext");

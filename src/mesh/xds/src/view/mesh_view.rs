@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
-use model::kinds::config::{CA_VERSION_FOR_PROXIES, VIRTUAL_RANGES};
+use model::kinds::config::{ANNOUNCEMENT_FOR_PROXIES, VIRTUAL_RANGES};
 use model::kinds::mesh_identity;
 use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
@@ -123,12 +123,12 @@ impl MeshView {
             return *key.name == *mesh;
         }
         if key.kind == registry::CONFIG {
-            return [VIRTUAL_RANGES, CA_VERSION_FOR_PROXIES].contains(&&*key.name);
+            return [VIRTUAL_RANGES, ANNOUNCEMENT_FOR_PROXIES].contains(&&*key.name);
         }
         key.kind.scope == Scope::Mesh && *key.mesh == *mesh && (key.kind.is_policy || HELD_KINDS.contains(&key.kind))
     }
 
-    /// The content of the Config [`CA_VERSION_FOR_PROXIES`].
+    /// The content of the Config [`ANNOUNCEMENT_FOR_PROXIES`].
     pub(crate) fn announcement(&self) -> Option<&Arc<str>> {
         self.announcement.as_ref()
     }

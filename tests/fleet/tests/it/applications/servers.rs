@@ -10,11 +10,11 @@ const SERVER: &str = include_str!("../../../applications/server.py");
 const CLIENT: &str = include_str!("../../../applications/client.py");
 
 /// The database `template1` is only for clients at 127.0.0.1.
-const POSTGRES: &str = "bin=$(ls -d /usr/lib/postgresql/*/bin | tail -1); cd /run; install -d -o nobody data
+const POSTGRES: &str = "cd /run; install -d -o nobody data
     as='setpriv --reuid nobody --regid nogroup --clear-groups'
-    $as $bin/initdb --no-sync -U postgres -D data
+    $as initdb --no-sync -U postgres -D data
     printf 'host template1 all 127.0.0.1/32 trust\\nhost postgres all 0.0.0.0/0 trust\\n' >data/pg_hba.conf
-    exec $as $bin/postgres -D data -p 7001 -h 0.0.0.0 -k /run/data";
+    exec $as postgres -D data -p 7001 -h 0.0.0.0 -k /run/data";
 
 /// Each server: its machine and service, its protocol, and its script. All listen on port 7001.
 const SERVERS: [(&str, &str, &str); 4] = [
@@ -89,8 +89,8 @@ impl Applications {
 /// Like [`Fleet::new`], but also requires the programs of these tests.
 fn create_fleet() -> Option<Fleet> {
     let fleet = Fleet::new()?;
-    if fleet.router().run("python3 -c 'import aiohttp, grpc'; type curl psql redis-server").code != 0 {
-        test_support::skip("needs Debian's python3-aiohttp, python3-grpcio, curl, postgresql and redis-server");
+    if fleet.router().run("python3 -c 'import aiohttp, grpc'; type curl postgres redis-server").code != 0 {
+        test_support::skip("needs PostgreSQL, Redis, curl, and Debian's python3-aiohttp and python3-grpcio");
         return None;
     }
     Some(fleet)
