@@ -22,6 +22,6 @@ test("the page lists credentials and trust, and reports an expired CA", async ({
   await api.put("/meshes/default/meshtrusts/partner", { type: "MeshTrust", mesh: "default", name: "partner", spec });
   await expect(page.getByRole("heading", { name: "A trusted CA expired" })).toBeVisible();
   await expect(page.getByRole("row", { name: "Expired" }).getByRole("link")).toHaveText("MeshTrust partner");
-  expect(api.kumactl("inspect", "identity", "-m", "default")).toMatch(/trusted CA +- +Expired .* partner/);
+  expect(api.kumactl("inspect", "identity", "-m", "default")).toMatch(/trusted CA +Expired .* partner/);
   await expectAccessible();
 });
