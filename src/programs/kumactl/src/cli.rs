@@ -26,7 +26,7 @@ pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
-    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, GetFlags, InspectFlags, WaitFlags,
+    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, WaitFlags,
 };
 pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use top::{TopCommand, TopFlags};
@@ -173,7 +173,7 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: BackupCommand,
     },
-    /// Show the state of the control plane
+    /// Show the replicas and zones of the control plane; `check` covers services and proxies too
     Status {
         /// output format
         #[arg(short = 'o', long, default_value = "table", value_parser = values::text_format())]

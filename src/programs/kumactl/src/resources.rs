@@ -4,11 +4,12 @@ use anyhow::{Result, bail};
 use jiff::Timestamp;
 use model::input::{did_you_mean, nearest};
 use model::labels::{DISPLAY_NAME, WORKLOAD};
+use model::registry::MESH;
 use model::{Key, Kind, Labels, Scope};
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
-use crate::client::{Client, escaped, is_unknown_path};
+use crate::client::{ApiError, Client, escaped, is_unknown_path};
 use crate::names::Subject;
 use crate::pages::{self, List};
 
@@ -68,10 +69,34 @@ pub(crate) async fn find(subject: Subject, mesh: &str, name: &str, client: &Clie
 
 /// The same, with an error that suggests a name if there is none.
 pub(crate) async fn require(subject: Subject, mesh: &str, name: &str, client: &Client) -> Result<Key> {
-    match find(subject, mesh, name, client).await? {
-        Some(key) => Ok(key),
-        None => bail!("there is no {subject} with name {name:?}{}", suggest(subject, mesh, name, client).await),
+    if let Some(key) = find(subject, mesh, name, client).await? {
+        return Ok(key);
     }
+    require_mesh(subject, mesh, client).await?;
+    bail!("there is no {subject} with name {name:?}{}", suggest(subject, mesh, name, client).await)
+}
+
+/// Fails with a suggestion if the subject is in a mesh, and that mesh is known not to exist.
+pub(crate) async fn require_mesh(subject: Subject, mesh: &str, client: &Client) -> Result<()> {
+    let is_in_mesh = subject != Subject::Replicas && subject.single_kind().is_none_or(|kind| kind.scope == Scope::Mesh);
+    if is_in_mesh && matches!(find(Subject::Kind(MESH), "", mesh, client).await, Ok(None)) {
+        bail!("there is no Mesh with name {mesh:?}{}", suggest(Subject::Kind(MESH), "", mesh, client).await);
+    }
+    Ok(())
+}
+
+/// Replaces a refusal of the control plane by the error of [`require_mesh`], if there is one.
+pub(crate) async fn explain_unknown_mesh<T>(
+    result: Result<T>,
+    subject: Subject,
+    mesh: &str,
+    client: &Client,
+) -> Result<T> {
+    let refusal = result.as_ref().err().and_then(anyhow::Error::downcast_ref::<ApiError>);
+    if refusal.is_some_and(|error| [400, 404].contains(&error.status)) {
+        require_mesh(subject, mesh, client).await?;
+    }
+    result
 }
 
 /// The only one of the kinds that have a resource with this name.

@@ -22,6 +22,16 @@ const REMOVED: Successors = Successors(&[
     ("zone-ingress-token", "use dataplane-token"),
 ]);
 
+/// Commands of similar tools, each with ours.
+const SYNONYMS: [(&str, &str); 6] = [
+    ("describe", "inspect"),
+    ("show", "inspect"),
+    ("list", "get"),
+    ("create", "apply"),
+    ("edit", "apply"),
+    ("remove", "delete"),
+];
+
 /// The successor of an unknown flag or command, or the similar one that clap found.
 fn hint(name: &str, error: &Error) -> String {
     let similar = [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand].map(|kind| context(error, kind));
@@ -38,9 +48,11 @@ pub(crate) fn describe(error: &Error) -> Option<String> {
         ErrorKind::MissingRequiredArgument => missing(&context(error, ContextKind::InvalidArg)),
         ErrorKind::InvalidSubcommand => {
             let given = context(error, ContextKind::InvalidSubcommand).join(" ");
-            let advice = match crate::names::find(&given) {
-                Some(_) => format!(" (see `kumactl inspect {given}`)"),
-                None => hint(&given, error),
+            let synonym = SYNONYMS.iter().find(|(other, _)| *other == given && command_path(error) == "kumactl");
+            let advice = match (synonym, crate::names::find(&given)) {
+                (Some((_, ours)), _) => format!(" (see `kumactl {ours}`)"),
+                (None, Some(_)) => format!(" (see `kumactl inspect {given}`)"),
+                (None, None) => hint(&given, error),
             };
             format!("unknown command {given:?} for {:?}{advice}", command_path(error))
         }
@@ -98,7 +110,7 @@ fn unknown(argument: &str, error: &Error) -> String {
     }
     match argument.strip_prefix('-').and_then(|letters| letters.chars().next()) {
         Some(letter) => format!("unknown shorthand flag: '{letter}' in {argument}"),
-        None => format!("unknown command {argument:?} for {:?}", command_path(error)),
+        None => format!("unexpected argument {argument:?} (see `{} --help`)", command_path(error)),
     }
 }
 
@@ -121,6 +133,8 @@ mod tests {
             ("kumactl nothing", "unknown command \"nothing\" for \"kumactl\""),
             ("kumactl config nothing", "unknown command \"nothing\" for \"kumactl config\""),
             ("kumactl top proxies", "unknown command \"proxies\" for \"kumactl top\" (see `kumactl inspect proxies`)"),
+            ("kumactl describe proxy web", "unknown command \"describe\" for \"kumactl\" (see `kumactl inspect`)"),
+            ("kumactl get proxy web canary", "unexpected argument \"canary\" (see `kumactl get --help`)"),
             ("kumactl version --nothing", "unknown flag: --nothing"),
             ("kumactl version -x", "unknown shorthand flag: 'x' in -x"),
             ("kumactl delete mesh", "accepts 2 arg(s), received 1"),

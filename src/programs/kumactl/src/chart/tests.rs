@@ -57,7 +57,7 @@ fn the_chart_knows_all_resources() {
     assert!(missing.is_empty(), "{missing:?}");
 }
 
-/// `UPDATE_EXPECT=1 cargo test -p kumactl` writes the file anew.
+/// `UPDATE_EXPECT=1 ./test.sh crd_reference_is_current` rewrites the file.
 #[test]
 fn crd_reference_is_current() {
     let expected = expect_test::expect_file!["../../../../../deploy/charts/kuma/crds/kuma.io.yaml"];

@@ -107,6 +107,8 @@ pub(crate) struct GetFlags {
     /// mesh to use
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,
+    #[command(flatten)]
+    pub(crate) filters: FilterFlags,
     /// maximum number of elements to return; 0 means the default of the server
     #[arg(long, default_value_t = 0)]
     pub(crate) size: usize,
@@ -114,8 +116,29 @@ pub(crate) struct GetFlags {
     #[arg(long, default_value = "")]
     pub(crate) offset: String,
     /// after the resources, print their changes as they happen
-    #[arg(short = 'w', long, conflicts_with_all = ["size", "offset"])]
+    #[arg(short = 'w', long, conflicts_with_all = ["size", "offset", "only_kind", "state", "zone", "service", "tag"])]
     pub(crate) watch: bool,
+}
+
+/// The filters of `get` and `inspect`.
+#[derive(Debug, Args)]
+pub(crate) struct FilterFlags {
+    /// only policies or services of this kind, such as MeshTimeout
+    #[arg(id = "only_kind", long = "kind", value_name = "KIND")]
+    pub(crate) kind: Option<String>,
+    /// only policies in this state: rejected, notApplied, selectsNothing, warning, shadow, unknown or inEffect
+    /// (for services and proxies: a value of the column STATUS)
+    #[arg(long, visible_alias = "status")]
+    pub(crate) state: Option<String>,
+    /// only services or proxies of this zone
+    #[arg(long)]
+    pub(crate) zone: Option<String>,
+    /// only the proxies of this service
+    #[arg(long)]
+    pub(crate) service: Option<String>,
+    /// only dataplanes with this tag, as key=value
+    #[arg(long, action = ArgAction::Append)]
+    pub(crate) tag: Vec<String>,
 }
 
 /// `inspect`.
@@ -136,19 +159,8 @@ pub(crate) struct InspectFlags {
     /// faults
     #[arg(long = "type", default_value = "policies")]
     pub(crate) inspection: String,
-    /// only policies or services of this kind, such as MeshTimeout
-    #[arg(long)]
-    pub(crate) kind: Option<String>,
-    /// only policies in this state: rejected, notApplied, selectsNothing, warning, shadow, unknown or inEffect
-    /// (for services and proxies: a value of the column STATUS)
-    #[arg(long, visible_alias = "status")]
-    pub(crate) state: Option<String>,
-    /// only services or proxies of this zone
-    #[arg(long)]
-    pub(crate) zone: Option<String>,
-    /// only the proxies of this service
-    #[arg(long)]
-    pub(crate) service: Option<String>,
+    #[command(flatten)]
+    pub(crate) filters: FilterFlags,
     /// include endpoints in the config dump
     #[arg(long)]
     pub(crate) include_eds: bool,
@@ -158,9 +170,6 @@ pub(crate) struct InspectFlags {
     /// what to add to the configuration: diff
     #[arg(long, value_delimiter = ',')]
     pub(crate) include: Vec<String>,
-    /// only dataplanes with this tag, as key=value
-    #[arg(long, action = ArgAction::Append)]
-    pub(crate) tag: Vec<String>,
     /// has no effect: zone ingresses are listed with the other dataplanes
     #[arg(long = "ingress")]
     pub(crate) _ingress: bool,

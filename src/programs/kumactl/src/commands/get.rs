@@ -2,7 +2,7 @@
 
 mod watch;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use jiff::Timestamp;
 use model::{Form, Scope};
 
@@ -22,25 +22,32 @@ use crate::resources::{self, item_path};
 pub(crate) async fn run(flags: &GetFlags, client: &Client, now: Timestamp) -> Result<()> {
     let subject = names::parse_subcommand(&flags.kind, "get")?.subject;
     if flags.watch {
-        return watch::run(flags, subject, client).await;
+        let ended = watch::run(flags, subject, client).await;
+        return resources::explain_unknown_mesh(ended, subject, &flags.mesh, client).await;
     }
     let range = PageRange { offset: &flags.offset, size: flags.size };
-    let query = ListQuery { range, ..ListQuery::new(&flags.mesh, flags.output, now) };
+    let query = ListQuery { range, ..ListQuery::new(&flags.mesh, flags.output, now).with_filters(&flags.filters) };
+    ensure!(
+        flags.output.is_text() || !query.has_filters(),
+        "`get` filters only tables: for filtered JSON or YAML, use `kumactl inspect {}`",
+        flags.kind
+    );
     let text = match (subject, &flags.name) {
         (Subject::Replicas | Subject::Identity, name) => {
-            super::inspect::report(subject, name.as_deref(), &query, client).await?
+            super::inspect::report(subject, name.as_deref(), &query, client).await
         }
-        (_, Some(name)) => item(subject, name, &query, client).await?,
-        (_, None) if flags.output.is_text() => list_table(subject, &query, client).await?,
-        (_, None) => list_documents(subject, &query, client).await?,
+        (_, Some(name)) => item(subject, name, &query, client).await,
+        (_, None) if flags.output.is_text() => list_table(subject, &query, client).await,
+        (_, None) => list_documents(subject, &query, client).await,
     };
-    print!("{text}");
+    print!("{}", resources::explain_unknown_mesh(text, subject, query.mesh, client).await?);
     Ok(())
 }
 
 /// One resource, or its row.
 pub(super) async fn item(subject: Subject, name: &str, query: &ListQuery<'_>, client: &Client) -> Result<String> {
     let Some(key) = resources::find(subject, query.mesh, name, client).await? else {
+        resources::require_mesh(subject, query.mesh, client).await?;
         let hint = resources::suggest(subject, query.mesh, name, client).await;
         match subject.single_kind().map(|kind| kind.scope) {
             Some(Scope::Global) => bail!("No resources found{hint}"),

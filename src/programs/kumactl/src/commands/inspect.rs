@@ -33,29 +33,19 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
     let subject = type_name.subject;
     let query = ListQuery {
         name: flags.name.as_deref().map_or(NameFilter::All, NameFilter::Containing),
-        kind: flags
-            .kind
-            .as_deref()
-            .map(|kind| names::find(kind).and_then(|it| it.subject.single_kind()).map_or(kind, |it| it.name)),
-        status: flags.state.as_deref(),
-        zone: flags.zone.as_deref(),
-        service: flags.service.as_deref(),
-        tags: &flags.tag,
         range: PageRange { offset: &flags.offset, size: flags.size },
-        ..ListQuery::new(&flags.mesh, flags.output, now)
+        ..ListQuery::new(&flags.mesh, flags.output, now).with_filters(&flags.filters)
     };
     let has_inspection = flags.inspection != "policies";
     let text = match (subject, flags.name.as_deref()) {
-        (Subject::Replicas | Subject::Identity, name) => report(subject, name, &query, client).await?,
-        (_, Some(name)) if has_inspection || !type_name.is_plural => {
-            item(type_name, name, flags, &query, client).await?
-        }
+        (Subject::Replicas | Subject::Identity, name) => report(subject, name, &query, client).await,
+        (_, Some(name)) if has_inspection || !type_name.is_plural => item(type_name, name, flags, &query, client).await,
         _ => {
             ensure!(!has_inspection, "accepts 1 arg(s), received 0");
-            list(type_name, &query, client).await?
+            list(type_name, &query, client).await
         }
     };
-    print!("{text}");
+    print!("{}", resources::explain_unknown_mesh(text, subject, query.mesh, client).await?);
     Ok(())
 }
 
@@ -67,6 +57,7 @@ pub(super) async fn report(
     client: &Client,
 ) -> Result<String> {
     ensure!(name.is_none(), "accepts 0 arg(s), received 1");
+    query.allow_only(&[])?;
     let format = query.format;
     if subject == Subject::Replicas {
         return format_body(format, &client.get_json("/replicas").await?, |it| control_plane::replicas(it, format));
@@ -92,11 +83,10 @@ async fn item(
     }
     ensure!(flags.inspection == "policies", "invalid inspection type");
     if subject.is_policy() {
-        return policy::selected_proxies(&resources::require(subject, query.mesh, name, client).await?, query, client)
-            .await;
+        return policy::inspect(&resources::require(subject, query.mesh, name, client).await?, query, client).await;
     }
     if subject.is_service()
-        && let Some(text) = client.if_supported(service::neighbors(subject, name, query, client)).await?
+        && let Some(text) = client.if_supported(service::inspect(subject, name, query, client)).await?
     {
         return Ok(text);
     }

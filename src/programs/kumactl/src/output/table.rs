@@ -77,6 +77,26 @@ pub(crate) fn table(format: Format, headers: &[(&str, Fit)], rows: impl IntoIter
     text
 }
 
+/// A table after an empty line; nothing without rows.
+pub(crate) fn section(
+    format: Format,
+    headers: &[(&str, Fit)],
+    rows: impl ExactSizeIterator<Item = Vec<String>>,
+) -> String {
+    if rows.len() == 0 { String::new() } else { format!("\n{}", table(format, headers, rows)) }
+}
+
+/// One line for each value that is not empty. The first one of a fact has its title.
+pub(crate) fn fact_lines<'a>(facts: impl IntoIterator<Item = (&'a str, Vec<String>)>) -> String {
+    let mut text = String::new();
+    for (title, values) in facts {
+        for (index, value) in values.iter().filter(|value| !value.is_empty()).enumerate() {
+            text += &format!("{:13}{}\n", if index == 0 { title } else { "" }, super::clean(value));
+        }
+    }
+    text
+}
+
 /// Gives the room to the optional columns, the highest rank first, and removes those for which none is left.
 fn shrink(columns: &mut Vec<Column>) {
     let fixed_width = columns.iter().filter(|it| it.fit.rank().is_none()).map(|it| it.width + GAP).sum::<usize>();
@@ -110,7 +130,7 @@ fn pad(text: &str, width: usize) -> String {
 }
 
 /// Indented lines, broken between words.
-fn wrap(text: &str) -> String {
+pub(crate) fn wrap(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut().filter(|line| line.chars().count() + word.chars().count() < WIDTH_MAX) {

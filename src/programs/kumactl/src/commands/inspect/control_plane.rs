@@ -5,7 +5,7 @@ use api_types::{IdentityReport, RedundancyReport};
 use crate::cli::Format;
 use crate::output::faults::format_unreachable;
 use crate::output::table::Fit::{self, Always, Below, Optional};
-use crate::output::table::table;
+use crate::output::table::{section, wrap};
 use crate::output::{clean, optional, variant_name};
 
 pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
@@ -23,9 +23,9 @@ pub(super) fn replicas(report: &RedundancyReport, format: Format) -> String {
         .map(|it| row![optional(it.id), it.instance, it.address, it.role, it.release, optional(it.problem.as_ref())]);
     let faults = report.faults.iter().map(|fault| row![fault.reason.name(), fault.message]);
     format!(
-        "Can the control plane lose a machine? {}\n{}\n{}{}",
-        clean(&report.summary),
-        clean(&report.advice),
+        "{}{}{}{}",
+        wrap(&format!("Can the control plane lose a machine? {}", clean(&report.summary))).trim_start(),
+        wrap(&clean(&report.advice)),
         section(format, &headers, replicas),
         section(format, &[("FAULT", Always), ("MESSAGE", Below)], faults),
     )
@@ -56,11 +56,6 @@ pub(super) fn identity(report: &IdentityReport, format: Format) -> String {
     )
 }
 
-/// A table after an empty line; nothing without rows.
-fn section(format: Format, headers: &[(&str, Fit)], rows: impl ExactSizeIterator<Item = Vec<String>>) -> String {
-    if rows.len() == 0 { String::new() } else { format!("\n{}", table(format, headers, rows)) }
-}
-
 #[cfg(test)]
 mod tests {
     use api_types::{CredentialGroup, CredentialState, IdentityFault, ReplicaRole, ReplicaSummary, TrustDomainSummary};
@@ -83,7 +78,7 @@ mod tests {
         let report = RedundancyReport {
             spare_machines: None,
             summary: "No.".to_owned(),
-            advice: "Repair replica 2.".to_owned(),
+            advice: "Repair replica 2, or remove it and add another one. ".repeat(3),
             items: vec![replica],
             faults: vec![fault(UnappliedReason::ZoneDisconnected)],
         };

@@ -1,4 +1,4 @@
-//! `kumactl inspect` of a policy: the proxies that it selects. Also the faults of any resource.
+//! `kumactl inspect` of a policy: its state, and the proxies that it selects. Also the faults of any resource.
 
 use anyhow::Result;
 use api_types::{UnappliedList, UnappliedStatus};
@@ -6,15 +6,29 @@ use model::Key;
 
 use crate::cli::Format;
 use crate::client::Client;
-use crate::commands::lists::query::ListQuery;
+use crate::commands::lists::policies;
+use crate::commands::lists::query::{ListQuery, NameFilter};
+use crate::names::Subject;
 use crate::output::faults::{format_origins, format_unreachable};
 use crate::output::format_body;
 use crate::output::table::{Fit, table};
 use crate::pages::{self, List};
 use crate::resources::{ResourceHeader, item_path};
 
+/// JSON and YAML have only the selected proxies, and so has the text if the control plane is Kuma's.
+pub(super) async fn inspect(policy: &Key, query: &ListQuery<'_>, client: &Client) -> Result<String> {
+    let proxies = selected_proxies(policy, query, client).await?;
+    if !query.format.is_text() {
+        return Ok(proxies);
+    }
+    let own =
+        ListQuery { name: NameFilter::Exactly(&policy.name), ..ListQuery::new(query.mesh, query.format, query.now) };
+    let state = client.if_supported(policies::table_with_faults(Subject::Kind(policy.kind), &own, client)).await?;
+    Ok(state.map(|state| state + "\nSelected proxies:\n").unwrap_or_default() + &proxies)
+}
+
 /// The proxies that a policy selects, in Kuma's format.
-pub(super) async fn selected_proxies(policy: &Key, query: &ListQuery<'_>, client: &Client) -> Result<String> {
+async fn selected_proxies(policy: &Key, query: &ListQuery<'_>, client: &Client) -> Result<String> {
     let path = format!("{}/_resources/dataplanes", item_path(policy.kind, &policy.mesh, &policy.name));
     format_body(query.format, &pages::fetch(client, &path, query.range).await?, |list: &List<ResourceHeader>| {
         let headers = ["Type", "Mesh", "Name"].map(|header| (header, Fit::Always));

@@ -13,8 +13,8 @@ use crate::cli::{Format, InspectFlags};
 use crate::client::{Client, escaped};
 use crate::names::Subject;
 use crate::output::faults::format_faults;
-use crate::output::table::{Fit, table};
-use crate::output::{clean, format_data, variant_name};
+use crate::output::table::{Fit, fact_lines, table};
+use crate::output::{format_data, variant_name};
 use crate::resources::{self, ResourceHeader, item_path};
 
 /// The identifiers of the policies that apply to a proxy, by kind.
@@ -200,12 +200,7 @@ fn format_details(ProxyDetails { summary, labels, ports, services, faults, warni
         ("Services:", services.keys().cloned().collect()),
         ("Ports:", ports.iter().map(|port| format!("{} {}: {}", port.role, port.address, port.target)).collect()),
     ];
-    let mut text = String::new();
-    for (title, values) in facts {
-        for (index, value) in values.iter().filter(|value| !value.is_empty()).enumerate() {
-            text += &format!("{:13}{}\n", if index == 0 { title } else { "" }, clean(value));
-        }
-    }
+    let mut text = fact_lines(facts);
     for (title, items) in [("Not in effect", faults), ("Warnings", warnings)] {
         text.extend((!items.is_empty()).then(|| format!("\n{title}:\n{}\n", format_faults(items))));
     }

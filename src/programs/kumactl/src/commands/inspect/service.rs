@@ -1,29 +1,71 @@
-//! `kumactl inspect` of one service: who may call it, and which services it may call.
+//! `kumactl inspect` of one service: its state and instances, who may call it, and which services it may call.
 
 use std::collections::BTreeSet;
 
 use anyhow::Result;
-use api_types::{NeighborPage, PortDecision, ServiceNeighbors};
+use api_types::{
+    NeighborPage, PortDecision, ProxySummary, ServiceHealth, ServiceNeighbors, ServiceSummary, StatusPage,
+};
 
 use crate::cli::Format;
 use crate::client::{Client, escaped, query_string};
+use crate::commands::lists::proxies;
 use crate::commands::lists::query::ListQuery;
 use crate::names::Subject;
 use crate::output::faults::partial_note;
-use crate::output::table::{Fit, table};
-use crate::output::{format_body, variant_name};
+use crate::output::table::{Fit, fact_lines, section};
+use crate::output::{format_data, variant_name};
 use crate::pages::PAGE_SIZE_MAX;
 
-pub(super) async fn neighbors(subject: Subject, name: &str, query: &ListQuery<'_>, client: &Client) -> Result<String> {
+/// JSON and YAML have only the neighbors.
+pub(super) async fn inspect(subject: Subject, name: &str, query: &ListQuery<'_>, client: &Client) -> Result<String> {
     query.allow_only(&["--kind"])?;
     let size = if query.range.size == 0 { PAGE_SIZE_MAX } else { query.range.size }.to_string();
     let kind = subject.single_kind().map(|kind| kind.name).or(query.kind);
     let parameters = query_string(&[("type", kind), ("size", Some(&size)), ("offset", Some(query.range.offset))]);
-    let path = format!("/meshes/{}/_services/{}/_neighbors?{parameters}", escaped(query.mesh), escaped(name));
-    format_body(query.format, &client.get_json(&path).await?, |all: &ServiceNeighbors| {
-        let tables = [("CALLER", &all.callers), ("CALLED SERVICE", &all.callees)];
-        tables.map(|(title, page)| render(title, page, query.format)).join("\n") + &partial_note(&all.unknown)
-    })
+    let path = format!("/meshes/{}/_services/{}", escaped(query.mesh), escaped(name));
+    let neighbors = client.get_json(&format!("{path}/_neighbors?{parameters}")).await?;
+    if let Some(data) = format_data(query.format, &neighbors)? {
+        return Ok(data);
+    }
+    let service: ServiceSummary = client.fetch(&format!("{path}?{}", query_string(&[("type", kind)]))).await?;
+    let mut instances = Vec::new();
+    if service.status != ServiceHealth::External {
+        let selected = ListQuery { service: Some(&service.kri), ..ListQuery::new(query.mesh, query.format, query.now) };
+        instances = proxies::fetch(&selected, client).await?.decode::<StatusPage<ProxySummary>>()?.items;
+    }
+    Ok(describe(&service, &instances, &neighbors.decode()?, query.format))
+}
+
+fn describe(service: &ServiceSummary, instances: &[ProxySummary], all: &ServiceNeighbors, format: Format) -> String {
+    let mut text = fact_lines([
+        ("Name:", row![service.name]),
+        ("Type:", row![service.r#type]),
+        ("Status:", row![format!("{} ({})", variant_name(service.status), service.message)]),
+        ("Zone:", row![service.zone]),
+        ("Ports:", service.ports.iter().map(|it| format!("{}/{}", it.port, it.protocol)).collect()),
+        ("Addresses:", service.addresses.clone()),
+    ]);
+    let headers = [
+        ("INSTANCE", Fit::Always),
+        ("STATUS", Fit::Always),
+        ("ZONE", Fit::if_varying(2, instances.iter().map(|it| &it.zone))),
+        ("ADDRESS", Fit::Optional(1)),
+        ("DETAILS", Fit::Below),
+    ];
+    let rows = instances.iter().map(|it| row![it.name, variant_name(it.status), it.zone, it.address, it.message]);
+    text += &section(format, &headers, rows);
+    for (title, page, if_empty) in [
+        ("CALLER", &all.callers, "No callers are listed: only a ready proxy of the service decides who may call it."),
+        (
+            "CALLED SERVICE",
+            &all.callees,
+            "No called services are listed: it has no proxy with another service in its scope.",
+        ),
+    ] {
+        text += &if page.total == 0 { format!("\n{if_empty}\n") } else { render(title, page, format) };
+    }
+    text + &partial_note(&all.unknown)
 }
 
 fn render(title: &str, page: &NeighborPage, format: Format) -> String {
@@ -31,7 +73,7 @@ fn render(title: &str, page: &NeighborPage, format: Format) -> String {
         (title, Fit::Always),
         ("ZONE", Fit::if_varying(2, page.items.iter().map(|it| &it.party.zone))),
         ("ACCESS", Fit::Always),
-        ("DECISION", Fit::Cut(1)),
+        ("DECISION", Fit::Below),
     ];
     let zones: BTreeSet<_> = page.items.iter().flat_map(|it| &it.decisions).map(|it| &it.zone).collect();
     let names_zones = format == Format::Wide || zones.len() > 1;
@@ -39,16 +81,20 @@ fn render(title: &str, page: &NeighborPage, format: Format) -> String {
         if names_zones { format!("port {port} in {zone}: {message}") } else { format!("port {port}: {message}") }
     };
     let rows = page.items.iter().map(|it| {
-        let decisions = it.decisions.iter().map(describe);
-        row![it.party.name, it.party.zone, variant_name(it.access), decisions.collect::<Vec<_>>().join("; ")]
+        let decisions = if it.decisions.is_empty() {
+            "the called service has no ready proxy that could decide".to_owned()
+        } else {
+            it.decisions.iter().map(describe).collect::<Vec<_>>().join("; ")
+        };
+        row![it.party.name, it.party.zone, variant_name(it.access), decisions]
     });
     let more = format!("{} of {} are shown: use --offset for the others.\n", page.items.len(), page.total);
-    table(format, &headers, rows) + if page.total == page.items.len() { "" } else { &more }
+    section(format, &headers, rows) + if page.total == page.items.len() { "" } else { &more }
 }
 
 #[cfg(test)]
 mod tests {
-    use api_types::{AccessDecision, AccessReason, CallParty, Neighbor};
+    use api_types::{AccessDecision, AccessReason, CallParty, Neighbor, ServicePortSummary};
 
     use super::*;
     use crate::testing::{SERVICE, ZONE, check_tables};
@@ -61,5 +107,26 @@ mod tests {
         let party = CallParty { name: SERVICE.to_owned(), zone: ZONE.to_owned(), ..CallParty::default() };
         let page = NeighborPage { total: 700, allowed: 0, items: vec![Neighbor::new(party, [decision].into())] };
         check_tables("neighbors", |format| render("CALLER", &page, format));
+    }
+
+    #[test]
+    fn a_service_that_is_down_says_why_its_neighbors_are_unknown() {
+        let service = ServiceSummary {
+            r#type: "MeshService".to_owned(),
+            name: SERVICE.to_owned(),
+            display_name: String::new(),
+            namespace: String::new(),
+            zone: ZONE.to_owned(),
+            kri: String::new(),
+            status: ServiceHealth::Unavailable,
+            message: "no instance is ready".to_owned(),
+            ports: vec![ServicePortSummary { port: 8080, protocol: "http".to_owned() }],
+            addresses: vec!["241.0.0.7".to_owned()],
+        };
+        let page = |items: Vec<Neighbor>| NeighborPage { total: items.len(), allowed: 0, items };
+        let callee = Neighbor::new(CallParty { name: "orders".to_owned(), ..CallParty::default() }, BTreeSet::new());
+        let (callers, callees) = (page(Vec::new()), page(vec![callee]));
+        let all = ServiceNeighbors { workloads: BTreeSet::new(), callers, callees, unknown: Vec::new() };
+        check_tables("service_down", |format| describe(&service, &[], &all, format));
     }
 }

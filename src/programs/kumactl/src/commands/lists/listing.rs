@@ -10,12 +10,14 @@ use crate::names::Subject;
 
 /// The table of a subject: with the state of proxies, services, zones and policies, and else with the age of resources.
 ///
-/// The list of one kind of policy has no states, as in Kuma. [`policies::table`] has them.
+/// The list of one kind of policy has no states, as in Kuma, unless it is filtered. [`policies::table`] has them.
 pub(crate) async fn list_table(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<String> {
     let table = match subject {
         Subject::Kind(kind) if kind == DATAPLANE => Some(proxies::table(query, client).await?),
         Subject::Kind(kind) if kind == ZONE => Some(zones::table(query, client).await?),
-        Subject::Policies => client.if_supported(policies::table(subject, query, client)).await?,
+        _ if subject == Subject::Policies || subject.is_policy() && query.has_filters() => {
+            client.if_supported(policies::table(subject, query, client)).await?
+        }
         _ if subject.is_service() => client.if_supported(services::table(subject, query, client)).await?,
         _ => None,
     };

@@ -1,7 +1,7 @@
 //! The table of policies, and whether they are in effect.
 
 use anyhow::Result;
-use api_types::{PolicyStateItem, PolicyStateList};
+use api_types::{PolicyState, PolicyStateItem, PolicyStateList};
 
 use super::query::{ListQuery, next_page_note};
 use crate::cli::Format;
@@ -16,18 +16,32 @@ use crate::pages;
 pub(crate) async fn fetch(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<Json> {
     query.allow_only(&["--kind", "--status"])?;
     let kind = subject.single_kind().map(|kind| kind.name).or(query.kind);
-    let filters = [("mesh", Some(query.mesh)), ("type", kind), ("state", query.status), ("name", query.name.text())];
+    let state = query.parse_status::<PolicyState>()?;
+    let filters = [("mesh", Some(query.mesh)), ("type", kind), ("state", state), ("name", query.name.text())];
     pages::fetch(client, &format!("/policies/_states?{}", query_string(&filters)), query.range).await
 }
 
 pub(crate) async fn table(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<String> {
     let body = fetch(subject, query, client).await?;
+    Ok(render(&decode(&body, query)?, query.format) + &next_page_note(&body)?)
+}
+
+/// The same rows, and after them all faults in full.
+pub(crate) async fn table_with_faults(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<String> {
+    let policies = decode(&fetch(subject, query, client).await?, query)?;
+    let faults = policies.iter().flat_map(|it| &it.faults.items);
+    let rows: Vec<_> = faults.map(|it| row![it.first.reason.name(), it.first.zone, it.first.message]).collect();
+    let headers = [("REASON", Fit::Always), ("ZONE", Fit::Optional(1)), ("DETAILS", Fit::Below)];
+    Ok(render(&policies, query.format) + &table::section(query.format, &headers, rows.into_iter()))
+}
+
+fn decode(body: &Json, query: &ListQuery<'_>) -> Result<Vec<PolicyStateItem>> {
     let PolicyStateList { items: mut policies, unknown, .. } = body.decode()?;
     policies.retain(|it| query.name.matches(&it.resource.name));
     if !unknown.is_empty() {
         eprintln!("Warning: the faults of these are missing:\n{}", format_unreachable(&unknown));
     }
-    Ok(render(&policies, query.format) + &next_page_note(&body)?)
+    Ok(policies)
 }
 
 fn render(policies: &[PolicyStateItem], format: Format) -> String {
@@ -49,7 +63,7 @@ fn render(policies: &[PolicyStateItem], format: Format) -> String {
 
 #[cfg(test)]
 mod tests {
-    use api_types::{Excerpt, PolicyFaultGroup, PolicyState};
+    use api_types::{Excerpt, PolicyFaultGroup};
     use model::UnappliedReason;
 
     use super::*;

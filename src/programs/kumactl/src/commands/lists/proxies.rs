@@ -46,10 +46,10 @@ const OVERVIEW_HEADERS: [&str; 11] = [
 
 /// `GET /meshes/{mesh}/_proxies`.
 pub(crate) async fn fetch(query: &ListQuery<'_>, client: &Client) -> Result<Json> {
-    let filters =
-        [("name", query.name.text()), ("zone", query.zone), ("status", query.status), ("service", query.service)];
-    pages::fetch(client, &format!("/meshes/{}/_proxies?{}", escaped(query.mesh), query_string(&filters)), query.range)
-        .await
+    let status = query.parse_status::<ProxyHealth>()?;
+    let filters = [("name", query.name.text()), ("zone", query.zone), ("status", status), ("service", query.service)];
+    let path = format!("/meshes/{}/_proxies?{}", escaped(query.mesh), query_string(&filters));
+    query.fetch_status_page(&path, client).await
 }
 
 /// Kuma's list of Dataplanes with their insights.
@@ -85,10 +85,13 @@ async fn table_from_insights(query: &ListQuery<'_>, client: &Client) -> Result<S
     query.allow_only(&["--status", "--zone", "--tag"])?;
     let body = fetch_overviews(query, client).await?;
     let overviews = body.decode::<List<Overview>>()?.items;
+    let status = query.parse_status::<ProxyHealth>()?;
+    let zones = overviews.iter().filter_map(|it| it.header.label(ZONE)).map(str::to_owned).collect();
+    query.check_zone(&zones, client).await?;
     let proxies = overviews.iter().map(summarize).filter(|it| {
         query.name.matches(&it.name)
             && query.zone.is_none_or(|zone| zone == it.zone)
-            && query.status.is_none_or(|status| status == variant_name(it.status))
+            && status.is_none_or(|status| status == variant_name(it.status))
     });
     Ok(render(&proxies.collect::<Vec<_>>(), &by_name(&overviews), query) + &next_page_note(&body)?)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use api_types::{ServiceSummary, StatusPage};
+use api_types::{ServiceHealth, ServiceSummary, StatusPage};
 
 use super::query::{ListQuery, next_page_note};
 use crate::cli::Format;
@@ -12,16 +12,17 @@ use crate::names::Subject;
 use crate::output::faults::partial_note;
 use crate::output::table::{self, Fit};
 use crate::output::{ago, optional, variant_name};
-use crate::pages::{self, List};
+use crate::pages::List;
 use crate::resources::{ResourceHeader, list_all};
 
 /// `GET /meshes/{mesh}/_services`.
 pub(crate) async fn fetch(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<Json> {
     query.allow_only(&["--kind", "--status", "--zone"])?;
     let kind = subject.single_kind().map(|kind| kind.name).or(query.kind);
-    let filters = [("name", query.name.text()), ("zone", query.zone), ("status", query.status), ("type", kind)];
-    pages::fetch(client, &format!("/meshes/{}/_services?{}", escaped(query.mesh), query_string(&filters)), query.range)
-        .await
+    let status = query.parse_status::<ServiceHealth>()?;
+    let filters = [("name", query.name.text()), ("zone", query.zone), ("status", status), ("type", kind)];
+    let path = format!("/meshes/{}/_services?{}", escaped(query.mesh), query_string(&filters));
+    query.fetch_status_page(&path, client).await
 }
 
 pub(crate) async fn table(subject: Subject, query: &ListQuery<'_>, client: &Client) -> Result<String> {
@@ -65,7 +66,7 @@ fn render(services: &[ServiceSummary], stored: &[ResourceHeader], query: &ListQu
 
 #[cfg(test)]
 mod tests {
-    use api_types::{ServiceHealth, ServicePortSummary};
+    use api_types::ServicePortSummary;
 
     use super::*;
     use crate::testing::{NOW, SERVICE, ZONE, check_tables};

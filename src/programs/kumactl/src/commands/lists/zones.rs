@@ -38,6 +38,25 @@ struct StoreSettings {
     r#type: String,
 }
 
+/// The part of `GET /config` that names the zone of a control plane.
+#[derive(Deserialize)]
+struct OwnSettings {
+    mode: String,
+    multizone: MultizoneSettings,
+}
+
+#[derive(Deserialize)]
+struct MultizoneSettings {
+    zone: OwnZoneSettings,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OwnZoneSettings {
+    name: String,
+    global_address: String,
+}
+
 const OVERVIEW_HEADERS: [&str; 6] =
     ["AGE", "LAST CONNECTED AGO", "LAST UPDATED AGO", "TOTAL UPDATES", "TOTAL ERRORS", "BACKEND"];
 
@@ -71,15 +90,28 @@ pub(crate) async fn table(query: &ListQuery<'_>, client: &Client) -> Result<Stri
     let overviews = body.decode::<List<Overview>>()?.items;
     // A zone has its own Zone resource, but only a global control plane knows whether zones are connected.
     let is_zone = states.is_none() && client.index().await.is_ok_and(|index| !index.release.is_empty());
+    let standalone = if is_zone { fetch_standalone_zone(client).await } else { None };
     let rows = overviews.iter().filter(|it| query.name.matches(&it.header.name)).map(|overview| {
         let reported = states.iter().flat_map(|states| &states.items).find(|zone| zone.name == overview.header.name);
-        let derived = || ZoneSummary { unconfirmed: is_zone, ..summarize(overview) };
+        let derived = || {
+            let summary = summarize(overview);
+            let online = summary.online || standalone.as_ref() == Some(&summary.name);
+            ZoneSummary { online, unconfirmed: is_zone, ..summary }
+        };
         let mut row = cells(&reported.cloned().unwrap_or_else(derived), query.now);
         add_insight(&mut row, overview, query.now);
         row
     });
     let headers = [&HEADERS[..], &OVERVIEW_HEADERS.map(|header| (header, Fit::Wide))].concat();
     Ok(table::table(query.format, &headers, rows) + &optional(states.as_ref().map(notes)) + &next_page_note(&body)?)
+}
+
+/// The zone of a control plane that has no global one. It is online, because it answers.
+///
+/// `None` also if the user may not read the settings. The status of the zone is then `Unknown`.
+async fn fetch_standalone_zone(client: &Client) -> Option<String> {
+    let OwnSettings { mode, multizone: MultizoneSettings { zone } } = client.fetch("/config").await.ok()?;
+    (mode != "global" && zone.global_address.is_empty()).then_some(zone.name)
 }
 
 /// The same table from the states alone, for `kumactl status`.

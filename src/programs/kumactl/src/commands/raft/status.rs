@@ -1,10 +1,11 @@
-//! `kumactl status`: the replicas of the control plane, its zones, and what needs attention.
+//! `kumactl status`: the replicas of the control plane, its zones, and the number of problems that `kumactl check` finds.
 
 use anyhow::Result;
 use api_types::{
-    IngressReplicaStatus, Latency, RaftStatus, ReplicaVitals, ReplicaVitalsList, UnappliedList, UnappliedStatus,
-    ZoneSummaries,
+    CheckItem, IngressReplicaStatus, Latency, RaftStatus, ReplicaVitals, ReplicaVitalsList, UnappliedList,
+    UnappliedStatus, ZoneSummaries,
 };
+use checks::{CheckReport, CheckSeverity};
 use jiff::Timestamp;
 use model::UnappliedReason;
 
@@ -40,12 +41,28 @@ pub(crate) async fn run(format: Format, client: &Client, now: Timestamp) -> Resu
     if let Some(zones) = &zones {
         print!("\n{}", zones::render(zones, format, now));
     }
-    match client.fetch("/faults").await {
+    let (faults, check) = tokio::join!(client.fetch("/faults"), client.fetch("/check"));
+    match faults {
         Ok(faults) => print!("{}", fault_sections(&faults)),
         Err(error) if error.is::<DecodeError>() => return Err(error),
         Err(error) => println!("\ncould not read the errors of proxies and zones: {error}"),
     }
+    match check {
+        Ok(report) => print!("\n{}", check_summary(&report)),
+        Err(error) => println!("\ncould not run the checks: {error}. See `kumactl check`."),
+    }
     Ok(())
+}
+
+/// The number of findings, and where to read them.
+fn check_summary(report: &CheckReport<CheckItem>) -> String {
+    let count = |severity| report.findings.iter().filter(|it| it.severity == severity).count();
+    format!(
+        "Checks of the control plane, services and proxies{}: errors: {}, warnings: {}. See `kumactl check`.\n",
+        if report.complete { "" } else { " (incomplete)" },
+        count(CheckSeverity::Error),
+        count(CheckSeverity::Warning),
+    )
 }
 
 /// All errors, and the warnings about connections and credentials.
@@ -87,7 +104,7 @@ fn vitals_table(replicas: &[ReplicaVitals], format: Format) -> String {
         ("ROLE", Always),
         ("REVISION", Optional(6)),
         ("PROXIES", Optional(5)),
-        ("VERSION", Optional(4)),
+        ("RELEASE", Optional(4)),
         ("COMMIT MS", Optional(3)),
         ("FSYNC MS", Optional(1)),
         ("PROPAGATION MS", Optional(2)),
@@ -97,7 +114,9 @@ fn vitals_table(replicas: &[ReplicaVitals], format: Format) -> String {
         let vitals = match replica.report() {
             Some(it) => {
                 let [commit, fsync, propagation] = [it.commit, it.fsync, it.propagation].map(format_latency);
-                row![it.revision, optional(it.proxies), it.version, commit, fsync, propagation, ""]
+                // The version is that of Kuma, with our release after a plus sign.
+                let release = it.version.rsplit('+').next();
+                row![it.revision, optional(it.proxies), optional(release), commit, fsync, propagation, ""]
             }
             None => {
                 let why = replica.unreachable.as_deref().unwrap_or("its report is not understood");
@@ -152,7 +171,7 @@ mod tests {
 
     fn vitals(is_between_authorities: bool) -> [ReplicaVitals; 2] {
         let answer = VitalsAnswer {
-            version: "3.0.0".to_owned(),
+            version: "3.0.0+0.2.0".to_owned(),
             revision: 9,
             proxies: Some(4),
             commit: Latency { p50_us: 1500, p99_us: 20_001 },
@@ -180,6 +199,15 @@ mod tests {
             [in_zone, on_global, vitals_table(&vitals(false), format)].join("\n")
                 + &ingress_table(&raft.ingress_replicas, format)
         });
+    }
+
+    #[test]
+    fn the_findings_of_the_checks_are_counted() {
+        let mut report = CheckReport::<CheckItem>::default();
+        for code in [checks::codes::CONTROL_PLANE_UNREACHABLE, checks::codes::SERVER_NOT_VERIFIED] {
+            report.add(code, CheckItem::new("", ""));
+        }
+        check_text("status_checks", &check_summary(&report));
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {
+        resources::require_mesh(subject, &flags.mesh, client).await?;
         let hint = resources::suggest(subject, &flags.mesh, &flags.name, client).await;
         bail!("there is no {kind} with name {:?}{hint}", flags.name);
     }
