@@ -48,5 +48,5 @@ test("a rule that denies is linked instead of a permission", async ({ page, api,
   await expect(remedy.getByRole("link", { name: "quarantine" })).toBeVisible();
   await expect(page.getByRole("button", { name: "Preview the permission" })).toHaveCount(0);
   await expectAccessible();
-  expect(api.kumactl("inspect", "service", "backend")).toMatch(/orders .* Denied .*quarantine/);
+  expect(api.kumactl("inspect", "service", "backend")).toMatch(/orders .* Denied\s+.*quarantine/);
 });

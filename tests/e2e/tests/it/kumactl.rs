@@ -132,3 +132,43 @@ async fn every_verb_accepts_every_name_and_suggests_misspelled_ones() -> Result<
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn get_and_inspect_show_the_same_states_and_take_the_same_filters() -> Result<()> {
+    let sandbox = Sandbox::for_control_planes()?;
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &control_plane).await?;
+    let resources = "{type: Dataplane, mesh: default, name: web-1, labels: {kuma.io/workload: web}, networking: \
+        {address: 192.0.2.1, inbound: [{port: 80}]}}\n---\n{type: MeshService, mesh: default, name: db, spec: \
+        {selector: {dataplaneRef: {name: web-1}}, ports: [{port: 80}]}}\n\
+        ---\n{type: MeshTLS, mesh: default, name: strict, spec: {rules: [{default: {mode: Strict}}]}}";
+    assert_eq!(kumactl.run(&["apply", "-f", "-"], resources).await?.0, Some(0));
+    control_plane.until("/zones/default", crate::world::SOON, |_| true).await?;
+    let no_mesh = r#"there is no Mesh with name "defualt" (did you mean "default"?)"#;
+    for (verbs, line, code, text) in [
+        ("get inspect", "zones", 0, "default   Online"),
+        ("get inspect", "zone default", 0, "default   Online"),
+        ("get inspect", "proxies --status offline --zone default --service db", 0, "web-1"),
+        ("get inspect", "proxies --status ofline", 1, r#"did you mean "Offline"?"#),
+        ("get inspect", "services --status down", 1, "use one of Unavailable, "),
+        ("get inspect", "meshtls --status NOTAPPLIED", 0, "strict"),
+        ("get inspect", "proxies --zone defualt", 1, r#"did you mean "default"?"#),
+        ("get inspect", "services --zone defualt", 1, r#"did you mean "default"?"#),
+        ("get inspect", "services -m defualt", 1, no_mesh),
+        ("get inspect delete", "meshtls strict -m defualt", 1, no_mesh),
+        ("get", "proxies --status offline -o json", 1, "kumactl inspect proxies"),
+        ("get inspect", "policy strict", 0, "notApplied"),
+        ("inspect", "policy strict", 0, "create a MeshIdentity"),
+        ("inspect", "service db", 0, "web-1      Offline"),
+        ("history", "meshtls stirct", 0, "did you mean"),
+        ("status", "", 0, "See `kumactl check`"),
+    ] {
+        for verb in verbs.split(' ') {
+            let arguments: Vec<_> = [verb].into_iter().chain(line.split_whitespace()).collect();
+            let (exit, out, err) = kumactl.run(&arguments, "").await?;
+            let shown = out + &err;
+            anyhow::ensure!(exit == Some(code) && shown.matches(text).count() == 1, "{arguments:?}: {shown}");
+        }
+    }
+    Ok(())
+}
