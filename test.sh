@@ -152,10 +152,9 @@ finish() {
 
 PATH=$target/tools/bin:$PATH
 start_step tools install_tools
-step build cargo build --workspace --all-targets --quiet
+step build cargo build --workspace --all-targets --quiet || { finish_step; finish; }
 finish_step
-! grep -q 'FAILED$' "$steps" || finish
-! has_conda || PATH=$(tests/tools.sh):$PATH
+has_conda && tools=$(tests/tools.sh) && PATH=$tools:$PATH
 step "test list" list_test_programs || finish
 if [ $mode = named ]; then
     step tests run_tests --profile long "$@"
