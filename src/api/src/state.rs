@@ -2,7 +2,6 @@
 
 pub(crate) mod preview;
 pub(crate) mod queues;
-pub(crate) mod store_probe;
 mod subscriptions;
 
 use std::sync::Arc;

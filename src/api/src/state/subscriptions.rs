@@ -1,8 +1,7 @@
 //! The limits for anonymous streams, and the state that all streams share.
 
 use server::limits::OpenCalls;
-
-use super::store_probe::StoreProbe;
+use status::StoreProbe;
 
 /// Each stream costs CPU time for each change. Further anonymous clients get 429, and can sign in.
 const ANONYMOUS_MAX: usize = 256;

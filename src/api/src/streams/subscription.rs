@@ -10,13 +10,13 @@ use futures::FutureExt;
 use schemars::JsonSchema;
 use serde::Serialize;
 use server::limits::{AuthenticatedStream, OpenCall};
+use status::Reachability;
 use store::{KindFilter, Revision, Snapshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 use crate::response::text::EVENT_STREAM;
-use crate::state::store_probe::Reachability;
 
 /// A quiet stream sends an event this often, so that its client notices a dead connection.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(2);

@@ -48,6 +48,7 @@ mod questions;
 mod replica_answers;
 mod reports;
 mod service;
+mod store_probe;
 mod zone_answers;
 mod zone_vitals;
 
@@ -71,4 +72,5 @@ pub use reports::ingress_replicas::list_ingress_replicas;
 pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
 pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource};
+pub use store_probe::{Reachability, StoreProbe};
 pub use zone_answers::GlobalNames;

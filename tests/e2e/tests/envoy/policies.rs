@@ -7,7 +7,6 @@ use anyhow::{Result, bail};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
-use test_support::short_or_long;
 
 use crate::documents;
 use crate::envoy::Envoy;
@@ -21,6 +20,7 @@ const SEED: &str = "ENVOY_ACCEPTS_SEED";
 /// The only kinds that are tried, separated by commas; without it all are.
 const KINDS: &str = "ENVOY_ACCEPTS_KINDS";
 
+const ROUNDS: usize = 15;
 /// How many policies are new in each round.
 const POLICIES_PER_ROUND: usize = 30;
 /// How many policies of a kind there are at a time.
@@ -90,7 +90,7 @@ async fn envoy_accepts_what_the_api_accepts() -> Result<()> {
     let started = Instant::now();
     let limit = variable(MINUTES).map(|minutes| Duration::from_secs(60 * minutes));
     for number in 0.. {
-        if limit.map_or(number >= short_or_long(6, 15), |limit| started.elapsed() >= limit) {
+        if limit.map_or(number >= ROUNDS, |limit| started.elapsed() >= limit) {
             break;
         }
         if let Err(why) = round(&mesh, &mut values, &mut tally).await {

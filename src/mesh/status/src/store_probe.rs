@@ -13,15 +13,15 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Whether the last read has succeeded; `None` during the first one.
-pub(crate) type Reachability = watch::Receiver<Option<bool>>;
+pub type Reachability = watch::Receiver<Option<bool>>;
 
 /// Reads from the quorum, the database or Kubernetes while somebody holds the result. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct StoreProbe(Arc<Mutex<Weak<Reachability>>>);
+pub struct StoreProbe(Arc<Mutex<Weak<Reachability>>>);
 
 impl StoreProbe {
     /// Returns when there is a result. `key` is the resource to read.
-    pub(crate) async fn subscribe(&self, store: &Arc<dyn Store>, key: Key) -> Arc<Reachability> {
+    pub async fn subscribe(&self, store: &Arc<dyn Store>, key: Key) -> Arc<Reachability> {
         let shared = self.start(store, key);
         drop(Reachability::clone(&shared).wait_for(Option::is_some).await);
         shared
