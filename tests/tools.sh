@@ -21,7 +21,7 @@ exec 9>"$cache/lock"
 flock 9
 if [ ! -e "$prefix/.installed" ]; then
     if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
-        echo "${packages[*]} are installed from conda-forge: put micromamba, mamba or conda on the PATH" >&2
+        echo "the tools come from conda-forge: put micromamba, mamba or conda on the PATH" >&2
         exit 1
     fi
     rm -rf "$prefix"
