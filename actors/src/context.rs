@@ -41,6 +41,8 @@ pub(crate) struct SharedContext {
     pub(crate) token_reviews: RequestQueue,
     /// DNS lookups, by the zone or token that named the host.
     pub(crate) dns_lookups: RequestQueue,
+    /// Cancelled when the store is known to have current endpoints, see [`store::ReconnectPeriod`].
+    pub(crate) endpoints_current: CancellationToken,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
     /// Cancelled when insights receive no further changes.
@@ -83,6 +85,7 @@ impl SharedContext {
             streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             token_reviews: RequestQueue::new("token_reviews", 32, 5),
             dns_lookups: RequestQueue::new("dns_lookups", 128, 16),
+            endpoints_current: CancellationToken::new(),
             draining: CancellationToken::new(),
             last_write: CancellationToken::new(),
             all_written: CancellationToken::new(),

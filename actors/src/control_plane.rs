@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::HeaderMap;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
-use store::{KindFilter, Revision, Store};
+use store::{KindFilter, ReconnectPeriod, Revision, Store};
 use tokio_util::sync::CancellationToken;
 use xds::MeshView;
 
@@ -25,6 +25,8 @@ use crate::token_status::{self, TokenCheck};
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
+/// A leader ends a [`ReconnectPeriod`] earlier than this. Without one, proxies still need new certificates.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The part of a control plane that serves proxies: actors of meshes and of connected proxies. Clones
 /// share it.
@@ -53,6 +55,7 @@ impl ControlPlane {
         shared.spawn(background::named("mesh supervisor", mesh::supervise(Arc::clone(&shared))));
         shared.spawn(background::named("insight writer", insights::write(Arc::clone(&shared))));
         shared.spawn(background::named("token secrets", follow_token_secrets(Arc::clone(&shared))));
+        shared.spawn(background::named("reconnect period", wait_for_reconnects(Arc::clone(&shared))));
         if shared.settings.health.is_some() {
             shared.spawn(background::named("health checks", health::follow(Arc::clone(&shared))));
         }
@@ -199,4 +202,9 @@ impl ControlPlane {
     pub fn draining(&self) -> CancellationToken {
         self.shared.draining.clone()
     }
+}
+
+async fn wait_for_reconnects(shared: Arc<SharedContext>) {
+    drop(tokio::time::timeout(RECONNECT_TIMEOUT, ReconnectPeriod::wait_for_end(&*shared.store)).await);
+    shared.endpoints_current.cancel();
 }

@@ -171,6 +171,15 @@ groups:
           summary: "A token or certificate in {{ $labels.zone }} expires soon."
           runbook: docs/operate/monitoring.md#kumacredentialexpiring
 
+      - alert: KumaJoinRefused
+        expr: |
+          max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"JoinRefused|DuplicateProxy"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A new machine or zone is refused by {{ $labels.zone }} ({{ $labels.reason }})."
+          runbook: docs/operate/monitoring.md#kumajoinrefused
+
       - alert: KumaProxiesOffline
         expr: |
           sum by (zone, mesh) (mesh_dataplanes{job="kuma-control-plane", zone!="Global", status="offline"})

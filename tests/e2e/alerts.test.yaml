@@ -204,6 +204,15 @@ tests:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialExpiring"})', exp_samples: [{labels: "{}", value: 1}]}
 
+  - name: KumaJoinRefused
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="JoinRefused", severity="warning"}
+        values: 0x29 1x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaJoinRefused"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaJoinRefused"})', exp_samples: [{labels: "{}", value: 1}]}
+
   - name: KumaProxiesOffline
     interval: 1m
     input_series:

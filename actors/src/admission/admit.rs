@@ -20,7 +20,7 @@ use super::header_token::{HeaderToken, require_token_of_mesh};
 use super::inline_dataplane::InlineDataplane;
 use super::own_dataplane::OwnDataplane;
 use super::presented_token::PresentedToken;
-use super::register;
+use super::register::{self, DeferredRegistration, Registered};
 use super::service_account::ReviewedAccount;
 use super::stream_token::StreamToken;
 use crate::ads::request::WireRequest;
@@ -43,6 +43,8 @@ pub(crate) struct Admitted {
     pub(crate) grants: Grants,
     /// Which Dataplane it may be served.
     pub(crate) dataplane: OwnDataplane,
+    /// What is left to write into that Dataplane.
+    pub(crate) deferred: Option<Arc<DeferredRegistration>>,
     /// Its credential. The stream ends when it is withdrawn.
     pub(crate) token: StreamToken,
 }
@@ -91,6 +93,7 @@ pub(crate) async fn admit(
     drop(state);
     if let Some(inline) = &inline {
         register::precheck(shared, inline, &grants)?;
+        shared.lockouts.record_duplicate(&shared.store.snapshot(), &id, &inline.spec);
     }
     let mut slot = tokio::select! {
         biased;
@@ -98,10 +101,11 @@ pub(crate) async fn admit(
         () = closed => return Err(AdmissionError::Closed),
     };
     // The proxy may have waited for the slot. What its token grants by now counts.
-    let (grants, dataplane) = if let Some(inline) = &inline {
-        let (grants, dataplane) = register::register(shared, inline, &credential, metadata.agent_id()).await?;
-        slot.deregisters(grants.clone(), Arc::clone(&credential));
-        (grants, dataplane)
+    let Registered { grants, dataplane, deferred } = if let Some(inline) = &inline {
+        let (agent_id, is_resumed) = (metadata.agent_id(), first.has_initial_versions());
+        let registered = register::register(shared, inline, &credential, agent_id, is_resumed).await?;
+        slot.deregisters(registered.grants.clone(), Arc::clone(&credential));
+        registered
     } else {
         let state = shared.store.snapshot();
         let account = account(shared, &state, &credential.text, &slot.id).await?;
@@ -109,10 +113,10 @@ pub(crate) async fn admit(
         let grants = authenticate(shared, &state, &presented, Ok(&slot.id), None)?;
         let dataplane = OwnDataplane::stored(&grants);
         dataplane.check(&state, &slot.id)?;
-        (grants, dataplane)
+        Registered { grants, dataplane, deferred: None }
     };
-    let token = StreamToken { id: slot.id.clone(), token: credential };
-    Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, token })
+    let (token, deferred) = (StreamToken { id: slot.id.clone(), token: credential }, deferred.map(Arc::new));
+    Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, deferred, token })
 }
 
 /// Admits the Envoy of an ingress to the replica on its machine. The group checks it when the replica connects.
@@ -125,7 +129,7 @@ pub(crate) async fn admit_local(
     let metadata = Arc::new(ProxyMetadata::parse(&first.metadata()?.map_or(Value::Null, Value::Object))?);
     let slot = ConnectionSlot::take(shared, id.clone()).await.ok_or(AdmissionError::Duplicate)?;
     let (grants, dataplane, token) = (Grants::everything(), OwnDataplane::Any, StreamToken { id, token });
-    Ok(Admitted { slot, metadata, raw_metadata: Arc::default(), grants, dataplane, token })
+    Ok(Admitted { slot, metadata, raw_metadata: Arc::default(), grants, dataplane, deferred: None, token })
 }
 
 /// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of

@@ -142,6 +142,9 @@ impl From<AdmissionError> for Status {
         match &error {
             AdmissionError::Metadata(_) => Self::invalid_argument(error.to_string()),
             AdmissionError::Authentication(_) => Self::unknown(server::limits::short_reason(&error)),
+            AdmissionError::Registration(RegistrationError::Store(cause)) if cause.is_outage() => {
+                Self::unavailable(error.to_string())
+            }
             AdmissionError::NotReviewed(_) => Self::unavailable(error.to_string()),
             _ => Self::unknown(error.to_string()),
         }

@@ -23,6 +23,7 @@ pub(crate) use header_token::{HeaderToken, count_stream, require_token};
 pub use inline_dataplane::check_inline_dataplane;
 pub(crate) use own_dataplane::{OwnDataplane, is_same_but_for_health};
 pub(crate) use presented_token::PresentedToken;
+pub(crate) use register::DeferredRegistration;
 pub use service_account::{ReviewError, ReviewedAccount, TokenReviewer};
 pub(crate) use stream_token::{StreamToken, TokenHash};
 pub(crate) use token_secrets::follow as follow_token_secrets;

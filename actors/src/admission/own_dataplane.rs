@@ -15,15 +15,22 @@ use crate::proxy_id::ProxyId;
 pub(crate) enum OwnDataplane {
     /// Proxies are trusted, so every Dataplane of its name is its own.
     Any,
-    /// The proxy has brought this one with the token of this id. It is stored since this revision.
-    Inline { labels: Labels, spec: Spec, token_id: String, since: Revision },
+    /// The proxy has brought this one. It is stored since this revision, with one of these token ids: that of the proxy, and
+    /// the previous one if the registration was deferred.
+    Inline { labels: Labels, spec: Spec, token_ids: Vec<String>, since: Revision },
     /// The proxy has brought none. Whoever registers its name is somebody else, even with the same token.
     Stored,
 }
 
 impl OwnDataplane {
-    pub(super) fn brought(grants: &Grants, labels: Labels, spec: Spec, token_id: String, since: Revision) -> Self {
-        if grants.is_limited_by_token() { Self::Inline { labels, spec, token_id, since } } else { Self::Any }
+    pub(super) fn brought(
+        grants: &Grants,
+        labels: Labels,
+        spec: Spec,
+        token_ids: Vec<String>,
+        since: Revision,
+    ) -> Self {
+        if grants.is_limited_by_token() { Self::Inline { labels, spec, token_ids, since } } else { Self::Any }
     }
 
     pub(super) fn stored(grants: &Grants) -> Self {
@@ -34,8 +41,8 @@ impl OwnDataplane {
     pub(crate) fn is(&self, stored: &Resource) -> bool {
         registering_token(stored).is_none_or(|registered| match self {
             Self::Any => true,
-            Self::Inline { labels, spec, token_id, .. } => {
-                token_id == registered && is_same_but_for_health(stored, labels, spec)
+            Self::Inline { labels, spec, token_ids, .. } => {
+                token_ids.iter().any(|id| id == registered) && is_same_but_for_health(stored, labels, spec)
             }
             Self::Stored => false,
         })

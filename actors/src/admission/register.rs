@@ -8,8 +8,8 @@ use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::NAMESPACE;
 use model::names::DISPLAY_NAME_LEN_MAX;
 use model::registry::MESH;
-use model::{Key, Resource, Spec};
-use store::{CommitError, GuardFailure, Put, State, StatusChange, Txn};
+use model::{Key, Labels, Resource, Spec};
+use store::{CommitError, GuardFailure, Put, ReconnectPeriod, State, StatusChange, Txn};
 use tracing::{info, warn};
 
 use super::authenticate::{Credential, check_claimant};
@@ -25,15 +25,40 @@ use crate::proxy_id::ProxyId;
 /// How often a write is retried after a conflict.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Stores the Dataplane, and returns what the token grants and what was stored. The token must grant the Dataplane in the state that is
-/// changed. It must also belong to the Dataplane that is replaced: otherwise a token for a whole mesh could take over any
-/// name in it.
-pub(crate) async fn register(
+/// The result of [`register`].
+pub(super) struct Registered {
+    pub(super) grants: Grants,
+    pub(super) dataplane: OwnDataplane,
+    pub(super) deferred: Option<DeferredRegistration>,
+}
+
+/// The registration of a proxy whose Dataplane is stored already. It is written with the insight, so the proxy needs no quorum.
+#[derive(Debug)]
+pub(crate) struct DeferredRegistration {
+    /// The stored Dataplane at the time of admission.
+    known: Arc<Resource>,
+    /// It differs from that of `known` at most in its health.
+    pub(crate) spec: Spec,
+    pub(crate) registration: Registration,
+}
+
+impl DeferredRegistration {
+    /// Whether neither a user nor another proxy has replaced the Dataplane since.
+    pub(crate) fn applies_to(&self, stored: &Resource) -> bool {
+        registering_token(stored) == registering_token(&self.known)
+            && is_same_but_for_health(stored, &self.known.meta.labels, &self.spec)
+    }
+}
+
+/// Stores the Dataplane, unless it is stored already. The token must grant the Dataplane in the state that is changed. It must also
+/// belong to the Dataplane that is replaced: otherwise a token for a whole mesh could take over any name in it.
+pub(super) async fn register(
     shared: &SharedContext,
     inline: &InlineDataplane,
     credential: &PresentedToken,
     agent_id: &str,
-) -> Result<(Grants, OwnDataplane), AdmissionError> {
+    is_resumed: bool,
+) -> Result<Registered, AdmissionError> {
     let settings = &shared.settings;
     let key = inline.id.dataplane();
     let mesh = Key::global(MESH, &inline.id.mesh);
@@ -45,28 +70,38 @@ pub(crate) async fn register(
             return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
         }
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
-        let grants = check_claimant(settings, &state, &presented, claimant)?;
-        let spec = inline.stored_spec(settings, state.get(&key).map(|stored| &**stored))?;
-        let registered = |since| {
-            (grants.clone(), OwnDataplane::brought(&grants, labels.clone(), spec.clone(), credential.id(), since))
+        let (grants, stored) = (check_claimant(settings, &state, &presented, claimant)?, state.get(&key));
+        // A restore has lost the results of probes. A running instance keeps its calls until it reports again.
+        let is_unprobed =
+            is_resumed && ReconnectPeriod::find(&state).is_some() && stored.is_none_or(|it| it.meta.owner.is_some());
+        let spec =
+            if is_unprobed { inline.spec.clone() } else { inline.stored_spec(settings, stored.map(Arc::as_ref))? };
+        let registered = |since, deferred: Option<DeferredRegistration>| {
+            let previous = deferred.as_ref().and_then(|it| registering_token(&it.known)).map(str::to_owned);
+            let token_ids = previous.into_iter().chain([credential.id()]).collect();
+            let dataplane = OwnDataplane::brought(&grants, labels.clone(), spec.clone(), token_ids, since);
+            Ok(Registered { grants: grants.clone(), dataplane, deferred })
         };
         // The labels of a Dataplane without an owner are granted by the user who stored it. With other labels it becomes
         // the proxy's own, and only a new resource gets an owner.
-        let of_user = state.get(&key).filter(|stored| stored.meta.owner.is_none());
-        let takes_over = of_user.is_some_and(|stored| stored.meta.labels != labels);
+        let takes_over = stored.is_some_and(|stored| stored.meta.owner.is_none() && stored.meta.labels != labels);
         let claimed_labels = grants.claimed_labels(&state, settings, claimant);
         check_name_at_global(&inline.id, &grants, &claimed_labels)?;
-        let presence = if settings.kubernetes { Presence::Serving } else { presence(state.get(&key), &spec, agent_id) };
+        let presence = if settings.kubernetes { Presence::Serving } else { presence(stored, &spec, agent_id) };
         let registration =
             Registration { presence, claimed_labels, token_id: credential.id(), agent_id: agent_id.to_owned() };
-        let replaced = state.get(&key).map(Arc::as_ref).filter(|_| !takes_over);
+        let deferred = stored.filter(|_| !settings.kubernetes).and_then(|it| defer(it, &labels, &spec, &registration));
+        let replaced = stored.map(Arc::as_ref).filter(|_| !takes_over);
         let has_no_status = replaced.is_some_and(|stored| is_as_user_stored(stored, &spec));
         let status = if has_no_status { StatusChange::Keep } else { status_change(replaced, registration)? };
-        if let Some(stored) = state.get(&key) {
+        if let Some(stored) = stored {
             check_replacement(shared, &state, inline, &grants, stored)?;
-            let is_same = stored.meta.labels == labels && stored.spec == spec && matches!(status, StatusChange::Keep);
-            if is_same || is_protected_from(&grants, stored) {
-                return Ok(registered(state.revision()));
+            let is_same = stored.meta.labels == labels && stored.spec == spec;
+            if is_same && matches!(status, StatusChange::Keep) || is_protected_from(&grants, stored) {
+                return registered(state.revision(), None);
+            }
+            if is_same && deferred.is_some() && registering_token(stored).unwrap_or_default() == credential.id() {
+                return registered(state.revision(), deferred);
             }
         }
         let txn = Txn::new().require_as_in(&state, key.clone());
@@ -79,16 +114,36 @@ pub(crate) async fn register(
             Ok(committed) => {
                 shared.publisher(&inline.id.mesh).registrations.count();
                 info!(proxy = %inline.id, revision = %committed.revision, "registered");
-                return Ok(registered(committed.revision));
+                return registered(committed.revision, None);
             }
             Err(CommitError::Guard(GuardFailure::NoTarget(_))) => {
                 return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
+            }
+            // Only its token or its health has changed, which can wait.
+            Err(error) if error.is_outage() && deferred.is_some() => {
+                return registered(state.revision(), deferred);
             }
             Err(CommitError::Guard(_) | CommitError::Unknown) => {}
             Err(error) => return Err(RegistrationError::Store(error).into()),
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// `None` if the stored Dataplane would give the proxy another configuration or other rights than its own.
+fn defer(
+    stored: &Arc<Resource>,
+    labels: &Labels,
+    spec: &Spec,
+    registration: &Registration,
+) -> Option<DeferredRegistration> {
+    let is_known = Presence::default().in_status_of(stored).claimed_labels == registration.claimed_labels
+        && is_same_but_for_health(stored, labels, spec);
+    is_known.then(|| DeferredRegistration {
+        known: Arc::clone(stored),
+        spec: spec.clone(),
+        registration: registration.clone(),
+    })
 }
 
 /// Name and namespace decide the name of a copy at the global control plane. A proxy could hide there by choosing one that is refused.

@@ -75,6 +75,8 @@ pub(crate) struct DataplaneActor {
     unapplied: Option<Box<[Unapplied]>>,
     readiness: Readiness,
     startup: Startup,
+    /// Whether the proxy came with the configuration of an earlier stream.
+    is_resumed: bool,
     identity: CertificateState,
     admin: AdminCertificate,
     log: ExchangeLog,
@@ -143,6 +145,7 @@ impl DataplaneActor {
                 unapplied: None,
                 readiness: Readiness::Uncertified,
                 startup: Startup::Waiting,
+                is_resumed,
                 identity: CertificateState::default(),
                 log: ExchangeLog::default(),
                 answered: None,

@@ -10,7 +10,7 @@ use model::{Kri, Timestamp};
 use serde_json::{Map, Value};
 use xds::bootstrap::{ProxyMetadata, is_compatible};
 
-use crate::admission::Admitted;
+use crate::admission::{Admitted, DeferredRegistration};
 use crate::context::SharedContext;
 use crate::dataplane::ExchangeLog;
 use crate::identities::IssuedCertificate;
@@ -35,6 +35,8 @@ pub(crate) struct StreamInsight {
     pub(super) disconnect_time: Option<Timestamp>,
     /// The id of its `kuma-dp` process; may be empty.
     pub(super) agent_id: Arc<str>,
+    /// What admission has left to write into the Dataplane.
+    pub(super) deferred: Option<Arc<DeferredRegistration>>,
     /// Whether the proxy came with the configuration of an earlier stream.
     pub(super) is_resumed: bool,
     /// Whether it has acknowledged what it needs to answer calls.
@@ -60,6 +62,7 @@ impl StreamInsight {
             generation: 0,
             disconnect_time: None,
             agent_id: admitted.metadata.agent_id().into(),
+            deferred: admitted.deferred.clone(),
             is_resumed,
             is_configured: false,
         }
@@ -147,6 +150,7 @@ pub(super) mod tests {
             generation: 0,
             disconnect_time: None,
             agent_id: Arc::default(),
+            deferred: None,
             is_resumed: false,
             is_configured: false,
         }

@@ -133,13 +133,14 @@ async fn at(instant: Option<Instant>) {
 async fn flush(shared: &SharedContext, due: Urgency) -> Written {
     let batch = shared.insights.queue().take(due, BATCH_LEN_MAX);
     let mut written = Written { count: batch.len(), bytes: 0 };
-    let Err(failed) = commit(shared, &batch, &mut written).await else { return written };
-    let mut still_failed = failed;
-    if batch.len() > 1 {
-        still_failed = Vec::new();
+    let Err(error) = commit(shared, &batch, &mut written).await else { return written };
+    let mut still_failed = Vec::new();
+    if batch.len() == 1 || error.is_outage() {
+        still_failed = batch;
+    } else {
         for connection in batch {
-            if let Err(failed) = commit(shared, &[connection], &mut written).await {
-                still_failed.extend(failed);
+            if commit(shared, std::slice::from_ref(&connection), &mut written).await.is_err() {
+                still_failed.push(connection);
             }
         }
     }
@@ -155,12 +156,8 @@ async fn flush(shared: &SharedContext, due: Urgency) -> Written {
     Written::default()
 }
 
-/// Writes these streams in one transaction; returns those to retry after a failure.
-async fn commit(
-    shared: &SharedContext,
-    batch: &[StreamInsight],
-    written: &mut Written,
-) -> Result<(), Vec<StreamInsight>> {
+/// Writes these streams in one transaction. After an error they must be written again.
+async fn commit(shared: &SharedContext, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
     let state = shared.store.snapshot();
     let txn = transaction(&shared.settings, &state, batch);
     let count = txn.ops.len();
@@ -176,14 +173,14 @@ async fn commit(
         }
         Err(error) => {
             metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
-            if batch.len() == 1 {
+            if batch.len() == 1 && !error.is_outage() {
                 warn!(proxy = %batch[0].id, %error, "could not write an insight");
                 // It would be refused each time, and delay those of all other proxies.
                 if matches!(error, CommitError::Refused(_)) {
                     return Ok(());
                 }
             }
-            Err(batch.to_vec())
+            Err(error)
         }
     }
 }

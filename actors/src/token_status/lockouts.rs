@@ -5,14 +5,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use identity::token::{JwtError, KeyRing, TokenError, expiry, secret_data, token_id};
+use model::kinds::dataplane::Dataplane;
+use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
-use model::{Key, Timestamp, Unapplied, UnappliedReason};
+use model::{Key, Spec, Timestamp, Unapplied, UnappliedReason};
 use server::limits::short_reason;
 use store::State;
 use tokio::time::Instant;
 
+use crate::proxy_id::ProxyId;
+
 /// A client that has not tried for this long has stopped. Envoy and Kuma's zones wait at most a minute.
 const FORGET_AFTER: Duration = Duration::from_secs(70);
+/// A machine that returns with a new address looks like a duplicate until its previous connection has timed out.
+const DUPLICATE_AFTER: Duration = Duration::from_secs(40);
 /// Clients choose their names, so each severity has this many entries. Further refusals are only logged.
 const ENTRIES_MAX: usize = 500;
 /// No resource has a longer name.
@@ -30,6 +36,9 @@ pub enum Lockout {
     /// It could be anybody, so nothing that it has sent is quoted.
     #[error("{0}")]
     Anonymous(&'static str),
+    /// Its token is valid, but a proxy at another address is connected with its name.
+    #[error("the machines at {connected} and {other} both use this name")]
+    Duplicate { connected: String, other: String },
 }
 
 impl Lockout {
@@ -67,6 +76,7 @@ type Entries = BTreeMap<UnappliedReason, BTreeMap<Key, Entry>>;
 #[derive(Debug)]
 struct Entry {
     since: Timestamp,
+    first_attempt: Instant,
     last_attempt: Instant,
     cause: String,
 }
@@ -78,6 +88,7 @@ impl Lockouts {
         let mesh = Key::global(MESH, &key.mesh);
         let (reason, key) = match (lockout, state.get(&key).is_some()) {
             _ if key.name.len().max(key.mesh.len()) > NAME_LEN_MAX => return,
+            (Lockout::Duplicate { .. }, _) => (UnappliedReason::DuplicateProxy, key),
             (Lockout::Revoked, _) if key.kind == MESH => (UnappliedReason::ClientRefused, key),
             (Lockout::Authentic(_), _) | (Lockout::Revoked, true) => (UnappliedReason::LockedOut, key),
             (Lockout::Revoked, false) | (Lockout::Anonymous(_), true) => (UnappliedReason::ClientRefused, key),
@@ -86,10 +97,25 @@ impl Lockouts {
         };
         let mut all = self.entries();
         let entries = all.entry(reason).or_default();
-        let since = entries.get(&key).map(|entry| entry.since);
-        if since.is_some() || entries.len() < ENTRIES_MAX {
-            let since = since.unwrap_or_else(Timestamp::now);
-            entries.insert(key, Entry { since, last_attempt: Instant::now(), cause: short_reason(lockout) });
+        if entries.contains_key(&key) || entries.len() < ENTRIES_MAX {
+            let known = entries.get(&key).filter(|entry| entry.last_attempt.elapsed() < FORGET_AFTER);
+            let (since, first_attempt) =
+                known.map_or((Timestamp::now(), Instant::now()), |it| (it.since, it.first_attempt));
+            entries.insert(
+                key,
+                Entry { since, first_attempt, last_attempt: Instant::now(), cause: short_reason(lockout) },
+            );
+        }
+    }
+
+    /// Records a proxy with this Dataplane if its name is in use at another address, whichever replica has the other stream.
+    pub(crate) fn record_duplicate(&self, state: &State, id: &ProxyId, spec: &Spec) {
+        let both = [state.spec::<Dataplane>(&id.dataplane()), spec.get()];
+        if let [Some(stored), Some(own)] = both.map(|it| Some(&it?.networking.as_ref()?.address))
+            && stored != own
+            && state.spec(&id.insight()).is_some_and(DataplaneInsight::is_online)
+        {
+            self.record(state, id.dataplane(), &Lockout::Duplicate { connected: stored.clone(), other: own.clone() });
         }
     }
 
@@ -97,8 +123,12 @@ impl Lockouts {
     pub fn report(&self, is_online: impl Fn(&Key) -> bool) -> Vec<Unapplied> {
         let mut items = Vec::new();
         for (reason, entries) in &mut *self.entries() {
-            entries.retain(|key, entry| entry.last_attempt.elapsed() < FORGET_AFTER && !is_online(key));
-            items.extend(entries.iter().map(|(key, Entry { since, cause, .. })| {
+            let is_duplicate = *reason == UnappliedReason::DuplicateProxy;
+            entries
+                .retain(|key, entry| entry.last_attempt.elapsed() < FORGET_AFTER && (is_duplicate || !is_online(key)));
+            let certain =
+                entries.iter().filter(|(_, it)| !is_duplicate || it.last_attempt - it.first_attempt >= DUPLICATE_AFTER);
+            items.extend(certain.map(|(key, Entry { since, cause, .. })| {
                 let who = if key.kind == MESH { "a proxy of this mesh is " } else { "" };
                 Unapplied::new(key, *reason, format!("{who}refused since {since:.0}: {cause}"))
             }));
@@ -113,8 +143,8 @@ impl Lockouts {
 
 #[cfg(test)]
 mod tests {
+    use model::Labels;
     use model::registry::DATAPLANE;
-    use model::{Labels, Spec};
     use store::Txn;
 
     use super::*;
@@ -139,5 +169,16 @@ mod tests {
         assert_eq!(lockouts.report(|key| key.kind == DATAPLANE).len(), 1);
         tokio::time::advance(FORGET_AFTER).await;
         assert_eq!(lockouts.report(|_| false), []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_duplicate_is_reported_only_if_it_keeps_trying() {
+        let lockouts = Lockouts::default();
+        let duplicate = Lockout::Duplicate { connected: "10.0.0.1".to_owned(), other: "10.0.0.2".to_owned() };
+        for (pause_s, reported) in [(0, 0), (30, 0), (3600, 0), (40, 1)] {
+            tokio::time::advance(Duration::from_secs(pause_s)).await;
+            lockouts.record(&State::new(), Key::new(DATAPLANE, "m", "web"), &duplicate);
+            assert_eq!(lockouts.report(|_| true).len(), reported, "{pause_s}");
+        }
     }
 }

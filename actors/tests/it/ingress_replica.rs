@@ -20,6 +20,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::admission::world_with_tokens;
 use crate::grants::{identity, put_ready, revoke};
+use crate::outages::CutOffStore;
 use crate::rejections::{is_traced_to_the_patch, put_patch, refuse};
 use crate::world::{Proxy, TIMEOUT, World, settings};
 
@@ -225,42 +226,11 @@ async fn a_replica_reports_only_on_its_own_proxy_and_on_what_it_was_sent() {
     assert!(written.filter(|change| !change.key.mesh.is_empty()).all(|change| &*change.key.name == "edge"));
 }
 
-/// A store without a quorum. Its atomicity says whether it stands for Raft or for Kubernetes.
-struct Unconfirmed(Arc<MemoryStore>, Atomicity);
-
-#[async_trait::async_trait]
-impl Store for Unconfirmed {
-    fn snapshot(&self) -> store::Snapshot {
-        self.0.snapshot()
-    }
-
-    async fn consistent(&self) -> Result<store::Snapshot, store::ReadError> {
-        Err(store::ReadError::NoLeader { waited_ms: 0 })
-    }
-
-    async fn commit(&self, txn: store::Txn) -> Result<store::Committed, store::CommitError> {
-        self.0.commit(txn).await
-    }
-
-    fn watch(&self, from: Option<store::Revision>, filter: store::KindFilter) -> store::Watch {
-        self.0.watch(from, filter)
-    }
-
-    fn leadership(&self) -> tokio::sync::watch::Receiver<store::Leadership> {
-        self.0.leadership()
-    }
-
-    fn atomicity(&self) -> Atomicity {
-        self.1
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_group_with_a_quorum_feeds_replicas() {
     let world_with = async |atomicity| {
         let store = Arc::new(MemoryStore::new());
-        let control_plane =
-            ControlPlane::start(Arc::new(Unconfirmed(Arc::clone(&store), atomicity)), settings()).unwrap();
+        let control_plane = ControlPlane::start(Arc::new(CutOffStore::new(&store, atomicity)), settings()).unwrap();
         let world = World::serve(store, control_plane).await;
         put_ingress(&world, json!({})).await;
         world

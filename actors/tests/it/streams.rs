@@ -237,7 +237,7 @@ async fn a_proxy_with_too_little_memory_is_configured_and_reported() {
     let world = World::new().await;
     world.dataplane("web").await;
     let mut proxy = world.proxy("web").await;
-    proxy.set_memory(1 << 20);
+    proxy.set_dynamic_metadata("memoryBytes", "1048576");
     proxy.begin().await;
     proxy.next().await;
     let is_warning = |item: &model::Unapplied| item.reason == model::UnappliedReason::HighMemoryUse;

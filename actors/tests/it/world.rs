@@ -232,10 +232,10 @@ impl Proxy {
         Self { node, requests, responses, clusters: BTreeMap::new() }
     }
 
-    /// Adds the memory of the proxy to its node metadata, before its first request.
-    pub(crate) fn set_memory(&mut self, bytes: usize) {
-        let bytes = Value { kind: Some(ValueKind::StringValue(bytes.to_string())) };
-        let kind = Some(ValueKind::StructValue(Struct { fields: [("memoryBytes".to_owned(), bytes)].into() }));
+    /// Sets the dynamic part of its node metadata, before its first request.
+    pub(crate) fn set_dynamic_metadata(&mut self, key: &str, value: &str) {
+        let value = Value { kind: Some(ValueKind::StringValue(value.to_owned())) };
+        let kind = Some(ValueKind::StructValue(Struct { fields: [(key.to_owned(), value)].into() }));
         self.node
             .as_mut()
             .unwrap()

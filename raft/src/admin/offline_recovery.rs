@@ -5,7 +5,7 @@ use std::path::Path;
 
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
-use store::{Revision, State};
+use store::{Revision, State, Txn};
 
 use crate::errors::OpenError;
 use crate::format::raft_types::{LogId, Membership, Replica, ReplicaId, SnapshotMeta, Vote, log_id};
@@ -22,11 +22,15 @@ use crate::storage::snapshot;
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
 /// Creates a data directory from a backup: a group of one replica, which others may join. The key file must
-/// exist: `settings.key_file`, or `cluster.keys` in the directory.
+/// exist: `settings.key_file`, or `cluster.keys` in the directory. `amend` returns changes to the state of the backup.
 ///
 /// # Errors
 /// If the directory is in use or not new, the key is missing, or the backup cannot be read.
-pub async fn restore(settings: &RaftSettings, backup: &Path) -> Result<Revision, OpenError> {
+pub async fn restore(
+    settings: &RaftSettings,
+    backup: &Path,
+    amend: impl FnOnce(&State) -> Txn + Send + 'static,
+) -> Result<Revision, OpenError> {
     let (data_dir, key_file, backup) = (settings.data_dir.clone(), settings.key_file.clone(), backup.to_owned());
     blocking(move || {
         let dir = DataDir::open(&data_dir)?;
@@ -46,9 +50,10 @@ pub async fn restore(settings: &RaftSettings, backup: &Path) -> Result<Revision,
         let keys = crate::open::read_keys(&dir, &key_path, None)?;
         let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
         let revision = Revision(contents.state.revision().0 + REVISIONS_SKIPPED);
-        let state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
+        let mut state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
+        state.apply(&amend(&state), model::Timestamp::now(), 0).map_err(|e| OpenError::Start(e.to_string()))?;
         create(dir, key_file.as_deref(), &state)?;
-        Ok(revision)
+        Ok(state.revision())
     })
     .await
 }

@@ -22,13 +22,13 @@ async fn a_backup_restores_everything_into_a_new_group() {
     assert!(!bytes.windows(13).any(|w| w == br#"{"data":"0019"#), "secrets are sealed");
     let place = tempfile::tempdir().unwrap();
     let settings = alone(place.path());
-    let lost = raft::restore(&settings, &file).await.unwrap_err();
+    let lost = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap_err();
     assert!(matches!(lost, OpenError::KeyLost { .. }), "{lost}");
     let told = lost.to_string();
     let key_file = place.path().join("cluster.keys").display().to_string();
     assert!(told.contains(&key_file) && told.matches("put the key").count() == 1, "{told}");
     fs::copy(dir.path().join("cluster.keys"), place.path().join("cluster.keys")).unwrap();
-    let revision = raft::restore(&settings, &file).await.unwrap();
+    let revision = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap();
     assert!(revision > store.snapshot().revision(), "no revision is used twice");
     let restored = RaftStore::open(settings.clone()).await.unwrap();
     assert_eq!(restored.snapshot().len(), 21);
@@ -42,7 +42,7 @@ async fn a_backup_restores_everything_into_a_new_group() {
     assert!(commit(&restored, put(config("new"), number(1))).await.revision > saved);
     restored.shutdown().await;
     drop(restored);
-    let error = raft::restore(&settings, &file).await.unwrap_err();
+    let error = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap_err();
     assert!(matches!(error, OpenError::Settings(_)), "{error}");
 }
 

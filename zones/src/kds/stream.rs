@@ -2,7 +2,7 @@
 
 use futures::{Stream, StreamExt};
 use model::Kind;
-use store::{KindFilter, Store};
+use store::{KindFilter, ReconnectPeriod, Store};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tonic::Status;
 use wire::kds::{DeltaDiscoveryRequest, DeltaDiscoveryResponse};
@@ -72,6 +72,7 @@ pub(crate) async fn publish(
     send: impl Fn(DeltaDiscoveryResponse) -> Result<(), StreamEnd>,
     note: impl Fn(Exchanged),
 ) -> StreamEnd {
+    ReconnectPeriod::wait_for_end(store).await;
     let mut changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
     // What was written since the publisher was made.
     let mut ready = publisher.advance(store.snapshot());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::kinds::references::source_fields;
 use model::registry::SECRET;
 use model::{Key, Resource};
-use store::{ChangeBatch, Event, KindFilter, Revision, Snapshot, Store, Watch};
+use store::{ChangeBatch, Event, KindFilter, ReconnectPeriod, Revision, Snapshot, Store, Watch};
 use tokio::sync::watch;
 use wire::zone_link as proto;
 
@@ -29,6 +29,8 @@ pub struct Outbox {
     store_id: String,
     receiver: Receiver,
     watch: Watch,
+    /// Whether nothing is sent until a [`ReconnectPeriod`] has ended.
+    is_paused: bool,
     /// Messages of the last batch.
     ready: VecDeque<proto::Changes>,
     /// Resources of a snapshot that is being sent.
@@ -86,7 +88,8 @@ impl Outbox {
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
         let sent = watch::Sender::default();
-        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent }
+        let is_paused = ReconnectPeriod::find(&state).is_some();
+        Self { store, store_id, receiver, watch, is_paused, ready: VecDeque::new(), full: None, told, sent }
     }
 
     /// Shows in `sent` which revisions have something for the receiver.
@@ -98,6 +101,11 @@ impl Outbox {
 
     /// The next message; `None` when the store has stopped. Cancel-safe.
     pub async fn next(&mut self) -> Option<proto::Changes> {
+        if self.is_paused {
+            ReconnectPeriod::wait_for_end(&*self.store).await;
+            self.is_paused = false;
+            self.start_anew();
+        }
         loop {
             if let Some(message) = self.ready.pop_front() {
                 return Some(message);

@@ -167,7 +167,13 @@ impl DataplaneActor {
         self.readiness = Readiness::AwaitsPermit;
         let burst = Arc::clone(&self.slot.publisher().registrations);
         let permits = Arc::clone(&self.shared.first_configurations);
+        // After a restore, a running proxy has newer endpoints than the store. An ingress replica gets them from its group.
+        let keeps_endpoints = self.is_resumed && !matches!(self.delivery, super::Delivery::FromReplica(_));
+        let endpoints_current = keeps_endpoints.then(|| self.shared.endpoints_current.clone());
         let permit = async move {
+            if let Some(current) = endpoints_current {
+                current.cancelled().await;
+            }
             burst.ended().await;
             permits.acquire_owned().await
         };

@@ -1,6 +1,6 @@
 //! `POST /tokens/join`: creates a join token.
 
-use api_types::{JoinTokenRequest, JoinTokenResponse};
+use api_types::{JoinTokenCreator, JoinTokenRequest, JoinTokenResponse};
 use identity::Action;
 use joining::NewJoinToken;
 use model::Timestamp;
@@ -29,7 +29,8 @@ pub(crate) async fn generate(call: Call) -> Answer {
     if !draft.uncovered_hosts().is_empty() && add_names(&call, draft.uncovered_hosts()).await? {
         draft.mark_hosts_covered();
     }
-    let NewJoinToken { token, warnings, key, txn } = draft.finish(&state, Timestamp::now())?;
+    let creator = JoinTokenCreator { user: call.user.name.clone(), address: call.address };
+    let NewJoinToken { token, warnings, key, txn } = draft.finish(&state, creator, Timestamp::now())?;
     call.commit(txn).await?.map_err(|error| Problem::from_commit(JOIN_TOKEN_TITLE, &key, &error))?;
     let issued = format!("join token {} for {grant}, uses: {}, expires {:.0}", token.id(), request.uses, token.expires);
     Ok(with_detail(json::response(&JoinTokenResponse { token: token.to_string(), warnings }), issued))

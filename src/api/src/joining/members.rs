@@ -1,16 +1,21 @@
 //! The paths under `/join`, which machines and zones call. Their credentials are in the body.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use axum::Router;
+use axum::extract::Request;
+use axum::middleware::map_request;
 use axum::response::Response;
 use axum::routing::{MethodRouter, post};
+use axum::{Extension, Router};
 use bytes::Bytes;
 use http::StatusCode;
+use http::header::AUTHORIZATION;
 use join::JoinRefusal;
 use join::messages::{CA_PATH, LEAVE_PATH, REDEEM_PATH, RENEW_PATH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use server::limits::Client;
 
 use crate::admin::server_names::replica_hosts;
 use crate::response::json;
@@ -22,31 +27,50 @@ const REQUEST_BYTES_MAX: usize = 64 * 1024;
 /// The routes. The caller adds the limits for anonymous clients.
 pub fn router(api: &Arc<ApiState>) -> Router {
     Router::new()
-        .route(CA_PATH, handler(api, |api, ()| async move { api.joining.introduce() }))
+        .route(CA_PATH, handler(api, |api, (), _| async move { api.joining.introduce() }))
         .route(
             REDEEM_PATH,
-            handler(api, |api, request| async move { api.joining.admit(request, || replica_hosts(&api)).await }),
+            handler(
+                api,
+                |api, request, peer| async move { api.joining.admit(request, peer, || replica_hosts(&api)).await },
+            ),
         )
         .route(
             RENEW_PATH,
-            handler(api, |api, proof| async move { api.joining.renew(proof, || replica_hosts(&api)).await }),
+            handler(api, |api, proof, _| async move { api.joining.renew(proof, || replica_hosts(&api)).await }),
         )
-        .route(LEAVE_PATH, handler(api, |api, proof| async move { api.joining.leave(proof).await }))
+        .route(LEAVE_PATH, handler(api, |api, proof, _| async move { api.joining.leave(proof).await }))
 }
 
-fn handler<R, A, F>(api: &Arc<ApiState>, answer: fn(Arc<ApiState>, R) -> F) -> MethodRouter
+/// Lets members that a restore has lost return with their first request to these routes, which then check the token as usual.
+pub fn readmit_members(api: &ApiState, routes: Router) -> Router {
+    let joining = Arc::clone(&api.joining);
+    routes.layer(map_request(move |request: Request| {
+        let (joining, header) = (Arc::clone(&joining), request.headers().get(AUTHORIZATION).cloned());
+        async move {
+            let token = header.as_ref().and_then(|value| value.to_str().ok()).unwrap_or_default();
+            if let Err(error) = joining.readmit(token).await {
+                tracing::warn!(%error, "a member could not return after a restore");
+            }
+            request
+        }
+    }))
+}
+
+fn handler<R, A, F>(api: &Arc<ApiState>, answer: fn(Arc<ApiState>, R, IpAddr) -> F) -> MethodRouter
 where
     R: DeserializeOwned + Send + 'static,
     A: Serialize + 'static,
     F: Future<Output = Result<A, JoinRefusal>> + Send + 'static,
 {
     let api = Arc::clone(api);
-    post(move |body: Bytes| async move {
+    post(move |client: Option<Extension<Client>>, body: Bytes| async move {
         let request = Some(body).filter(|body| body.len() <= REQUEST_BYTES_MAX);
         let Some(request) = request.and_then(|body| serde_json::from_slice(&body).ok()) else {
             return refusal(&JoinRefusal::Invalid("the control plane cannot read the request".to_owned()));
         };
-        answer(api, request).await.map_or_else(|why| refusal(&why), |answer| json::response(&answer))
+        let peer = client.unwrap_or_default().peer();
+        answer(api, request, peer).await.map_or_else(|why| refusal(&why), |answer| json::response(&answer))
     })
 }
 

@@ -1,7 +1,8 @@
 //! The endpoints for join tokens, members and revocation. The crate `joining` makes their decisions.
 
 pub(crate) mod generate;
+pub(crate) mod list;
 mod members;
 pub(crate) mod revoke;
 
-pub use members::router;
+pub use members::{readmit_members, router};

@@ -1,6 +1,6 @@
 //! `POST /tokens/revoke`: revokes a member, a join token, or any other token.
 
-use api_types::RevokeRequest;
+use api_types::{RevokeRequest, RevokeResponse};
 use identity::token::KeyRing;
 use store::CommitError;
 
@@ -17,14 +17,23 @@ const ATTEMPTS_MAX: usize = 5;
 
 pub(crate) async fn revoke(call: Call) -> Answer {
     let request: RevokeRequest = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let response = commit_revocation(&call, &request).await?;
+    if let RevokeRequest::Joins { .. } = request {
+        // Nobody can join any more, so this finds all who were faster than the first transaction.
+        commit_revocation(&call, &request).await?;
+    }
+    Ok(with_detail(json::response(&response), response.revoked))
+}
+
+async fn commit_revocation(call: &Call, request: &RevokeRequest) -> Result<RevokeResponse, Problem> {
     let (settings, mut attempts) = (call.settings(), 1..ATTEMPTS_MAX);
     loop {
         let state = call.api.store.consistent().await.map_err(|error| Problem::from_read(&error))?;
         let (response, txn) =
-            joining::plan_revocation(&state, &request, &settings.site, |ring| has_offline_keys(settings, ring))?;
-        let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(json::response(&response)) };
+            joining::plan_revocation(&state, request, &settings.site, |ring| has_offline_keys(settings, ring))?;
+        let Some(key) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(response) };
         match call.commit(txn).await? {
-            Ok(_) => return Ok(with_detail(json::response(&response), response.revoked)),
+            Ok(_) => return Ok(response),
             Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
             Err(error) => return Err(Problem::from_commit(REVOKE_TITLE, &key, &error)),
         }

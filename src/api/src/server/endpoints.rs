@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use api_types::{
-    CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenRequest, JoinTokenResponse, PropagationTotal,
-    ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange, ZoneSummaries,
+    CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenList, JoinTokenRequest, JoinTokenResponse,
+    JoinedMemberList, PropagationTotal, ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange,
+    ZoneSummaries,
 };
 use http::Method;
 use identity::x509::CaStep;
@@ -13,7 +14,7 @@ use serde_json::{Map, Value};
 
 use crate::admin::{control_plane_ca, mesh_ca, raft, server_names};
 use crate::inspect::insights;
-use crate::joining::{generate, revoke};
+use crate::joining::{self, generate, revoke};
 use crate::openapi::document;
 use crate::openapi::operation::{Payload, RestOperation};
 use crate::request::body::BodyKind;
@@ -169,9 +170,17 @@ fn token_routes(routes: &mut Routes) {
         .body::<JoinTokenRequest>()
         .returns::<JoinTokenResponse>();
     routes
+        .get("/tokens/join", Needs::Read(registry::GLOBAL_SECRET), joining::list::list_tokens)
+        .summary("List the join tokens")
+        .returns::<JoinTokenList>();
+    routes
+        .get("/members", Needs::Read(registry::GLOBAL_SECRET), joining::list::list_members)
+        .summary("List the machines or zones that have joined")
+        .returns::<JoinedMemberList>();
+    routes
         .post("/tokens/revoke", Needs::Write(registry::GLOBAL_SECRET), revoke::revoke)
         .summary("Revoke a zone, a machine or a token")
-        .description("The body has one of the fields `zone`, `machine`, `joinToken` and `token`.")
+        .description("The body has one of the fields `zone`, `machine`, `joinToken`, `token` and `joins`.")
         .body::<RevokeRequest>()
         .returns::<RevokeResponse>();
 }

@@ -8,7 +8,7 @@ use identity::token::{KeyRing, key_id, secret_data, secret_spec, token_id};
 use join::{JoinToken, MemberSecret};
 use joining::JoinServer;
 use serde_json::{Value, json};
-use store::{MemoryStore, Store};
+use store::{MemoryStore, State, Store, Txn};
 
 use crate::server::{Answer, Server};
 
@@ -16,7 +16,7 @@ struct Port;
 
 impl JoinServer for Port {
     fn certificates_pem(&self) -> String {
-        String::new()
+        "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n".to_owned()
     }
 
     fn port(&self) -> u16 {
@@ -38,13 +38,25 @@ impl JoinServer for Port {
 
 /// The API and the port for proxies.
 async fn zone() -> (Server, Server) {
+    let (api, port) = serve(Arc::new(MemoryStore::new()));
+    api.mesh("default").await;
+    (api, port)
+}
+
+/// The same for a new process with the resources of a backup.
+async fn restore(backup: &State) -> (Server, Server) {
     let store = Arc::new(MemoryStore::new());
+    let txn =
+        backup.iter().fold(Txn::new(), |txn, it| txn.put(it.key.clone(), it.meta.labels.clone(), it.spec.clone()));
+    store.commit(txn).await.unwrap();
+    serve(store)
+}
+
+fn serve(store: Arc<MemoryStore>) -> (Server, Server) {
     let state = ApiState::new(Arc::clone(&store) as Arc<dyn Store>, Settings::default());
     state.joining.set_server(Port);
     let port = Server { store: Arc::clone(&store), router: api::joining::router(&Arc::new(state.clone())) };
-    let api = Server::with_state(store, state);
-    api.mesh("default").await;
-    (api, port)
+    (Server::with_state(store, state), port)
 }
 
 fn token_request(uses: u32) -> Value {
@@ -136,4 +148,49 @@ async fn only_a_member_with_its_secret_renews_or_leaves() {
     assert_eq!(zone().await.0.local("POST /tokens/revoke", Some(revocation.clone())).await.status, 400);
     assert_eq!(api.local("POST /tokens/revoke", Some(revocation)).await.status, 200);
     assert!(is_revoked(&api, &by_hand) && !is_revoked(&api, &member));
+}
+
+#[tokio::test]
+async fn after_a_restore_a_lost_member_returns_and_a_revoked_one_does_not() {
+    let (api, port) = zone().await;
+    let token = join_token(&api, 99).await;
+    let revoke = async |api: &Server, body| assert_eq!(api.local("POST /tokens/revoke", Some(body)).await.status, 200);
+    let revoked = join(&port, &token, "revoked").await;
+    revoke(&api, json!({"token": revoked["token"]})).await;
+    let backup = api.store.snapshot();
+    let mut members = Vec::new();
+    for name in ["lost", "stolen", "left", "replaced", "late"] {
+        members.push(join(&port, &token, name).await);
+    }
+    let [lost, stolen, left, replaced, late] = &members[..] else { panic!("five have joined") };
+
+    let (api, port) = restore(&backup).await;
+    let returns = async |proof: &Value| post(&port, "renew", proof).await.status == 200 || !is_revoked(&api, proof);
+    join(&port, &token, "replaced").await;
+    revoke(&api, json!({"token": stolen["token"]})).await;
+    assert_eq!(post(&port, "leave", left).await.status, 200);
+    let (unsigned, _) = lost["token"].as_str().unwrap().rsplit_once('.').unwrap();
+    let forged = json!({"token": format!("{unsigned}.AAAA"), "secret": lost["secret"]});
+    for (index, proof) in [&revoked, stolen, left, replaced, &forged].into_iter().enumerate() {
+        assert!(!returns(proof).await, "{index}");
+    }
+    assert!(returns(lost).await);
+    revoke(&api, json!({"machine": {"mesh": "default", "name": "lost"}})).await;
+    assert!(!returns(lost).await, "a member returns only once");
+    revoke(&api, json!({"joins": {"withinSeconds": 0}})).await;
+    assert!(!returns(late).await);
+}
+
+#[tokio::test]
+async fn administrators_can_list_join_tokens_and_members() {
+    let (api, port) = zone().await;
+    let token = join_token(&api, 1).await;
+    join(&port, &token, "a").await;
+    let listed = api.local("GET /tokens/join", None).await.json()["items"][0].take();
+    assert_eq!(
+        json!([listed["id"], listed["state"], listed["creator"]["user"]]),
+        json!([token.id(), "Used", "mesh-system:admin"])
+    );
+    let member = api.local("GET /members", None).await.json()["items"][0].take();
+    assert_eq!(json!([member["name"], member["joinTokenId"]]), json!(["a", token.id()]));
 }

@@ -1,6 +1,9 @@
-//! The bodies of `POST /tokens/join` and `POST /tokens/revoke`.
+//! The bodies of the endpoints for join tokens, members and revocation.
+
+use std::net::IpAddr;
 
 use identity::token::JoinGrant;
+use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +43,12 @@ pub enum RevokeRequest {
     JoinToken(String),
     /// A user, dataplane or zone token, by its text.
     Token(String),
+    /// All join tokens, and the machines and zones that have joined recently.
+    #[serde(rename_all = "camelCase")]
+    Joins {
+        /// How long ago they have joined at most.
+        within_seconds: u64,
+    },
 }
 
 /// The response of `POST /tokens/revoke`.
@@ -48,4 +57,77 @@ pub struct RevokeResponse {
     /// What was revoked, for people.
     pub revoked: String,
     pub warnings: Vec<String>,
+}
+
+/// The response of `GET /tokens/join`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct JoinTokenList {
+    /// The oldest first. Expired tokens are deleted after some time.
+    pub items: Vec<JoinTokenSummary>,
+}
+
+/// A join token, without its secret.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct JoinTokenSummary {
+    pub id: String,
+    /// `null` for a token of release 0.1.0.
+    pub grant: Option<JoinGrant>,
+    pub state: JoinTokenState,
+    /// How many members may join with it.
+    pub uses: u32,
+    /// How many have joined with it.
+    pub used: u32,
+    #[schemars(with = "String")]
+    pub created: Timestamp,
+    #[schemars(with = "String")]
+    pub expires: Timestamp,
+    /// `null` for a token of release 0.1.0.
+    pub creator: Option<JoinTokenCreator>,
+}
+
+/// Who has asked for a join token.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct JoinTokenCreator {
+    pub user: String,
+    /// The source address of the request.
+    pub address: Option<IpAddr>,
+}
+
+/// Whether a join token can still be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum JoinTokenState {
+    Usable,
+    Used,
+    Expired,
+    /// The control plane has none of the CAs that the token pins.
+    CaReplaced,
+    /// A state of a newer control plane.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The response of `GET /members`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct JoinedMemberList {
+    /// Those of all meshes, the oldest first.
+    pub items: Vec<JoinedMemberSummary>,
+}
+
+/// A machine or zone that has joined, and was not revoked.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct JoinedMemberSummary {
+    /// The name of its Dataplane or zone.
+    pub name: String,
+    pub grant: JoinGrant,
+    /// When it joined, or returned after a restore.
+    #[schemars(with = "String")]
+    pub joined: Timestamp,
+    /// The source address of its join request; `null` if it joined release 0.1.0.
+    pub address: Option<IpAddr>,
+    pub join_token_id: String,
+    /// When its newest known token expires.
+    #[schemars(with = "String")]
+    pub expires: Timestamp,
 }

@@ -168,6 +168,17 @@ reasons! {
         "a client without a token of this control plane, or with a revoked one, is refused",
         "if it is yours, give it a new token",
         "operate/troubleshooting.md#a-proxy-or-zone-is-locked-out";
+    JoinRefused:
+        "a machine or zone could not join within the last hour",
+        "fix what the message says, and repeat the join there",
+        "security/tokens.md#join-tokens";
+    DuplicateProxy:
+        "two machines connect as the same proxy, so only one of them gets configuration",
+        "if one is a clone, stop its kuma-dp and repeat `kuma-dp join` there with another --name";
+    WaitingForReconnects:
+        "after a restore or a long outage, changes wait until running proxies or zones have reconnected",
+        "wait: it ends within two minutes",
+        "operate/backup.md#what-happens-after-a-restore";
     WaitingForTrust:
         "a new CA waits for proxies or zones",
         "bring them back, or skip them",

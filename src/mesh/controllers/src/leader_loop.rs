@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{
-    DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG, MESH_EXTERNAL_SERVICE,
-    MESH_IDENTITY, MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND, MESH_SERVICE, MESH_TRACE,
-    MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
+    CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, MESH_ACCESS_LOG,
+    MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_METRIC, MESH_MULTI_ZONE_SERVICE, MESH_OPEN_TELEMETRY_BACKEND,
+    MESH_SERVICE, MESH_TRACE, MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Kind};
-use store::{CommitError, Event, KindFilter, Revision, State, Store, Txn, Watch};
+use store::{CommitError, Event, KindFilter, ReconnectPeriod, Revision, State, Store, Txn, Watch};
 
 use self::commit::RefusedResources;
 use super::index::Index;
@@ -115,7 +115,7 @@ impl IndexedState {
 
 /// Whether a change can affect the controllers.
 fn concerns(change: &Change) -> bool {
-    KINDS.contains(&change.key.kind) && !is_heartbeat(change)
+    KINDS.contains(&change.key.kind) && !is_heartbeat(change) || change.key == ReconnectPeriod::key()
 }
 
 /// Whether an insight changed although the proxy neither connected nor disconnected.
@@ -150,7 +150,7 @@ impl Leader {
     }
 
     async fn run(mut self) {
-        let mut watch = self.store.watch(None, KindFilter::Only(KINDS.to_vec()));
+        let mut watch = self.store.watch(None, KindFilter::Only([KINDS, &[CONFIG]].concat()));
         let mut due = PassReason::Timed;
         let mut deadline: Option<Timestamp> = None;
         loop {

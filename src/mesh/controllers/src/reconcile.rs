@@ -8,7 +8,7 @@ use model::registry::MESH;
 use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
 use super::services::{
-    hostnames, mesh_services, multi_zone_services, offline_instances, service_status, zone_addresses,
+    hostnames, mesh_services, multi_zone_services, offline_instances, reconnects, service_status, zone_addresses,
 };
 use super::settings::ControllerSettings;
 use super::stale_insights::{self, Heartbeats, close_dead, collect_garbage};
@@ -21,6 +21,7 @@ pub struct ReconcileState {
     last_allocated: LastAllocated,
     heartbeats: Heartbeats,
     offline_timers: offline_instances::OfflineTimers,
+    reconnects: reconnects::ReconnectProgress,
     waiting_for_authorities: WaitingMeshes,
     expiry_of_authorities: ExpiryTimes,
 }
@@ -32,6 +33,7 @@ pub fn reconcile_all(
     settings: &ControllerSettings,
     reconcile_state: &mut ReconcileState,
 ) {
+    reconnects::reconcile(pass, timed, settings, &mut reconcile_state.reconnects);
     if settings.global {
         identities::zone_trust::reconcile(pass);
         return;

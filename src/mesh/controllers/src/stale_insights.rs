@@ -90,6 +90,16 @@ pub(crate) fn left_at(insight: &Resource) -> Option<Timestamp> {
     Some(insight.last_subscription()?.disconnect_time?.0)
 }
 
+/// Closes the open subscriptions of an insight.
+pub(crate) fn close_all(pass: &mut Pass, key: &Key) {
+    let Some(resource) = pass.state().get(key).cloned() else { return };
+    let Some(mut insight) = resource.spec::<DataplaneInsight>().filter(|it| it.is_online()).cloned() else { return };
+    for open in insight.subscriptions.iter_mut().filter(|it| it.is_online()) {
+        open.disconnect_time = Some(pass.now().into());
+    }
+    write(pass, &resource, insight);
+}
+
 fn write(pass: &mut Pass, resource: &Resource, insight: DataplaneInsight) {
     match Spec::from_typed(insight) {
         Ok(spec) => pass.put(resource.key.clone(), resource.meta.labels.clone(), spec, None),

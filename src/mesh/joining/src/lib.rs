@@ -11,22 +11,38 @@
 //! | `new_token` | creates a join token |
 //! | `addresses` | the addresses of the control plane that tokens and members get |
 //! | `redeem` | decides whether a machine or zone may join |
+//! | `name_reuse` | when a new machine may take the name of another one |
+//! | `ledger` | counts members, to tell those that a restore has lost from revoked ones |
+//! | `readmit` | stores the record of a lost member again |
+//! | `refusals` | the refused joins, for `kumactl check` |
+//! | `listing` | lists join tokens and members |
 //! | `membership` | the requests of members: join, renew and leave |
 //! | `signing` | the stored keys that sign and verify tokens |
 //! | `revoke` | revokes a member, a join token or any other token |
 
 mod addresses;
+mod ledger;
+mod listing;
 mod membership;
+mod name_reuse;
 mod new_token;
+mod readmit;
 mod records;
 mod redeem;
+mod refusals;
 mod revoke;
 mod service;
 mod signing;
 
 pub use addresses::JoinAddressError;
+pub use ledger::MemberLedger;
+pub use listing::list_members;
 pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
 pub use records::{belongs_to_joining, delete_expired, ingress_members, members};
+pub use refusals::RefusedJoins;
 pub use revoke::{RevokeError, plan_revocation};
 pub use service::{JoinServer, JoinService};
 pub use signing::{find_signing_key, key_ring};
+
+#[cfg(test)]
+mod tests;

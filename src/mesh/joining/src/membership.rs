@@ -1,17 +1,19 @@
 //! The requests of machines and zones: they join, renew their tokens and leave.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use identity::token::{JoinedMember, TokenError, expiry, key_id, token_id};
+use join::JoinRefusal;
 use join::messages::{MemberCredential, MemberProof, RedeemRequest, ServerIntroduction};
-use join::{JoinRefusal, TrustAnchors};
 use logging::AUDIT_LOG;
 use model::Timestamp;
 use store::{CommitError, State, Txn};
 
 use crate::addresses;
+use crate::readmit::LostMember;
 use crate::records::{self, unavailable};
-use crate::redeem::redeem;
+use crate::redeem::{JoinAttempt, redeem};
 use crate::service::JoinService;
 use crate::signing::{find_issuer_key, key_ring, sign, validate_with_secrets};
 
@@ -35,28 +37,52 @@ impl JoinService {
         Ok(ServerIntroduction { ca_pem: self.ca_pem()?, now: Timestamp::now() })
     }
 
-    /// Makes the holder of a join token a member. A repeated request gets the same membership.
+    /// Makes the holder of a join token a member. A repeated request gets the same membership. `address` is its source.
     ///
     /// # Errors
     /// If the token cannot be used, the name is taken, or the store is unavailable.
     pub async fn admit(
         &self,
         request: RedeemRequest,
+        address: IpAddr,
         replica_hosts: impl FnOnce() -> Vec<String>,
     ) -> Result<MemberCredential, JoinRefusal> {
+        let attempt =
+            JoinAttempt { address, now: Timestamp::now(), anchors: &self.trust_anchors()?, series: &self.series };
         // The machines of an autoscaling group all write the record of their token. Anonymous clients never take a turn.
-        let is_valid = redeem(&self.store.snapshot(), &request, Timestamp::now()).is_ok();
+        let is_valid = redeem(&self.store.snapshot(), &request, &attempt).is_ok();
         let turn = if is_valid { self.turn.acquire().await.ok() } else { None };
         let (member, key) = self
             .commit(|state| {
-                let (member, txn) = redeem(state, &request, Timestamp::now())?;
+                let (member, txn) = redeem(state, &request, &attempt)
+                    .inspect_err(|cause| self.refusals.record(state, &request, &attempt, cause))?;
                 let key = find_issuer_key(self.server()?, state, &member.grant)?;
                 Ok(((member, key), txn))
             })
             .await?;
         drop(turn);
-        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, join_token = member.join_token_id, "joined");
+        tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, join_token = member.join_token_id, %address, "joined");
         self.build_credential(&member, sign(&member, &key)?, CONFIRM_AFTER_S, replica_hosts)
+    }
+
+    /// Makes a token valid again if its member has joined after the backup or snapshot from which the store was restored. For
+    /// any other text it does nothing. Call it before a token is checked.
+    ///
+    /// # Errors
+    /// If its name is taken by now, or the store is unavailable.
+    pub async fn readmit(&self, token: &str) -> Result<(), JoinRefusal> {
+        if LostMember::find(&self.store.snapshot(), token).is_none() {
+            return Ok(());
+        }
+        let _turn = self.turn.acquire().await;
+        let returned = self.commit(|state| match LostMember::find(state, token) {
+            Some(lost) => lost.readmit(state, Timestamp::now()).map(|txn| (Some(lost.member), txn)),
+            None => Ok((None, Txn::new())),
+        });
+        if let Some(member) = returned.await? {
+            tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "returned after a restore");
+        }
+        Ok(())
     }
 
     /// Returns the current CAs and addresses, and a new token if one is due.
@@ -68,6 +94,7 @@ impl JoinService {
         proof: MemberProof,
         replica_hosts: impl FnOnce() -> Vec<String>,
     ) -> Result<MemberCredential, JoinRefusal> {
+        self.readmit(&proof.token).await?;
         let expires = expiry(&proof.token).unwrap_or_default();
         let (member, key) = self
             .commit(|state| {
@@ -107,7 +134,12 @@ impl JoinService {
                 let txn = records::removal(state, &member).require_as_in(state, record);
                 Ok((Some(member), txn))
             }
-            Err(JoinRefusal::Revoked) => Ok((None, Txn::new())),
+            Err(JoinRefusal::Revoked) => match LostMember::find(state, &proof.token) {
+                Some(lost) if lost.member.secret_hash == proof.secret.hash() => {
+                    lost.count(state).map(|txn| (Some(lost.member), txn))
+                }
+                _ => Ok((None, Txn::new())),
+            },
             Err(other) => Err(other),
         });
         if let Some(member) = left.await? {
@@ -151,7 +183,7 @@ impl JoinService {
     }
 
     fn ca_pem(&self) -> Result<String, JoinRefusal> {
-        Ok(TrustAnchors::from_pem(&self.server()?.certificates_pem()).to_pem())
+        Ok(self.trust_anchors()?.to_pem())
     }
 }
 

@@ -3,7 +3,7 @@
 //! Before the draft, the caller creates a missing signing key. Before it finishes the draft, it can add hosts to the
 //! certificates of the replicas.
 
-use api_types::JoinTokenRequest;
+use api_types::{JoinTokenCreator, JoinTokenRequest};
 use jiff::SignedDuration;
 use join::{JoinGrant, JoinRefusal, JoinToken, TrustAnchors};
 use model::names::dns_1035_label;
@@ -97,7 +97,12 @@ impl JoinTokenDraft<'_> {
     ///
     /// # Errors
     /// If the certificate is valid for none of its addresses.
-    pub fn finish(self, state: &State, now: Timestamp) -> Result<NewJoinToken, JoinTokenError> {
+    pub fn finish(
+        self,
+        state: &State,
+        creator: JoinTokenCreator,
+        now: Timestamp,
+    ) -> Result<NewJoinToken, JoinTokenError> {
         let Self { server, request, addresses } = self;
         let anchors = TrustAnchors::from_pem(&server.certificates_pem());
         let warnings = [
@@ -113,6 +118,9 @@ impl JoinTokenDraft<'_> {
             expires,
             lifetime_s: request.credential_valid_for_seconds,
             follows_replicas: request.addresses.is_empty(),
+            grant: Some(request.grant.clone()),
+            pins: Some(token.pins.clone()),
+            creator: Some(creator),
         };
         let key = JoinTokenRecord::key(&token.id());
         let txn = records::put(Txn::new(), state, key.clone(), &record)?;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::token::JoinedMember;
+use api_types::JoinTokenCreator;
+use identity::token::{JoinGrant, JoinedMember};
 use jiff::SignedDuration;
 use join::JoinRefusal;
 use model::kinds::config::Config;
@@ -13,6 +14,8 @@ use model::{Key, Labels, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
 use store::{State, Store, Txn};
 
+use crate::ledger::MemberLedger;
+
 const PREFIX: &str = "join-token-";
 
 /// How often the leader deletes expired records.
@@ -21,7 +24,7 @@ const DELETE_INTERVAL: Duration = Duration::from_hours(1);
 const MEMBER_KEPT: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// The record of a join token. Its name contains the hash of the token, which covers the grant.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct JoinTokenRecord {
     pub(crate) uses: u32,
@@ -30,6 +33,10 @@ pub(crate) struct JoinTokenRecord {
     /// See [`JoinedMember`].
     pub(crate) lifetime_s: u32,
     pub(crate) follows_replicas: bool,
+    /// This and the following fields are only for lists. Release 0.1.0 did not record them.
+    pub(crate) grant: Option<JoinGrant>,
+    pub(crate) pins: Option<Vec<String>>,
+    pub(crate) creator: Option<JoinTokenCreator>,
 }
 
 impl JoinTokenRecord {
@@ -41,23 +48,40 @@ impl JoinTokenRecord {
         Self::read(state.get(&Self::key(id))?)
     }
 
+    /// All records, each with the id of its token and its creation time.
+    pub(crate) fn list(state: &State) -> impl Iterator<Item = (&str, Timestamp, Self)> {
+        state.list_kind(CONFIG).filter_map(|stored| {
+            Some((stored.key.name.strip_prefix(PREFIX)?, stored.meta.creation_time, Self::read(stored)?))
+        })
+    }
+
     fn read(resource: &Resource) -> Option<Self> {
         let config = resource.spec::<Config>().filter(|_| resource.key.name.starts_with(PREFIX))?;
         serde_json::from_str(&config.config).ok()
     }
 }
 
-/// Whether it is the record of a join token or a member, or a Dataplane that a member has registered.
-pub fn belongs_to_joining(resource: &Resource) -> bool {
-    let key = &resource.key;
-    registering_token(resource).and_then(JoinedMember::key_of_token).is_some()
-        || JoinedMember::is_key(key)
-        || key.kind == CONFIG && key.name.starts_with(PREFIX)
+/// Whether it is the key of the ledger, or of the record of a join token or a member.
+pub fn belongs_to_joining(key: &Key) -> bool {
+    key.kind == CONFIG && (JoinedMember::is_key(key) || key.name.starts_with(PREFIX) || *key == MemberLedger::key())
 }
 
 /// All machines and zones that have joined and were not revoked, including those whose tokens have expired.
 pub fn members(state: &State) -> impl Iterator<Item = JoinedMember> {
     state.list_kind(CONFIG).filter_map(|record| JoinedMember::read(record))
+}
+
+/// The same, with the times at which they joined.
+pub(crate) fn members_with_join_times(state: &State) -> impl Iterator<Item = (Timestamp, JoinedMember)> {
+    state.list_kind(CONFIG).filter_map(|record| {
+        JoinedMember::read(record).map(|member| (member.joined.unwrap_or(record.meta.creation_time), member))
+    })
+}
+
+/// The members whose records were written in or after the second of `time`. The others are not parsed.
+pub(crate) fn members_written_since(state: &State, time: Timestamp) -> impl Iterator<Item = JoinedMember> {
+    let recent = state.list_kind(CONFIG).filter(move |it| it.meta.modification_time.as_second() >= time.as_second());
+    recent.filter_map(|record| JoinedMember::read(record))
 }
 
 /// The members that are zone ingresses. It parses only records that name such a grant, so it is cheap with many machines.
@@ -86,8 +110,25 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> JoinRefusal {
 }
 
 /// Whether a member has registered this Dataplane, and no user has written it since.
-pub(crate) fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
+fn is_registered_by(dataplane: &Resource, member: &JoinedMember) -> bool {
     registering_token(dataplane) == Some(&member.token_id)
+}
+
+/// Makes room for the Dataplane of a new member: deletes the one that the `previous` member with its name has registered.
+pub(crate) fn free_dataplane(
+    txn: Txn,
+    state: &State,
+    mesh: &str,
+    name: &str,
+    previous: Option<&JoinedMember>,
+) -> Result<Txn, JoinRefusal> {
+    let key = Key::new(DATAPLANE, mesh, name);
+    match state.get(&key) {
+        None => Ok(txn.require_absent(key)),
+        Some(stored) if previous.is_some_and(|previous| is_registered_by(stored, previous)) => Ok(txn.delete(key)),
+        // A token with its name would be granted all of its labels.
+        Some(_) => Err(JoinRefusal::DataplaneExists { mesh: mesh.to_owned(), name: name.to_owned() }),
+    }
 }
 
 /// Revokes a member, and deletes the Dataplane that it has registered.

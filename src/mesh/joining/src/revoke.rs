@@ -2,6 +2,7 @@
 
 use api_types::{RevokeRequest, RevokeResponse};
 use identity::token::{JoinGrant, JoinedMember, JwtError, KeyRing, TokenError, claimed_ring, secret_data, token_id};
+use join::JoinRefusal;
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_managed_copy};
 use model::kinds::references::explain_foreign_origin;
 use model::kinds::secret::Secret;
@@ -10,6 +11,8 @@ use model::registry::{MESH, MESH_TRUST};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{Put, State, StatusChange, Txn};
 
+use crate::ledger::MemberLedger;
+use crate::readmit::LostMember;
 use crate::records::{self, JoinTokenRecord};
 use crate::signing::validate_with_secrets;
 
@@ -40,9 +43,15 @@ pub enum RevokeError {
     /// The list of revoked tokens belongs to another control plane. The text says where to change it.
     #[error("{0}")]
     ForeignList(String),
-    /// The list of revoked tokens cannot be built.
+    /// A record or the list of revoked tokens cannot be built.
     #[error("{0}")]
     Internal(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl From<JoinRefusal> for RevokeError {
+    fn from(error: JoinRefusal) -> Self {
+        Self::Internal(error.into())
+    }
 }
 
 type Revocation = Result<(RevokeResponse, Txn), RevokeError>;
@@ -66,6 +75,7 @@ pub fn plan_revocation(
         RevokeRequest::Machine { .. } if *site == Site::Global => Err(RevokeError::MachineAtGlobal),
         RevokeRequest::Machine { mesh, name } => revoke_by_name(state, mesh, name),
         RevokeRequest::JoinToken(id) => revoke_join_token(state, id),
+        RevokeRequest::Joins { within_seconds } => revoke_joins(state, *within_seconds, Timestamp::now()),
         RevokeRequest::Token(text) => revoke_token(state, text.trim(), site, has_offline_keys),
     }
 }
@@ -111,8 +121,34 @@ fn revoke_join_token(state: &State, id: &str) -> Revocation {
     Ok((RevokeResponse { revoked: format!("join token {id}"), warnings }, txn))
 }
 
+/// The new ledger keeps out the members that could still return, and those that a thief of the signing key would forge.
+///
+/// The transaction has no guards, with which a thief who keeps joining could make it fail. So it misses a member that joins before
+/// it is committed, and must be planned and committed twice.
+pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -> Revocation {
+    let tokens: Vec<_> = JoinTokenRecord::list(state).map(|(id, ..)| JoinTokenRecord::key(id)).collect();
+    let since = now.as_second().saturating_sub_unsigned(within_seconds);
+    let (recent, older): (Vec<_>, Vec<_>) =
+        records::members_with_join_times(state).partition(|(joined, _)| joined.as_second() >= since);
+    let revoked = format!("{} join token(s) and {} member(s)", tokens.len(), recent.len());
+    let txn = tokens.into_iter().fold(Txn::new(), Txn::delete);
+    let mut txn = records::put(txn, state, MemberLedger::key(), &MemberLedger::generate())?;
+    txn.guards.clear();
+    txn.ops.extend(recent.iter().flat_map(|(_, member)| records::removal(state, member).ops));
+    let certified = "revoked members keep their certificates until you run `kumactl rotate mesh-ca`";
+    let warnings = [
+        (!recent.is_empty()).then(|| certified.to_owned()),
+        (!older.is_empty())
+            .then(|| format!("members that joined earlier stay ({}): see `kumactl get members`", older.len())),
+    ];
+    Ok((RevokeResponse { revoked, warnings: warnings.into_iter().flatten().collect() }, txn))
+}
+
 fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl Fn(&KeyRing) -> bool) -> Revocation {
     let (ring, id) = (claimed_ring(text).ok_or(RevokeError::NotAToken)?, token_id(text));
+    if let Some(lost) = LostMember::find(state, text) {
+        return Ok((revoke_member(state, &lost.member).0, lost.count(state)?));
+    }
     if JoinedMember::key_of_token(&id).is_some() {
         let member = JoinedMember::find_by_token(&id, |key| state.get(key)).ok_or(RevokeError::UnknownMemberToken)?;
         return Ok(revoke_member(state, &member));

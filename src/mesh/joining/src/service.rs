@@ -2,9 +2,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use join::JoinRefusal;
+use join::{JoinRefusal, TrustAnchors};
 use store::Store;
 use tokio::sync::Semaphore;
+
+use crate::ledger;
+use crate::refusals::RefusedJoins;
 
 /// The server at which members join: that for proxies in a zone, and that for zones on a global control plane.
 pub trait JoinServer: Send + Sync + 'static {
@@ -34,18 +37,26 @@ pub struct JoinService {
     pub(crate) zone: Option<String>,
     /// Lets one join at a time commit on this replica.
     pub(crate) turn: Semaphore,
+    /// The series of the ledger in which this process counts.
+    pub(crate) series: String,
+    pub(crate) refusals: Arc<RefusedJoins>,
     server: OnceLock<Box<dyn JoinServer>>,
 }
 
 impl JoinService {
     /// `zone` is `None` on a global control plane. Nobody can join before [`Self::set_server`] is called.
-    pub fn new(store: Arc<dyn Store>, zone: Option<&str>) -> Self {
-        Self { store, zone: zone.map(str::to_owned), turn: Semaphore::new(1), server: OnceLock::new() }
+    pub fn new(store: Arc<dyn Store>, zone: Option<&str>, refusals: Arc<RefusedJoins>) -> Self {
+        let (zone, series) = (zone.map(str::to_owned), ledger::generate_id());
+        Self { store, zone, turn: Semaphore::new(1), series, refusals, server: OnceLock::new() }
     }
 
     /// Call it when the server is bound, unless that has no TLS. Only the first call has an effect.
     pub fn set_server(&self, server: impl JoinServer) {
         self.server.get_or_init(|| Box::new(server));
+    }
+
+    pub(crate) fn trust_anchors(&self) -> Result<TrustAnchors, JoinRefusal> {
+        Ok(TrustAnchors::from_pem(&self.server()?.certificates_pem()))
     }
 
     pub(crate) fn server(&self) -> Result<&dyn JoinServer, JoinRefusal> {

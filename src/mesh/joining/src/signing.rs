@@ -1,14 +1,14 @@
 //! Signs and verifies tokens with the keys in the store.
 
 use identity::token::{
-    DataplaneClaims, JoinGrant, JoinedMember, KeyRing, SigningKey, SigningKeyError, TokenError, Validator, ZoneClaims,
-    issue_with_id, latest_signing_key, secret_data,
+    DataplaneClaims, JoinGrant, JoinedMember, KeyRing, MemberClaims, SigningKey, SigningKeyError, TokenError,
+    Validator, ZoneClaims, issue_with_id, latest_signing_key, secret_data,
 };
 use jiff::SignedDuration;
 use join::JoinRefusal;
-use model::Timestamp;
 use model::labels::{ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS};
 use model::registry::{GLOBAL_SECRET, SECRET};
+use model::{Key, Timestamp};
 use store::State;
 
 use crate::records::unavailable;
@@ -33,9 +33,20 @@ pub fn find_signing_key(state: &State, ring: &KeyRing) -> Result<SigningKey, Sig
 
 /// Whether a token is valid and has the signature of a stored key, whatever it grants.
 pub(crate) fn validate_with_secrets(state: &State, ring: KeyRing, token: &str) -> Result<(), TokenError> {
+    validate(ring, token, &|key| secret_data(state.get(key)?))
+}
+
+/// Whether a token would be valid if the record of this member were stored.
+pub(crate) fn is_valid_with_record(state: &State, member: &JoinedMember, token: &str) -> bool {
+    let record = JoinedMember::key(member.grant.mesh(), &member.name);
+    let read = |key: &Key| if *key == record { serde_json::to_vec(member).ok() } else { secret_data(state.get(key)?) };
+    validate(key_ring(&member.grant), token, &read).is_ok()
+}
+
+fn validate(ring: KeyRing, token: &str, read: &dyn Fn(&Key) -> Option<Vec<u8>>) -> Result<(), TokenError> {
     let validator = Validator { ring, public_keys: &[], use_secrets: true, in_memory: false };
     // Missing claims are empty, so any type of claims will do.
-    validator.validate::<ZoneClaims>(token, &|key| secret_data(state.get(key)?), Timestamp::now()).map(drop)
+    validator.validate::<ZoneClaims>(token, read, Timestamp::now()).map(drop)
 }
 
 /// The key for the tokens of such a member, if the settings allow the server to issue them.
@@ -57,7 +68,7 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
     let role = match &grant {
         JoinGrant::Zone { .. } => {
             let claims = ZoneClaims { zone: name, scope: Some(vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]) };
-            return issue_with_id(&claims, token_id, lifetime, key, now).map_err(unavailable);
+            return issue_with_id(&MemberClaims { claims, member }, token_id, lifetime, key, now).map_err(unavailable);
         }
         JoinGrant::Workload { .. } => None,
         JoinGrant::ZoneIngress { .. } => Some(LISTENER_ZONE_INGRESS),
@@ -70,5 +81,5 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
         proxy_type: String::new(),
         workload: grant.workload().to_owned(),
     };
-    issue_with_id(&claims, token_id, lifetime, key, now).map_err(unavailable)
+    issue_with_id(&MemberClaims { claims, member }, token_id, lifetime, key, now).map_err(unavailable)
 }

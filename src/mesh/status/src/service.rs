@@ -38,6 +38,8 @@ pub struct StatusService {
     pub unapplied_sources: Vec<UnappliedSource>,
     /// Components whose tokens or certificates expire.
     pub expiry_sources: Vec<ExpirySource>,
+    /// The joins that this replica has refused.
+    pub refused_joins: Arc<joining::RefusedJoins>,
     /// Who new CAs wait for. It is current only on the leader.
     pub(crate) trust_waits: watch::Sender<Vec<Unapplied>>,
 }
@@ -56,6 +58,7 @@ impl StatusService {
             peers: None,
             unapplied_sources: Vec::new(),
             expiry_sources: Vec::new(),
+            refused_joins: Arc::default(),
             trust_waits: watch::Sender::default(),
         }
     }

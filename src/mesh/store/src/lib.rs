@@ -12,6 +12,7 @@ mod leadership;
 mod memory;
 mod query;
 mod quota;
+mod reconnect_period;
 mod span;
 mod state;
 mod txn;
@@ -26,6 +27,7 @@ pub use memory::MemoryStore;
 pub use model::Change;
 pub use query::{Page, Query};
 pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
+pub use reconnect_period::ReconnectPeriod;
 pub use span::in_commit_span;
 pub use state::{Observation, Revision, Snapshot, State};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
@@ -68,6 +70,13 @@ pub enum CommitError {
     /// The transaction is too large, or the store cannot keep such a resource. Nothing was written.
     #[error("transaction refused: {0}")]
     Refused(String),
+}
+
+impl CommitError {
+    /// Whether nothing was written because the store takes no writes at the moment.
+    pub fn is_outage(&self) -> bool {
+        matches!(self, Self::NoLeader { .. } | Self::Unavailable(_))
+    }
 }
 
 /// Why a consistent read failed.

@@ -21,8 +21,8 @@ use crate::token::{JoinToken, MemberSecret};
 
 /// Longer than a control plane waits for a leader, so that its answer arrives.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a join is repeated while the control plane is busy or elects a leader, because nobody repeats the command on a machine
-/// of an autoscaling group. Then it fails.
+/// How long a join is repeated while the control plane is busy, elects a leader, or waits for the previous machine of that name.
+/// Nobody repeats the command on a machine of an autoscaling group.
 const REDEEM_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A server that is not verified yet must not fill the memory. A longer response is an error.

@@ -17,6 +17,8 @@ pub enum JoinRefusal {
     UnknownToken,
     #[error("the join token expired at {0:.0}: {NEW_TOKEN}")]
     Expired(Timestamp),
+    #[error("the CA of the control plane was replaced after the join token was created: {NEW_TOKEN}")]
+    CaReplaced,
     /// With the number of uses that it had.
     #[error("the join token has already been used ({0} of {0} uses): {NEW_TOKEN}")]
     Used(u32),
@@ -24,7 +26,13 @@ pub enum JoinRefusal {
         "another machine has joined as {name:?}: choose another --name or, if that machine is gone, run \
          `kumactl revoke machine {name} --mesh {mesh}`"
     )]
-    NameTaken { mesh: String, name: String },
+    NameTaken {
+        mesh: String,
+        name: String,
+        /// Whether the other machine may be gone, which the control plane would notice within a minute.
+        #[serde(default)]
+        retry: bool,
+    },
     #[error(
         "Dataplane {name:?} already exists: choose another --name, or stop its proxy and run \
          `kumactl delete dataplane {name} --mesh {mesh}`"
@@ -93,6 +101,10 @@ pub enum JoinError {
 impl JoinError {
     /// Whether the same request may succeed later, without any action of the user.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Self::Unreachable(_) | Self::Refused(JoinRefusal::Unavailable(_)))
+        matches!(
+            self,
+            Self::Unreachable(_)
+                | Self::Refused(JoinRefusal::Unavailable(_) | JoinRefusal::NameTaken { retry: true, .. })
+        )
     }
 }

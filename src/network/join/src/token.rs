@@ -114,6 +114,11 @@ impl TrustAnchors {
         self.0.iter().all(is_root)
     }
 
+    /// Whether one of them is among the [`JoinToken::pins`].
+    pub fn match_pins(&self, pins: &[String]) -> bool {
+        self.0.iter().any(|anchor| pins.contains(&short_hash(anchor.contents())))
+    }
+
     /// The content of a CA file.
     pub fn to_pem(&self) -> String {
         let config = EncodeConfig::new().set_line_ending(LineEnding::LF);

@@ -140,6 +140,9 @@ pub(crate) struct RestoreFlags {
     pub(crate) config: ConfigFlag,
     /// The backup file from `kumactl backup create`.
     pub(crate) file: PathBuf,
+    /// Revoke all tokens that this control plane has issued, as after a theft. Machines and zones must join again.
+    #[arg(long)]
+    pub(crate) strict: bool,
 }
 
 #[derive(Debug, Args)]

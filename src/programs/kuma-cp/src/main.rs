@@ -107,7 +107,7 @@ fn execute(cli: Cli) -> Result<()> {
         }
         Command::Restore(flags) => {
             let loaded = load_and_warn(&flags.config)?;
-            runtime()?.block_on(offline_recovery::restore(&loaded.settings.store, &flags.file))?;
+            runtime()?.block_on(offline_recovery::restore(&loaded.settings.store, &flags.file, flags.strict))?;
         }
         Command::Recover(flags) => {
             let loaded = load_and_warn(&flags.config)?;

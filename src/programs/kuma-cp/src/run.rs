@@ -16,7 +16,7 @@ use zones::zone::GlobalStatus;
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
 use crate::replica::store::OpenStore;
-use crate::replica::{group_settings, replica_admin};
+use crate::replica::{group_settings, replica_admin, restored_state};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
 use crate::server::context::ServerContext;
@@ -61,6 +61,10 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         admitted_writes = Some(writes);
     }
     let default_resources = context.readiness.register("default resources");
+    if settings.mode != Mode::Global && open.cluster.is_none() {
+        let idle_timeout = settings.controllers()?.dataplane_idle_timeout;
+        signals.interrupt(restored_state::detect_outage(&*open.store, idle_timeout)).await?;
+    }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
     let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe())?);

@@ -13,10 +13,20 @@ pub(crate) enum Subject {
     Services,
     /// The policies of all kinds.
     Policies,
+    /// Something that is not a resource.
+    Report(ReportType),
+}
+
+/// What `get` and `inspect` show besides resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReportType {
     /// The replicas of the control plane.
     Replicas,
     /// The credentials and trust domains of a mesh.
     Identity,
+    JoinTokens,
+    /// The machines or zones that have joined.
+    Members,
 }
 
 /// One name of a subject.
@@ -28,14 +38,17 @@ pub(crate) struct TypeName {
 }
 
 /// The singular and plural names that the registry of kinds does not have.
-const OTHER_NAMES: [(Subject, &str, &str); 7] = [
+const OTHER_NAMES: [(Subject, &str, &str); 10] = [
     (Subject::Kind(DATAPLANE), "proxy", "proxies"),
     (Subject::Kind(GLOBAL_SECRET), "global-secret", "global-secrets"),
     (Subject::Services, "service", "services"),
     (Subject::Services, "svc", ""),
     (Subject::Policies, "policy", "policies"),
-    (Subject::Replicas, "replica", "replicas"),
-    (Subject::Identity, "identity", "identities"),
+    (Subject::Report(ReportType::Replicas), "replica", "replicas"),
+    (Subject::Report(ReportType::Identity), "identity", "identities"),
+    (Subject::Report(ReportType::JoinTokens), "join-token", "join-tokens"),
+    (Subject::Report(ReportType::Members), "member", "members"),
+    (Subject::Report(ReportType::Members), "machine", "machines"),
 ];
 
 /// All names. The first one of a subject is its usual singular.
@@ -93,7 +106,7 @@ pub(crate) fn help() -> String {
     }
     let lines = lines.into_iter().map(|(subject, line)| match subject {
         Subject::Services | Subject::Policies => line + " (all kinds)",
-        Subject::Kind(_) | Subject::Replicas | Subject::Identity => line,
+        Subject::Kind(_) | Subject::Report(_) => line,
     });
     format!("Types, each with all its names:{}", lines.collect::<String>())
 }
@@ -108,7 +121,7 @@ impl Subject {
             Self::Kind(own) => own == *kind,
             Self::Services => kind.is_destination,
             Self::Policies => kind.is_policy,
-            Self::Replicas | Self::Identity => false,
+            Self::Report(_) => false,
         };
         KINDS.iter().copied().filter(includes).collect()
     }

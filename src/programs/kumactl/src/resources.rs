@@ -10,7 +10,7 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use crate::client::{ApiError, Client, escaped, is_unknown_path};
-use crate::names::Subject;
+use crate::names::{ReportType, Subject};
 use crate::pages::{self, List};
 
 /// The fields that resources of all kinds have.
@@ -78,7 +78,11 @@ pub(crate) async fn require(subject: Subject, mesh: &str, name: &str, client: &C
 
 /// Fails with a suggestion if the subject is in a mesh, and that mesh is known not to exist.
 pub(crate) async fn require_mesh(subject: Subject, mesh: &str, client: &Client) -> Result<()> {
-    let is_in_mesh = subject != Subject::Replicas && subject.single_kind().is_none_or(|kind| kind.scope == Scope::Mesh);
+    let is_in_mesh = match subject {
+        Subject::Kind(kind) => kind.scope == Scope::Mesh,
+        Subject::Services | Subject::Policies => true,
+        Subject::Report(report) => report == ReportType::Identity,
+    };
     if is_in_mesh && matches!(find(Subject::Kind(MESH), "", mesh, client).await, Ok(None)) {
         bail!("there is no Mesh with name {mesh:?}{}", suggest(Subject::Kind(MESH), "", mesh, client).await);
     }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 /// Waits until `kumactl check` has all these texts, and returns its exit code.
 #[track_caller]
-fn check_says(machine: &FleetMachine, texts: &[&str]) -> i32 {
+pub(crate) fn check_says(machine: &FleetMachine, texts: &[&str]) -> i32 {
     let mut check = machine.run("kumactl check");
     until(&format!("check says {texts:?}"), || {
         check = machine.run("kumactl check");

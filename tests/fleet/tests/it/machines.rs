@@ -1,6 +1,7 @@
 //! Machines join with one command, renew their tokens, and leave.
 
 mod redirection;
+mod replacement;
 mod source_address;
 
 use std::rc::Rc;
@@ -9,7 +10,7 @@ use std::time::Instant;
 use fleet::resources::{allow_all, identity};
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 
-const SERVER: &str = "--service-port 8081 --protocol http";
+pub(crate) const SERVER: &str = "--service-port 8081 --protocol http";
 const TOKEN_FILE: &str = "lib/kuma-dp/credentials/token";
 
 /// A server that looks like SSH: its program is called `sshd`, and it keeps its connections. It echoes on port 2222, and

@@ -6,5 +6,6 @@ mod label_propagation;
 pub mod mesh_services;
 pub mod multi_zone_services;
 pub(crate) mod offline_instances;
+pub(crate) mod reconnects;
 pub mod service_status;
 pub mod zone_addresses;

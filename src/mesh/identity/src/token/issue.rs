@@ -43,7 +43,7 @@ pub fn issue<C: Claims>(
 ///
 /// # Errors
 /// If signing fails.
-pub fn issue_with_id<C: Claims>(
+pub fn issue_with_id<C: Serialize>(
     claims: &C,
     jti: String,
     valid_for: SignedDuration,

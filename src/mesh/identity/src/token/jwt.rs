@@ -62,9 +62,14 @@ impl<'a> Unverified<'a> {
         }
     }
 
-    /// A claim that was not verified yet; empty if it is missing or not a string.
+    /// A claim that was not verified yet.
+    pub(super) fn claim(&self, name: &str) -> Option<&Value> {
+        claim(&self.claims, name)
+    }
+
+    /// The same for a text; empty if it is missing or not a string.
     pub(super) fn claimed(&self, name: &str) -> &str {
-        claim(&self.claims, name).and_then(Value::as_str).unwrap_or_default()
+        self.claim(name).and_then(Value::as_str).unwrap_or_default()
     }
 
     /// The time in a claim that was not verified yet.

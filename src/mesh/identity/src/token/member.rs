@@ -4,6 +4,7 @@
 //! them, and no list grows when machines come and go. A record is a Config, and contains nothing secret.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -13,6 +14,8 @@ use model::{Change, Key, Resource, Timestamp};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
+
+use super::jwt::Unverified;
 
 const PREFIX: &str = "joined-";
 const HASH_BYTES: usize = 16;
@@ -97,6 +100,30 @@ pub struct JoinedMember {
     pub expires: Timestamp,
     /// Whether it learns the addresses of new replicas. It does not if the operator has chosen its addresses.
     pub follows_replicas: bool,
+    /// When it joined, or returned after a restore. Release 0.1.0 recorded neither this nor the following fields.
+    pub joined: Option<Timestamp>,
+    /// The source address of its join request.
+    pub address: Option<IpAddr>,
+    pub serial: Option<MemberSerial>,
+}
+
+/// The serial number of a membership. A store that has not counted it is older than the member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberSerial {
+    /// The id of the ledger that has counted it.
+    pub ledger: String,
+    /// The id of the process that has admitted the member.
+    pub series: String,
+    /// Counts from 1 in each series.
+    pub number: u32,
+}
+
+/// The claims of a member's token: those of a dataplane or zone token, and a copy of its record.
+#[derive(Debug, Serialize)]
+pub struct MemberClaims<'a, C> {
+    #[serde(flatten)]
+    pub claims: C,
+    pub member: &'a JoinedMember,
 }
 
 impl JoinedMember {
@@ -129,6 +156,11 @@ impl JoinedMember {
     pub fn read(resource: &Resource) -> Option<Self> {
         let config = resource.spec::<Config>().filter(|_| Self::is_key(&resource.key))?;
         serde_json::from_str(&config.config).ok()
+    }
+
+    /// The copy of the record in a token, see [`MemberClaims`]. It is not verified.
+    pub fn read_claim(token: &str) -> Option<Self> {
+        Self::deserialize(Unverified::parse(token).ok()?.claim("member")?).ok()
     }
 
     /// Whether a change of the store revokes the tokens of a member.

@@ -114,6 +114,12 @@ reasons! {
     CredentialExpiring,
     /// Warning: a client is refused that cannot prove that it is a proxy or zone of this control plane.
     ClientRefused,
+    /// Warning: a machine or zone could not join.
+    JoinRefused,
+    /// Warning: proxies at two addresses connect with the same name.
+    DuplicateProxy,
+    /// Warning: after a restore or a long outage, changes wait until running proxies or zones have reconnected.
+    WaitingForReconnects,
     /// Warning: a replica serves a certificate from before its group had a CA, so its clients may not trust the others.
     CertificateNotShared,
     /// Warning: the PostgreSQL database has returned to an older state, after a restore or a failover.
@@ -131,6 +137,9 @@ impl UnappliedReason {
             self,
             Self::CredentialExpiring
                 | Self::ClientRefused
+                | Self::JoinRefused
+                | Self::DuplicateProxy
+                | Self::WaitingForReconnects
                 | Self::NoMatch
                 | Self::WritesLost
                 | Self::CertificateNotShared

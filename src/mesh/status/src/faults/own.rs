@@ -3,7 +3,7 @@
 use api_types::{ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
 use model::{Expiry, Key, Scope, Unapplied, UnappliedReason, registry};
-use store::State;
+use store::{ReconnectPeriod, State};
 
 use super::{credentials, zone_ingresses};
 use crate::components::reports;
@@ -14,6 +14,8 @@ impl StatusService {
     pub fn own_faults(&self) -> UnappliedList {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
+        resources.extend(list_waiting_meshes(&state));
+        resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(self.running.iter().flat_map(|running| running.unapplied()));
         let expiries: Vec<_> = self.expiry_sources.iter().flat_map(|source| source()).collect();
@@ -74,6 +76,14 @@ fn list_without_mesh(state: &State) -> impl Iterator<Item = Unapplied> {
     first.flat_map(|key| state.in_mesh(key.kind, &key.mesh)).map(|resource| &resource.key).map(|key| {
         Unapplied::new(key, UnappliedReason::UnresolvedReference, format!("the mesh {:?} does not exist", key.mesh))
     })
+}
+
+/// The meshes whose changes wait for the end of a [`ReconnectPeriod`].
+fn list_waiting_meshes(state: &State) -> impl Iterator<Item = Unapplied> {
+    const MESSAGE: &str =
+        "running proxies and other control planes keep their configuration until the rest have reconnected";
+    let meshes = ReconnectPeriod::find(state).into_iter().flat_map(|_| state.list_kind(registry::MESH));
+    meshes.map(|mesh| Unapplied::new(&mesh.key, UnappliedReason::WaitingForReconnects, MESSAGE))
 }
 
 fn list_refused_copies((zone, vitals): (String, ZoneVitals)) -> impl Iterator<Item = UnappliedStatus> {

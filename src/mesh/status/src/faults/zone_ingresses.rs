@@ -65,6 +65,9 @@ mod tests {
                 lifetime_s: 1,
                 expires: Timestamp::MAX,
                 follows_replicas: true,
+                joined: None,
+                address: None,
+                serial: None,
             };
             let record = Spec::from_typed(Config { config: serde_json::to_string(&member).unwrap() }).unwrap();
             txn = txn.put(JoinedMember::key("m", name), Labels::new(), record);

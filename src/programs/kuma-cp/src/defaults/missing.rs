@@ -8,6 +8,7 @@ use identity::token::{DEFAULT_VALIDITY_HOURS, KeyRing, SigningKey, UserClaims, i
 use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
 use jiff::SignedDuration;
+use joining::MemberLedger;
 use model::defaults::hostname_generators;
 use model::kinds::config::Config;
 use model::kinds::mesh::Mesh;
@@ -23,6 +24,8 @@ use crate::settings::{Mode, Settings};
 
 /// The resource with the id of the whole control plane.
 pub(crate) const CLUSTER_ID: &str = "kuma-cluster-id";
+/// The GlobalSecret with the token of the administrator.
+pub(crate) const ADMIN_TOKEN: &str = "admin-user-token";
 const DEFAULT_MESH: &str = "default";
 
 /// How many keys are generated at the same time.
@@ -49,6 +52,9 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     if let Mode::Zone { name, .. } = &settings.mode {
         missing.put(Key::global(ZONE, name), || Ok(Spec::from_typed(Zone::default())?))?;
     }
+    missing.put(MemberLedger::key(), || {
+        Ok(Spec::from_typed(Config { config: serde_json::to_string(&MemberLedger::generate())? })?)
+    })?;
     if !federated {
         missing.put(Key::global(CONFIG, CLUSTER_ID), || {
             Ok(Spec::from_typed(Config { config: uuid::Uuid::new_v4().to_string() })?)
@@ -165,7 +171,7 @@ impl<'a> Missing<'a> {
 
     /// The signing key of user tokens, and the admin token.
     fn user_key(&mut self, with_admin_token: bool) -> Result<()> {
-        let token = Key::global(GLOBAL_SECRET, "admin-user-token");
+        let token = Key::global(GLOBAL_SECRET, ADMIN_TOKEN);
         let lacks_token = with_admin_token && self.state.get(&token).is_none();
         match self.newest_key(&KeyRing::User) {
             Ok(Some(key)) if lacks_token => self.puts.push(admin_token(token, &key)?),

@@ -6,5 +6,6 @@ pub(crate) mod ingress;
 pub(crate) mod offline_recovery;
 pub(crate) mod postgres;
 pub(crate) mod replica_admin;
+pub(crate) mod restored_state;
 pub(crate) mod store;
 mod zone_join;

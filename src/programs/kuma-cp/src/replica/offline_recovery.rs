@@ -3,19 +3,30 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
+use store::{ReconnectPeriod, State};
 
+use super::restored_state::{revoke_all_tokens, start_period};
 use crate::settings::StoreSettings;
 
-/// Creates the configured data directory from a backup.
+/// Creates the configured data directory from a backup. With `is_strict`, no token from before stays valid.
 ///
 /// # Errors
 /// If the directory is not new or is in use, or the backup cannot be read.
-pub(crate) async fn restore(store: &StoreSettings, backup: &Path) -> Result<()> {
-    let settings = offline(store)?;
-    let revision =
-        raft::restore(&settings, backup).await.with_context(|| format!("could not restore {}", backup.display()))?;
+pub(crate) async fn restore(store: &StoreSettings, backup: &Path, is_strict: bool) -> Result<()> {
+    let (settings, txn) = (offline(store)?, start_period(ReconnectPeriod::AfterRestore)?);
+    let amend = move |state: &State| if is_strict { revoke_all_tokens(txn, state) } else { txn };
+    let revision = raft::restore(&settings, backup, amend)
+        .await
+        .with_context(|| format!("could not restore {}", backup.display()))?;
     let dir = settings.data_dir.display();
     println!("restored {} into {dir}: a group of one replica at revision {revision}", backup.display());
+    if is_strict {
+        println!("All tokens that this control plane has issued are revoked. Machines and zones must join again.");
+    } else {
+        eprintln!(
+            "Warning: tokens and machines that were revoked after the backup are valid again. After a theft, use --strict."
+        );
+    }
     Ok(())
 }
 
@@ -37,7 +48,7 @@ pub(crate) async fn recover(store: &StoreSettings) -> Result<()> {
 ///
 /// # Errors
 /// If a control plane has run with the directory, or this replica is to join others.
-pub(crate) async fn import(store: &StoreSettings, state: Option<store::State>) -> Result<()> {
+pub(crate) async fn import(store: &StoreSettings, state: Option<State>) -> Result<()> {
     let mut settings = offline(store)?;
     if let StoreSettings::Raft { join, peers, secret_file, advertise, listen, .. } = store {
         settings.peers = super::store::peer_group(peers, secret_file.as_deref(), advertise.as_deref(), *listen)?;

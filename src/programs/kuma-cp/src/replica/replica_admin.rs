@@ -9,6 +9,7 @@ use api_types::{GroupStatus, Latency, ReplicaRole, ReplicaStatus, ReplicaVitals,
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use model::kinds::dataplane::Registration;
 use model::labels::Site;
 use model::{Key, Resource, registry};
 use raft::{
@@ -182,8 +183,8 @@ fn is_kept_on_restore(key: &Key, backup: &State) -> bool {
     is_of_proxies && (key.mesh.is_empty() || backup.get(&Key::global(registry::MESH, &key.mesh)).is_some())
 }
 
-/// Whether another control plane has sent a resource, it describes the link to that one, or it is a zone that has joined since
-/// the backup.
+/// Whether a restore keeps the current version of a resource, or its absence: mostly, because proxies or other control planes
+/// have caused it.
 fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
     // Clients trust the current CA, so a restore treats it as theirs.
     if status::control_plane_ca::is_key(&resource.key) {
@@ -194,7 +195,16 @@ fn belongs_to_others(resource: &Resource, backup: &State, site: &Site) -> bool {
         return true;
     }
     // Old records would make used join tokens and revoked members valid again.
-    if joining::belongs_to_joining(resource) || model::kinds::secret::is_internal(&resource.key) {
+    if joining::belongs_to_joining(&resource.key) || model::kinds::secret::is_internal(&resource.key) {
+        return true;
+    }
+    // The instances of the backup may be gone, and the services of newer ones must keep their addresses.
+    let is_generated = |resource: &Resource| resource.label(model::labels::MANAGED_BY).is_some();
+    if resource.status().is_some_and(Registration::is_by_proxy)
+        || resource.key.kind == registry::DATAPLANE_INSIGHT
+        || resource.key == store::ReconnectPeriod::key()
+        || is_generated(resource) && backup.get(&resource.key).is_none_or(|old| is_generated(old))
+    {
         return true;
     }
     let is_new_zone = resource.key.kind == registry::ZONE && backup.get(&resource.key).is_none();

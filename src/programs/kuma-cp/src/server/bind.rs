@@ -6,6 +6,7 @@ use std::time::Duration;
 use actors::ControlPlane;
 use anyhow::{Result, bail};
 use api::ApiState;
+use api::joining::readmit_members;
 use metric_catalog::MetricRegistry;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
@@ -145,7 +146,7 @@ async fn zones(
     let global = settings.global(&context.instance_id);
     let (zones, instances, drain) = (context.zones.clone(), Arc::clone(&context.instances), context.drain.clone());
     let router = global_server::router(Arc::clone(store), global, zones, instances, drain)?;
-    context.add_server(bound, count_grpc_calls(router).merge(joining));
+    context.add_server(bound, readmit_members(api, count_grpc_calls(router)).merge(joining));
     Ok(())
 }
 
@@ -189,7 +190,9 @@ async fn dataplanes(
         Arc::new(bootstrap),
         dp_server::connected_routes(proxies.clone(), count_grpc_calls(grpc.into_axum_router())),
     );
-    let router = router.merge(joining).merge(dp_server::ca_update::router(Arc::clone(store), proxies.clone()));
+    let router = readmit_members(api, router)
+        .merge(joining)
+        .merge(dp_server::ca_update::router(Arc::clone(store), proxies.clone()));
     context.add_server(bound, HttpMetrics::PROXIES.measure_all(router));
     Ok(())
 }

@@ -42,7 +42,7 @@ pub(crate) async fn run(flags: JoinFlags, log_level: &str) -> Result<()> {
     let drop_in = user.filter(|_| as_unit).map(|user| systemd::drop_in(&state, &proxy, user)).transpose()?;
     state.prepare(user).with_context(|| format!("could not prepare {}", state.path().display()))?;
 
-    let (membership, is_new) = act_as(user, obtain_membership(&state, &token, &proxy)).await?;
+    let (membership, is_new) = act_as(user, obtain_membership(&state, &token, &proxy, is_running)).await?;
     let keeps_running = is_running && !is_new && former.as_ref() == Some(&proxy) && unit.installed() == drop_in;
     if !keeps_running {
         agent::stop(&state).await?;
@@ -97,8 +97,13 @@ fn read_token(flags: &JoinFlags) -> Result<JoinToken> {
     Ok(token)
 }
 
-/// The stored membership if it came from this token, else a new one. Also returns whether it is new.
-async fn obtain_membership(state: &StateDir, token: &JoinToken, proxy: &JoinedProxy) -> Result<(Membership, bool)> {
+/// The stored membership if it came from this token and has this name, else a new one. Also returns whether it is new.
+async fn obtain_membership(
+    state: &StateDir,
+    token: &JoinToken,
+    proxy: &JoinedProxy,
+    is_running: bool,
+) -> Result<(Membership, bool)> {
     WorkDir::open(&state.work_dir().to_string_lossy()).context("--state-dir")?;
     if let Some(stored) = state.membership()? {
         let is_same_token = stored.join_token_id == token.id();
@@ -106,14 +111,21 @@ async fn obtain_membership(state: &StateDir, token: &JoinToken, proxy: &JoinedPr
         let is_same_role =
             (stored.grant.mesh(), stored.grant.workload()) == (token.grant.mesh(), token.grant.workload());
         ensure!(
-            is_same_zone && is_same_role && stored.name == proxy.name,
+            is_same_zone && is_same_role && (stored.name == proxy.name || !is_running),
             "this machine has already joined zone {:?} as {:?} of workload {:?}: run `kuma-dp leave` first, or add \
-             another proxy with its own --state-dir and --name",
+             another proxy with its own --state-dir and --name. To change only its name, as on a clone, \
+             stop the proxy and repeat this command",
             stored.zone,
             stored.name,
             stored.grant.workload()
         );
-        if is_same_token {
+        if stored.name != proxy.name {
+            // On a clone, leaving would revoke the original.
+            let (name, mesh) = (&stored.name, stored.grant.mesh());
+            eprintln!(
+                "Warning: the previous name stays valid. Unless this machine is a clone, run `kumactl revoke machine {name} --mesh {mesh}`."
+            );
+        } else if is_same_token {
             return match tokio::time::timeout(RENEW_TIMEOUT, stored.renew()).await {
                 Ok(Ok((renewed, _))) => Ok((renewed, false)),
                 Ok(Err(error)) if !error.is_transient() => Err(error.into()),

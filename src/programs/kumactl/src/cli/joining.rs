@@ -65,8 +65,14 @@ pub(crate) enum RevokeCommand {
     },
     /// Revoke a join token; machines that have joined with it stay
     JoinToken {
-        /// the join token, or its id
+        /// the join token, or its id from `kumactl get join-tokens`
         token: String,
+    },
+    /// After a theft: revoke all join tokens, and the machines or zones that have joined recently
+    Joins {
+        /// revoke those that have joined within this time, such as 48h; `kumactl get members` shows their age
+        #[arg(long, value_parser = duration)]
+        since: Duration,
     },
     /// Revoke a dataplane, zone or user token
     Token {

@@ -33,9 +33,7 @@ pub(crate) async fn run(flags: &GetFlags, client: &Client, now: Timestamp) -> Re
         flags.kind
     );
     let text = match (subject, &flags.name) {
-        (Subject::Replicas | Subject::Identity, name) => {
-            super::inspect::report(subject, name.as_deref(), &query, client).await
-        }
+        (Subject::Report(report), name) => super::inspect::report(report, name.as_deref(), &query, client).await,
         (_, Some(name)) => item(subject, name, &query, client).await,
         (_, None) if flags.output.is_text() => list_table(subject, &query, client).await,
         (_, None) => list_documents(subject, &query, client).await,

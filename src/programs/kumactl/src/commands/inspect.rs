@@ -3,6 +3,7 @@
 pub(crate) mod search;
 
 mod control_plane;
+mod joins;
 mod policy;
 mod proxy;
 mod service;
@@ -18,7 +19,7 @@ use super::lists::query::{ListQuery, NameFilter};
 use super::lists::{list_table, policies, proxies, services, zones};
 use crate::cli::{Format, InspectFlags};
 use crate::client::{Client, escaped, query_string};
-use crate::names::{self, Subject, TypeName};
+use crate::names::{self, ReportType, Subject, TypeName};
 use crate::output::table::{Fit, table};
 use crate::output::{format_body, format_data};
 use crate::pages::{self, List, PageRange};
@@ -38,7 +39,7 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
     };
     let has_inspection = flags.inspection != "policies";
     let text = match (subject, flags.name.as_deref()) {
-        (Subject::Replicas | Subject::Identity, name) => report(subject, name, &query, client).await,
+        (Subject::Report(which), name) => report(which, name, &query, client).await,
         (_, Some(name)) if has_inspection || !type_name.is_plural => item(type_name, name, flags, &query, client).await,
         _ => {
             ensure!(!has_inspection, "accepts 1 arg(s), received 0");
@@ -51,7 +52,7 @@ pub(crate) async fn run(flags: &InspectFlags, client: &Client, now: Timestamp) -
 
 /// The report about the replicas, or about the identities of a mesh.
 pub(super) async fn report(
-    subject: Subject,
+    which: ReportType,
     name: Option<&str>,
     query: &ListQuery<'_>,
     client: &Client,
@@ -59,11 +60,21 @@ pub(super) async fn report(
     ensure!(name.is_none(), "accepts 0 arg(s), received 1");
     query.allow_only(&[])?;
     let format = query.format;
-    if subject == Subject::Replicas {
-        return format_body(format, &client.get_json("/replicas").await?, |it| control_plane::replicas(it, format));
+    match which {
+        ReportType::Replicas => {
+            format_body(format, &client.get_json("/replicas").await?, |it| control_plane::replicas(it, format))
+        }
+        ReportType::Identity => {
+            let body = client.get_json(&format!("/meshes/{}/_identity", escaped(query.mesh))).await?;
+            format_body(format, &body, |it| control_plane::identity(it, format))
+        }
+        ReportType::JoinTokens => format_body(format, &client.get_json("/tokens/join").await?, |it| {
+            joins::format_tokens(it, format, query.now)
+        }),
+        ReportType::Members => {
+            format_body(format, &client.get_json("/members").await?, |it| joins::format_members(it, format, query.now))
+        }
     }
-    let body = client.get_json(&format!("/meshes/{}/_identity", escaped(query.mesh))).await?;
-    format_body(format, &body, |it| control_plane::identity(it, format))
 }
 
 async fn item(

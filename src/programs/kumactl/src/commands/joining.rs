@@ -61,6 +61,7 @@ pub(crate) async fn revoke(command: RevokeCommand, client: &Client) -> Result<()
             RevokeRequest::JoinToken(token)
         }
         RevokeCommand::JoinToken { token } => RevokeRequest::JoinToken(token.parse::<JoinToken>()?.id()),
+        RevokeCommand::Joins { since } => RevokeRequest::Joins { within_seconds: since.as_secs() },
         RevokeCommand::Token { file } => {
             // The argument is not quoted, because it may be the token itself.
             RevokeRequest::Token(std::fs::read_to_string(file).context("could not read the file with the token")?)

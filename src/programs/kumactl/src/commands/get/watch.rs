@@ -53,7 +53,7 @@ pub(super) async fn run(flags: &GetFlags, subject: Subject, client: &Client) -> 
             eprintln!("Only MeshServices are watched.");
             model::registry::MESH_SERVICE
         }
-        Subject::Policies | Subject::Replicas | Subject::Identity => {
+        Subject::Policies | Subject::Report(_) => {
             bail!("--watch needs the type of one kind of resource, such as meshtimeouts")
         }
     };

@@ -18,13 +18,16 @@ use crate::output::table::Fit::{Always, Below, Optional};
 use crate::output::table::table;
 
 /// The reasons of faults that are about connections and credentials, and not about resources.
-const CONNECTION_REASONS: [UnappliedReason; 7] = [
+const CONNECTION_REASONS: [UnappliedReason; 10] = [
     UnappliedReason::ClientRefused,
     UnappliedReason::CredentialExpired,
     UnappliedReason::CredentialExpiring,
     UnappliedReason::DatabaseUnavailable,
+    UnappliedReason::DuplicateProxy,
+    UnappliedReason::JoinRefused,
     UnappliedReason::KubernetesUnavailable,
     UnappliedReason::LockedOut,
+    UnappliedReason::WaitingForReconnects,
     UnappliedReason::ZoneDisconnected,
 ];
 

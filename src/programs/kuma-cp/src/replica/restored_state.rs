@@ -1,0 +1,77 @@
+//! Prepares a state that is older than what proxies and zones know.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use identity::token::KeyRing;
+use model::kinds::dataplane::{Presence, registering_token};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
+use model::{Key, Labels, Spec, Timestamp};
+use store::{ReconnectPeriod, State, Store, Txn};
+
+use crate::defaults::ADMIN_TOKEN;
+
+/// After a shorter time without writes, a start counts as an ordinary restart.
+const OUTAGE_MIN: Duration = Duration::from_mins(5);
+
+/// The transaction that starts a period.
+pub(super) fn start_period(period: ReconnectPeriod) -> Result<Txn> {
+    Ok(Txn::new().put(ReconnectPeriod::key(), Labels::new(), Spec::from_typed(period.to_config())?))
+}
+
+/// Starts a period if the store is outdated. Call it before proxies are served. Without a quorum they are served at once.
+pub(crate) async fn detect_outage(store: &dyn Store, idle_timeout: Duration) -> Result<()> {
+    let is_outdated = |state: &State| is_outdated(state, idle_timeout.max(OUTAGE_MIN), Timestamp::now());
+    // This replica may only be behind its group.
+    if is_outdated(&store.snapshot()) && store.caught_up().await.is_ok_and(|state| is_outdated(&state)) {
+        match store.commit(start_period(ReconnectPeriod::AfterOutage)?).await {
+            Ok(_) => tracing::info!("the stored endpoints may be outdated: waiting for proxies to reconnect"),
+            Err(error) => tracing::warn!(%error, "the stored endpoints may be outdated"),
+        }
+    }
+    Ok(())
+}
+
+/// Whether proxies count as serving, although no replica has written the heartbeat of their streams within the timeout.
+fn is_outdated(state: &State, timeout: Duration, now: Timestamp) -> bool {
+    let heartbeat = state.list_kind(DATAPLANE_INSIGHT).map(|insight| insight.meta.modification_time).max();
+    heartbeat.is_some_and(|time| Duration::try_from(now.duration_since(time)).is_ok_and(|age| age > timeout))
+        && state.list_kind(DATAPLANE).any(|dataplane| Presence::from_dataplane(dataplane) == Presence::Serving)
+        && ReconnectPeriod::find(state).is_none()
+}
+
+/// Adds the deletion of all signing keys, join tokens and members, and of the Dataplanes that tokens have registered. The control
+/// plane generates new keys.
+pub(super) fn revoke_all_tokens(txn: Txn, state: &State) -> Txn {
+    let is_credential = |key: &Key| {
+        [KeyRing::User, KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
+            || joining::belongs_to_joining(key)
+            || *key == Key::global(GLOBAL_SECRET, ADMIN_TOKEN)
+    };
+    let revoked = state.iter().filter(|it| is_credential(&it.key) || registering_token(it).is_some());
+    revoked.map(|resource| resource.key.clone()).fold(txn, Txn::delete)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_long_silence_of_serving_proxies_is_an_outage() {
+        for (presence, age_s, expected) in
+            [("Serving", 301, true), ("Serving", 299, false), ("Serving", -7200, false), ("Pending", 301, false)]
+        {
+            let mut txn = Txn::new();
+            for kind in [DATAPLANE, DATAPLANE_INSIGHT] {
+                txn = txn.put(Key::new(kind, "m", "web"), Labels::new(), Spec::from_typed(json!({})).unwrap());
+            }
+            let status = (DATAPLANE.codec.restore_status)(&json!({"presence": presence}).to_string()).unwrap();
+            let mut state = State::new();
+            state.apply(&txn.put_status(Key::new(DATAPLANE, "m", "web"), status), Timestamp::UNIX_EPOCH, 1).unwrap();
+            let now = Timestamp::from_second(age_s).unwrap();
+            assert_eq!(is_outdated(&state, OUTAGE_MIN, now), expected, "{presence} {age_s}");
+        }
+    }
+}
