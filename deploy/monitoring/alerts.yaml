@@ -147,7 +147,8 @@ groups:
       - alert: KumaResourcesNotApplied
         expr: |
           max by (zone, reason) (unapplied_resources{job="kuma-control-plane", severity="error",
-            reason!~"KubernetesUnavailable|DatabaseUnavailable|RejectedByEnvoy|NoCertificate|CertificateNotRenewed|ZoneDisconnected"}) > 0
+            reason!~"KubernetesUnavailable|DatabaseUnavailable|RejectedByEnvoy|NoCertificate|CertificateNotRenewed|ZoneDisconnected",
+            reason!~"CertificateNotYetValid|CredentialExpired"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -162,6 +163,19 @@ groups:
         annotations:
           summary: "Proxies in {{ $labels.zone }} get no certificate ({{ $labels.reason }})."
           runbook: docs/operate/monitoring.md#kumacertificatesnotissued
+
+      # The clock of Prometheus is used too, because a single replica cannot see that its own is wrong.
+      - alert: KumaCredentialInvalid
+        expr: |
+          count by (zone) (
+            unapplied_resources{job="kuma-control-plane", reason=~"CertificateNotYetValid|CredentialExpired"} > 0
+            or xds_cert_not_before_timestamp_seconds{job="kuma-control-plane"} > time()
+            or xds_cert_expiration_timestamp_seconds{job="kuma-control-plane"} < time() - 120)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A token or certificate in {{ $labels.zone }} has expired or is not valid yet."
+          runbook: docs/operate/monitoring.md#kumacredentialinvalid
 
       - alert: KumaCredentialExpiring
         expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="CredentialExpiring"}) > 0

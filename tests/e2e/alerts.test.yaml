@@ -195,6 +195,19 @@ tests:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCertificatesNotIssued"})', exp_samples: [{labels: "{}", value: 1}]}
 
+  - name: KumaCredentialInvalid
+    interval: 1m
+    input_series:
+      - series: unapplied_resources{job="kuma-control-plane", zone="east", reason="CertificateNotYetValid", severity="error"}
+        values: 0x29 1x30
+      - series: xds_cert_not_before_timestamp_seconds{job="kuma-control-plane", zone="ahead", mesh="default"}
+        values: 0x29 7200x30
+      - series: xds_cert_expiration_timestamp_seconds{job="kuma-control-plane", zone="behind", mesh="default"}
+        values: 7200x29 0x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaCredentialInvalid"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaCredentialInvalid"})', exp_samples: [{labels: "{}", value: 3}]}
+
   - name: KumaCredentialExpiring
     interval: 1m
     input_series:

@@ -7,5 +7,12 @@ pub(crate) fn token_expiry(zone: &str, token: &str) -> Option<Expiry> {
     let (issued, expires) = identity::token::validity(token)?;
     let remedy = "run `kumactl generate zone-token` on the global control plane, and write the result to the token file of \
                   each replica of the zone; if the zone has joined, its log says why renewal fails";
-    Some(Expiry { key: Key::global(registry::ZONE, zone), credential: "zone token", issued, expires, remedy })
+    Some(Expiry {
+        key: Key::global(registry::ZONE, zone),
+        credential: "zone token",
+        not_before: None,
+        issued,
+        expires,
+        remedy,
+    })
 }

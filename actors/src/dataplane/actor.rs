@@ -24,7 +24,7 @@ use xds::view::DataplaneEntry;
 use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
 
 use busy_addresses::AddressRetries;
-use certificates::Readiness;
+use certificates::{ClockJumped, Readiness};
 pub(crate) use replica::Delivery;
 use startup::Startup;
 
@@ -115,6 +115,8 @@ impl DataplaneActor {
             let requests = rate_limited(requests.into_stream(), format!("proxy {}", admitted.slot.id));
             ctx.add_stream(WhenWoken::new(once(futures::future::ready(Ok(first))).chain(requests)));
             ctx.add_stream(WhenWoken::new(WatchStream::new(admitted.slot.offers.clone()).map(Offered)));
+            let clock_jumps = WatchStream::from_changes(background::watch_clock_jumps());
+            ctx.add_stream(WhenWoken::new(clock_jumps.map(|()| ClockJumped)));
             metrics::gauge!("xds_streams_active").increment(1.0);
             actor_shared.insights.connected(StreamInsight::open(
                 &actor_shared.settings,

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use background::Backoff;
-use identity::x509::{Authority, X509Error, issue_workload};
+use background::{Backoff, CLOCK_JUMP_MIN};
+use identity::x509::{Authority, X509Error, issue_workload, renew_at};
 use model::Timestamp;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
@@ -35,6 +35,9 @@ pub(crate) struct IssuedCertificate {
     issuer: ContentHash,
     /// The identity, with certificate and key.
     pub(crate) workload: Arc<WorkloadIdentity>,
+    /// The system clock and the monotonic clock when it was signed.
+    signed_at: (Timestamp, Instant),
+    /// The start of its validity, without [`identity::BACKDATE`].
     pub(crate) issued_at: Timestamp,
     pub(crate) renew_at: Timestamp,
     pub(crate) expires_at: Timestamp,
@@ -47,7 +50,12 @@ impl IssuedCertificate {
     pub(crate) fn satisfies(&self, wanted: &CertificateRequest, now: Timestamp) -> bool {
         let is_safer =
             wanted.former_issuers.contains(&self.issuer) && self.workload.spiffe_id == wanted.spiffe_id.as_str();
-        (self.need == wanted.need || is_safer) && self.renew_at > now
+        (self.need == wanted.need || is_safer) && (self.signed_at.0 - CLOCK_JUMP_MIN..self.renew_at).contains(&now)
+    }
+
+    /// What the system clock would show if it had not jumped since this was signed.
+    fn now_by_its_clock(&self) -> Timestamp {
+        self.signed_at.0 + self.signed_at.1.elapsed()
     }
 }
 
@@ -106,8 +114,7 @@ impl CertificateIssuer {
         {
             return Some(Arc::clone(former));
         }
-        let count = former.map_or(0, |(_, former)| former.count) + 1;
-        match self.make(wanted, count).await {
+        match self.make(wanted, former.map(|(_, former)| former)).await {
             Ok(issued) => {
                 self.succeeded(id);
                 info!(proxy = %id, spiffe_id = issued.workload.spiffe_id, expires_at = %issued.expires_at, "identity issued");
@@ -126,10 +133,14 @@ impl CertificateIssuer {
         }
     }
 
-    async fn make(&self, wanted: CertificateRequest, count: u32) -> Result<Arc<IssuedCertificate>, IssueError> {
+    async fn make(
+        &self,
+        wanted: CertificateRequest,
+        previous: Option<Arc<IssuedCertificate>>,
+    ) -> Result<Arc<IssuedCertificate>, IssueError> {
         let _permit = self.permits.acquire().await.map_err(|_| IssueError::Thread)?;
         let known = self.authority(wanted.authority_hash);
-        let made = tokio::task::spawn_blocking(move || make_now(wanted, known, count));
+        let made = tokio::task::spawn_blocking(move || make_now(wanted, known, previous.as_deref()));
         let (authority_hash, authority, issued) = made.await.map_err(|_| IssueError::Thread)??;
         self.keep_authority(authority_hash, authority);
         Ok(issued)
@@ -171,14 +182,18 @@ impl CertificateIssuer {
 fn make_now(
     wanted: CertificateRequest,
     known: Option<Arc<Authority>>,
-    count: u32,
+    previous: Option<&IssuedCertificate>,
 ) -> Result<(ContentHash, Arc<Authority>, Arc<IssuedCertificate>), IssueError> {
     let authority = match known {
         Some(authority) => authority,
         None => Arc::new(Authority::load(&wanted.authority)?),
     };
-    let certificate =
-        issue_workload(&authority, &wanted.spiffe_id, wanted.leaf_key, wanted.validity, Timestamp::now())?;
+    let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
+    // A jump may have corrected the clock or broken it, so the first certificate after it is valid at both times.
+    let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;
+    let other = previous.map(IssuedCertificate::now_by_its_clock).filter(has_jumped).unwrap_or(now);
+    let validity = wanted.validity.saturating_add(now.duration_since(other).abs());
+    let certificate = issue_workload(&authority, &wanted.spiffe_id, wanted.leaf_key, validity, now.min(other))?;
     let source = IdentitySource::Issued {
         chain_pem: certificate.pair.certificate_pem.clone().into_bytes(),
         key_pem: certificate.pair.key_pem.clone().into_bytes(),
@@ -188,10 +203,11 @@ fn make_now(
         need: wanted.need,
         issuer: key_hash(&wanted.authority),
         workload: Arc::new(WorkloadIdentity { mesh_identity: wanted.kri, spiffe_id, source }),
+        signed_at,
         issued_at: certificate.issued_at,
-        renew_at: certificate.renew_at(),
+        renew_at: renew_at(wanted.validity, now),
         expires_at: certificate.expires_at,
-        count,
+        count: previous.map_or(0, |previous| previous.count) + 1,
     });
     Ok((wanted.authority_hash, authority, issued))
 }

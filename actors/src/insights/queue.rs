@@ -85,7 +85,7 @@ impl Queue {
         let recent = self.streams.values().rev().map(|noted| &noted.connection).take_while(is_recent);
         let starting =
             recent.filter(|it| !it.is_resumed && !it.is_configured).count().saturating_sub(self.started.len());
-        if starting >= MASS_START_LEN && now.duration_since(*since) < MASS_START_DELAY_MAX {
+        if starting >= MASS_START_LEN && now.duration_since(*since).abs() < MASS_START_DELAY_MAX {
             return false;
         }
         for (_, number) in std::mem::take(&mut self.started).into_keys() {

@@ -51,7 +51,14 @@ impl TokenLifetimes {
         entries.retain(|_, entry| entry.stream.strong_count() > 0);
         let expiry = |(id, entry): (&ProxyId, &Entry)| {
             let (issued, expires) = entry.validity?;
-            Some(Expiry { key: id.dataplane(), credential: "dataplane token", issued, expires, remedy: REMEDY })
+            Some(Expiry {
+                key: id.dataplane(),
+                credential: "dataplane token",
+                not_before: None,
+                issued,
+                expires,
+                remedy: REMEDY,
+            })
         };
         entries.iter().filter_map(expiry).collect()
     }

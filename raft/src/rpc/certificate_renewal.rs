@@ -80,10 +80,11 @@ impl Certificates {
             .map_err(CaStepError::WriteJoinToken)
     }
 
-    /// Renews the certificate at a fixed interval.
+    /// Renews the certificate at a fixed interval, and when the clock jumps: one that was behind has issued an expired one.
     pub(crate) async fn renew(self, store: RaftStore) {
+        let mut clock_jumps = background::watch_clock_jumps();
         loop {
-            tokio::time::sleep(self.renewal).await;
+            tokio::time::timeout(self.renewal, clock_jumps.changed()).await.ok();
             match self.present(&store) {
                 Ok(()) => tracing::info!("renewed the certificate of this replica"),
                 Err(error) => {

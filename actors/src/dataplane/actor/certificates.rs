@@ -29,6 +29,15 @@ pub(super) enum Readiness {
     Ready(Option<(u64, Arc<DataplaneEntry>)>),
 }
 
+/// The certificate may now start in the future, or expire before the timer of its renewal.
+pub(super) struct ClockJumped;
+
+impl StreamHandler<ClockJumped> for DataplaneActor {
+    fn handle(&mut self, _: ClockJumped, ctx: &mut Self::Context) {
+        self.continue_certificates(ctx);
+    }
+}
+
 impl DataplaneActor {
     /// Checks that the Dataplane still is that of this proxy. Another one may have registered under its name at another
     /// replica.

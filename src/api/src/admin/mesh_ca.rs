@@ -7,7 +7,7 @@ use controllers::identities::mesh_ca::has_provider;
 use controllers::identities::rotation::{check_rotatable, published};
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{
-    ROTATING, ROTATION, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, time_label,
+    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
@@ -22,9 +22,6 @@ use crate::response::errors::Problem;
 use crate::response::json;
 
 const TITLE: &str = "Could not rotate the CA";
-
-/// How long a request to skip holds, in seconds. It must not apply to a later change, so after that stages wait again.
-const SKIP_DURATION_S: i64 = 600;
 
 pub(crate) fn add(routes: &mut Routes) {
     routes

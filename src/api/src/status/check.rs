@@ -1,6 +1,6 @@
 //! `GET /check`: everything that is wrong, with remedies.
 
-use api_types::CheckItem;
+use api_types::{CheckItem, UnappliedStatus};
 use checks::CheckReport;
 use identity::Action;
 use status::with_timeout;
@@ -26,6 +26,11 @@ async fn answer(call: Call) -> Answer {
     let items_max = items_max.map_err(|_| Problem::bad_request("items: expected a number"))?;
     let (timeout, state) = (call.query.duration("timeout")?, state_with_zones(&call).await?);
     let settings = call.may(Action::ViewControlPlaneMetadata).is_ok().then_some(&call.settings().config);
-    let report = with_timeout(timeout, call.api.status.check(&state, settings, items_max)).await?;
+    let report = with_timeout(timeout, call.api.status.check(&state, settings, items_max));
+    let (report, invalid) = futures::join!(report, call.api.inspector.check_proxy_clocks());
+    let mut report = report?;
+    for fault in &invalid {
+        report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
+    }
     Ok(json::response(&report))
 }

@@ -116,6 +116,10 @@ reasons! {
         "a proxy or zone is refused",
         "give it a new token, or join it again",
         "operate/troubleshooting.md#a-proxy-or-zone-is-locked-out";
+    CertificateNotYetValid:
+        "a certificate starts in the future, so connections with it fail",
+        "synchronize the clocks of the control planes and proxies with NTP",
+        "operate/troubleshooting.md#a-clock-is-wrong";
     CredentialExpired:
         "the next connection with this token or certificate fails",
         "renew it as the message says",

@@ -22,7 +22,7 @@ use super::backend_refs::REFERRING;
 use super::hostname_claims::{Generators, HostnameClaims};
 use super::selectors::workload;
 use super::settings::ControllerSettings;
-use super::stale_insights::left_at;
+use super::stale_insights::has_left;
 use super::vips::AllocatedVips;
 use super::work_set::WorkSet;
 
@@ -184,8 +184,8 @@ impl Index {
         let (was, is) = (online(&change.before), online(&change.after));
         if is && !was {
             work_set.came.insert(change.key.clone());
-        } else if let Some(left) = change.after.as_ref().and_then(|after| left_at(after)) {
-            work_set.left = Some(work_set.left.map_or(left, |first| first.min(left)));
+        } else if change.after.as_deref().is_some_and(has_left) {
+            work_set.left = true;
         }
         let key = Key { kind: DATAPLANE, ..change.key.clone() };
         if !is {

@@ -15,7 +15,7 @@ use model::registry::{
     MESH_TRUST, MESH_ZONE_ADDRESS, SECRET, WORKLOAD, ZONE,
 };
 use model::{Change, Key, Kind};
-use store::{CommitError, Event, KindFilter, Revision, State, Store, Txn, Watch};
+use store::{CommitError, Event, KindFilter, MonotonicClock, Revision, State, Store, Txn, Watch};
 
 use self::commit::RefusedResources;
 use super::index::Index;
@@ -67,6 +67,8 @@ struct Leader {
     store: Arc<dyn Store>,
     settings: ControllerSettings,
     term: u64,
+    clock: MonotonicClock,
+    clock_jumps: tokio::sync::watch::Receiver<()>,
     reconcile_state: ReconcileState,
     /// The indexed state; `None` before the first pass.
     indexed: Option<IndexedState>,
@@ -145,8 +147,9 @@ impl PassReason {
 
 impl Leader {
     fn new(store: Arc<dyn Store>, settings: ControllerSettings, term: u64) -> Self {
-        let (reconcile_state, refused) = Default::default();
-        Self { store, settings, term, reconcile_state, indexed: None, refused }
+        let (clock, reconcile_state, refused) = Default::default();
+        let clock_jumps = background::watch_clock_jumps();
+        Self { store, settings, term, clock, clock_jumps, reconcile_state, indexed: None, refused }
     }
 
     async fn run(mut self) {
@@ -156,7 +159,7 @@ impl Leader {
         loop {
             if due != PassReason::No {
                 // Passes that follow each other without a pause must not keep back what is due.
-                if deadline.is_some_and(|at| at <= Timestamp::now()) {
+                if deadline.is_some_and(|at| at <= self.clock.now()) {
                     due = PassReason::Timed;
                 }
                 let (outcome, next) = self.pass(due == PassReason::Timed).await;
@@ -182,14 +185,19 @@ impl Leader {
     }
 
     /// Waits until a pass is due, then takes all events that are ready.
-    async fn gather(&self, watch: &mut Watch, due: &mut PassReason, deadline: Option<Timestamp>) -> bool {
+    async fn gather(&mut self, watch: &mut Watch, due: &mut PassReason, deadline: Option<Timestamp>) -> bool {
         loop {
             let waits = *due == PassReason::No;
             let next =
                 async { if waits { Some(watch.next().await) } else { futures::FutureExt::now_or_never(watch.next()) } };
             let event = tokio::select! {
                 event = next => event,
-                () = until(deadline), if waits => {
+                // A CA may have expired, or be valid again.
+                _ = self.clock_jumps.changed() => {
+                    (self.indexed, *due) = (None, PassReason::Timed);
+                    return true;
+                }
+                () = until(self.clock, deadline), if waits => {
                     *due = PassReason::Timed;
                     return true;
                 }
@@ -212,7 +220,7 @@ impl Leader {
         let snapshot = self.store.snapshot();
         let settings = self.settings.clone();
         let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
-        let now = Timestamp::now();
+        let (now, system_time) = (self.clock.now(), Timestamp::now());
         let retried = self.refused.due(now);
         let started = Instant::now();
         let computed = tokio::task::spawn_blocking(move || {
@@ -221,7 +229,8 @@ impl Leader {
                 None => IndexedState::anew(&snapshot, &settings),
             };
             retried.iter().for_each(|key| indexed.repeat(key, &snapshot));
-            let mut pass = Pass::new(snapshot, indexed.index.clone(), indexed.work_set.clone(), now);
+            let mut pass =
+                Pass::new(snapshot, indexed.index.clone(), indexed.work_set.clone(), now).with_system_time(system_time);
             reconcile_all(&mut pass, timed, &settings, &mut reconcile_state);
             (pass, reconcile_state, indexed)
         })
@@ -282,11 +291,11 @@ enum PassOutcome {
 }
 
 /// Sleeps until a deadline; forever without one.
-async fn until(deadline: Option<Timestamp>) {
+async fn until(clock: MonotonicClock, deadline: Option<Timestamp>) {
     match deadline {
         None => std::future::pending().await,
         Some(at) => {
-            let left = at.duration_since(Timestamp::now());
+            let left = at.duration_since(clock.now());
             tokio::time::sleep(Duration::try_from(left).unwrap_or(Duration::ZERO)).await;
         }
     }

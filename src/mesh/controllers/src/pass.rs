@@ -21,6 +21,7 @@ pub struct Pass {
     guards: BTreeMap<Key, Guard>,
     ops: Vec<Op>,
     now: Timestamp,
+    system_time: Timestamp,
     /// When the next pass is due even without a change.
     deadline: Option<Timestamp>,
     /// Errors, for the log.
@@ -32,7 +33,13 @@ impl Pass {
     pub fn new(base: Snapshot, index: Index, work_set: WorkSet, now: Timestamp) -> Self {
         let scratch = (*base).clone();
         let (guards, ops, errors) = (BTreeMap::new(), Vec::new(), Vec::new());
-        Self { base, scratch, index, work_set, guards, ops, now, deadline: None, errors }
+        Self { base, scratch, index, work_set, guards, ops, now, system_time: now, deadline: None, errors }
+    }
+
+    /// Sets the time of the system clock, which differs from `now` if it has jumped during this term.
+    #[must_use]
+    pub fn with_system_time(self, system_time: Timestamp) -> Self {
+        Self { system_time, ..self }
     }
 
     pub fn index(&self) -> &Index {
@@ -60,8 +67,19 @@ impl Pass {
         &self.scratch
     }
 
+    /// The time for timers and deadlines, of a [`store::MonotonicClock`].
     pub fn now(&self) -> Timestamp {
         self.now
+    }
+
+    /// The time for resources and certificates. It may be wrong, so nothing is deleted because of it.
+    pub fn system_time(&self) -> Timestamp {
+        self.system_time
+    }
+
+    /// Converts a time of the system clock to the clock of [`Self::now`].
+    pub fn to_monotonic(&self, at: Timestamp) -> Timestamp {
+        at.saturating_add(self.now.duration_since(self.system_time)).unwrap_or(at)
     }
 
     /// The resources of a kind in a mesh, as shared copies, so that the pass can write while iterating.
@@ -122,7 +140,7 @@ impl Pass {
 
     fn write(&mut self, op: Op) {
         let single = Txn { ops: vec![op.clone()], ..Txn::new() };
-        let written: Result<Arc<ChangeBatch>, GuardFailure> = self.scratch.apply(&single, self.now, 0);
+        let written: Result<Arc<ChangeBatch>, GuardFailure> = self.scratch.apply(&single, self.system_time, 0);
         match written {
             Ok(batch) => {
                 batch.changes.iter().for_each(|c| self.index.follow(c, &self.scratch, &mut self.work_set));

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use model::Key;
-use model::registry::MESH;
+use model::registry::{DATAPLANE, MESH};
+use store::ResourceTimers;
 
 use super::identities::{ExpiryTimes, WaitingMeshes};
 use super::pass::Pass;
@@ -19,6 +20,7 @@ use super::{backend_refs, identities, revoked_tokens, vips, workloads};
 #[derive(Clone, Debug, Default)]
 pub struct ReconcileState {
     last_allocated: LastAllocated,
+    timers: ResourceTimers,
     heartbeats: Heartbeats,
     offline_timers: offline_instances::OfflineTimers,
     waiting_for_authorities: WaitingMeshes,
@@ -36,7 +38,11 @@ pub fn reconcile_all(
         identities::zone_trust::reconcile(pass);
         return;
     }
+    let timers = &mut reconcile_state.timers;
     if timed {
+        // A Dataplane that was never connected has a timer for its missing insight.
+        let exists = |key: &Key| pass.state().get(key).is_some();
+        timers.retain(|key| exists(key) || exists(&Key { kind: DATAPLANE, ..key.clone() }));
         close_dead(pass, settings, &mut reconcile_state.heartbeats);
         let retiring: Vec<_> = pass.index().retiring().cloned().collect();
         retiring.iter().for_each(|service| pass.look_at(&service.mesh, &service.name));
@@ -44,19 +50,19 @@ pub fn reconcile_all(
         stale_insights::watch(pass, settings, &mut reconcile_state.heartbeats);
     }
     if !settings.kubernetes {
-        offline_instances::reconcile(pass, timed, settings, &mut reconcile_state.offline_timers);
+        offline_instances::reconcile(pass, timed, settings, timers, &mut reconcile_state.offline_timers);
         if timed {
-            collect_garbage(pass, settings);
+            collect_garbage(pass, settings, timers);
         }
     }
     if timed || pass.work_set().token_secrets {
-        revoked_tokens::deregister(pass, settings);
+        revoked_tokens::deregister(pass, settings, timers);
     }
     pass.leave_out(|state, mesh: &Arc<str>| state.get(&Key::global(MESH, mesh)).is_none());
     let ReconcileState { waiting_for_authorities, expiry_of_authorities, .. } = reconcile_state;
     identities::reconcile(pass, timed, settings, waiting_for_authorities, expiry_of_authorities);
     if !settings.kubernetes {
-        measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings));
+        measure("component_meshservice_generator", || mesh_services::reconcile(pass, settings, timers));
         measure("component_workload_generator", || workloads::reconcile(pass, settings));
         zone_addresses::reconcile(pass, settings);
     }

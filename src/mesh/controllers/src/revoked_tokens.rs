@@ -7,18 +7,20 @@ use identity::token::{KeyRing, revoked_ids, secret_data};
 use model::Key;
 use model::kinds::dataplane::Registration;
 use model::registry::{DATAPLANE, MESH};
+use store::ResourceTimers;
 
 use super::pass::Pass;
 use super::settings::ControllerSettings;
 use super::stale_insights::after;
 
 /// Waits for the deregistration delay after a list has changed, so that proxies can register again with a new token.
-pub(crate) fn deregister(pass: &mut Pass, settings: &ControllerSettings) {
+pub(crate) fn deregister(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
     let meshes: Vec<_> = pass.state().list_kind(MESH).map(|mesh| mesh.key.name.clone()).collect();
     for mesh in meshes {
         for key in KeyRing::dataplane(&mesh).revocations() {
             let Some(list) = pass.state().get(&key).cloned() else { continue };
-            let due = after(list.meta.modification_time, settings.deregistration_delay);
+            let changed = timers.observe(&key, list.meta.modification_time, pass.now());
+            let due = after(changed, settings.deregistration_delay);
             if due > pass.now() {
                 pass.wake_at(due);
                 continue;

@@ -9,6 +9,7 @@ use model::kinds::dataplane::Presence;
 use model::kinds::dataplane_insight::{DataplaneInsight, DiscoverySubscription};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Spec, Timestamp};
+use store::ResourceTimers;
 
 use super::pass::Pass;
 use super::settings::ControllerSettings;
@@ -24,11 +25,16 @@ pub struct Heartbeats {
 
 impl Heartbeats {
     /// Records the generation of an open subscription.
-    fn look(&mut self, insight: &Resource, open: &DiscoverySubscription, now: Timestamp) {
+    fn look(&mut self, pass: &Pass, settings: &ControllerSettings, insight: &Resource, open: &DiscoverySubscription) {
+        let now = pass.now();
         let place = (insight.key.clone(), open.id.clone());
         let at = match self.generations.insert(place, open.generation) {
             Some(known) if known == open.generation => return,
-            Some(_) => insight.meta.modification_time.min(now),
+            // It was written since the previous check, whatever the clock of its writer says.
+            Some(_) => {
+                let checked = now.saturating_sub(check_interval(settings)).unwrap_or(now);
+                pass.to_monotonic(insight.meta.modification_time).clamp(checked, now)
+            }
             None => now,
         };
         self.seen.insert(open.control_plane_instance_id.clone(), at.max(self.last(open)));
@@ -40,13 +46,18 @@ impl Heartbeats {
     }
 }
 
+/// How often heartbeats are checked. The rest of the idle timeout must be longer than the time between two of them.
+fn check_interval(settings: &ControllerSettings) -> Duration {
+    settings.dataplane_idle_timeout / 2
+}
+
 /// Closes the subscriptions of control planes without a heartbeat during the idle timeout. A running
 /// control plane updates some subscriptions three times in that time, and closes ended ones itself.
 pub fn close_dead(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut Heartbeats) {
     let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).cloned().collect();
     for resource in &insights {
         let open = resource.spec::<DataplaneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
-        open.iter().filter(|s| s.is_online()).for_each(|open| heartbeats.look(resource, open, pass.now()));
+        open.iter().filter(|s| s.is_online()).for_each(|open| heartbeats.look(pass, settings, resource, open));
     }
     let former = std::mem::take(&mut heartbeats.generations);
     for resource in &insights {
@@ -56,9 +67,9 @@ pub fn close_dead(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &m
             let end = after(heartbeats.last(subscription), settings.dataplane_idle_timeout);
             if end <= pass.now() {
                 closed.get_or_insert_with(|| insight.clone()).subscriptions[index].disconnect_time =
-                    Some(pass.now().into());
+                    Some(pass.system_time().into());
             } else {
-                pass.wake_at(end);
+                pass.wake_at(end.min(after(pass.now(), check_interval(settings))));
                 let place = (resource.key.clone(), subscription.id.clone());
                 heartbeats.generations.extend(former.get(&place).map(|generation| (place, *generation)));
             }
@@ -75,19 +86,19 @@ pub fn watch(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &mut He
         let Some(resource) = pass.state().get(&key).cloned() else { continue };
         let subscriptions = resource.spec::<DataplaneInsight>().map_or(&[][..], |insight| &insight.subscriptions);
         for open in subscriptions.iter().filter(|s| s.is_online()) {
-            heartbeats.look(&resource, open, pass.now());
-            pass.wake_at(after(pass.now(), settings.dataplane_idle_timeout));
+            heartbeats.look(pass, settings, &resource, open);
+            pass.wake_at(after(pass.now(), check_interval(settings)));
         }
     }
-    if let Some(left) = pass.work_set().left {
-        pass.wake_at(after(left, settings.dataplane_cleanup_age));
+    if pass.work_set().left {
+        pass.wake_at(after(pass.now(), settings.dataplane_cleanup_age));
     }
 }
 
-/// When the proxy disconnected; `None` while it is connected, or if it never was.
-pub(crate) fn left_at(insight: &Resource) -> Option<Timestamp> {
-    let insight = insight.spec::<DataplaneInsight>().filter(|insight| !insight.is_online())?;
-    Some(insight.last_subscription()?.disconnect_time?.0)
+/// Whether the proxy was connected, and no longer is.
+pub(crate) fn has_left(insight: &Resource) -> bool {
+    let insight = insight.spec::<DataplaneInsight>().filter(|insight| !insight.is_online());
+    insight.and_then(|insight| insight.last_subscription()?.disconnect_time).is_some()
 }
 
 fn write(pass: &mut Pass, resource: &Resource, insight: DataplaneInsight) {
@@ -99,13 +110,13 @@ fn write(pass: &mut Pass, resource: &Resource, insight: DataplaneInsight) {
 
 /// Deletes dataplanes that have been disconnected for longer than the cleanup age. A dataplane that was
 /// never connected was created by a user and is kept.
-pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings) {
-    let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).cloned().collect();
+pub fn collect_garbage(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
+    let insights: Vec<_> = pass.state().list_kind(DATAPLANE_INSIGHT).filter(|it| has_left(it)).cloned().collect();
     for resource in insights {
-        let Some(left) = left_at(&resource) else { continue };
+        let left = timers.observe(&resource.key, resource.meta.modification_time, pass.now());
         let end = after(left, settings.dataplane_cleanup_age);
         if end <= pass.now() {
-            // There may have been no control plane all that time. The proxy can reconnect until it is marked as offline.
+            // The proxy can reconnect until it is marked as offline.
             let key = Key::new(DATAPLANE, &resource.key.mesh, &resource.key.name);
             if pass.state().get(&key).is_none_or(|dataplane| Presence::from_dataplane(dataplane) != Presence::Serving) {
                 pass.delete(&key);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use identity::x509::{CertificateSubject, generate_authority};
+use identity::x509::{KeyAlgorithm, Purpose, generate_for_hosts};
 use jiff::SignedDuration;
 use model::kinds::conditions::ConditionsStatus;
 use model::kinds::dataplane_insight::DataplaneInsight;
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all, run};
 
+mod clocks;
 mod incremental;
 mod trust;
 mod zone_addresses;
@@ -295,7 +296,7 @@ async fn an_identity_is_not_ready_when_its_authority_has_expired() {
     let world = World::new(ControllerSettings::default());
     // It expires in two seconds, when nothing else happens.
     let issued = Timestamp::now() - SignedDuration::from_hours(10 * 365 * 24) + SignedDuration::from_secs(2);
-    let pair = generate_authority(CertificateSubject::Named("old"), issued).unwrap();
+    let pair = generate_for_hosts(&["old".to_owned()], Purpose::Server, KeyAlgorithm::P256, issued).unwrap();
     let inline = |value: &str| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
     let ca = json!({"certificate": inline(&pair.certificate_pem), "privateKey": inline(&pair.key_pem)});
     let provider = json!({"type": "Bundled", "bundled": {"ca": ca, "insecureAllowSelfSigned": true}});

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Key, Timestamp};
+use model::Key;
 
 /// Resources that changes since the last pass can affect, by controller. The [`Index`](super::Index)
 /// fills it while it applies changes, including those of the pass itself.
@@ -33,8 +33,8 @@ pub struct WorkSet {
     pub came: BTreeSet<Key>,
     /// Dataplanes that have changed, or whose proxies have disconnected.
     pub presences: BTreeSet<Key>,
-    /// When the first of the disconnected proxies disconnected.
-    pub left: Option<Timestamp>,
+    /// Whether a proxy has disconnected.
+    pub left: bool,
 }
 
 impl WorkSet {

@@ -8,7 +8,7 @@ use store::{State, Store};
 
 use crate::filter::HistoryFilter;
 use crate::record::{RecordCache, StoredRecord, Versions, differences};
-use crate::retention::is_expired;
+use crate::retention::take_expired;
 use crate::rollback::{self, RollbackTool};
 use crate::version::KeptVersion;
 
@@ -67,11 +67,10 @@ impl HistoryReader {
         })
     }
 
-    /// The leader deletes expired records only once an hour, and never the newest one.
+    /// The leader deletes expired records only after two days, and never the newest one.
     fn read_unexpired<'a>(&self, state: &'a State) -> Vec<StoredRecord<'a>> {
         let mut records = self.cache.lock().unwrap_or_else(PoisonError::into_inner).read(state);
-        let now = Timestamp::now();
-        records.retain(|record| !is_expired(record, now));
+        take_expired(&mut records, Timestamp::now());
         records
     }
 

@@ -1,13 +1,13 @@
 //! The bounds of the history. The leader deletes the oldest records beyond them, so that writes need not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::SignedDuration;
 use model::kinds::config::is_history;
 use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE, WORKLOAD};
 use model::{Key, Timestamp};
-use store::{Event, KindFilter, Store, Txn};
+use store::{Event, ExpiredRecords, KindFilter, State, Store, Txn};
 
 use crate::record::{RecordCache, StoredRecord};
 
@@ -44,22 +44,37 @@ impl Budget {
     }
 }
 
-pub(crate) fn is_expired(record: &StoredRecord<'_>, now: Timestamp) -> bool {
-    now.duration_since(record.entry.time) > SignedDuration::from_hours(24 * AGE_MAX_DAYS)
+/// Removes the expired ones from `records`, which begin with the newest, and returns them. A record that was written after a recent
+/// one has not expired: its time is from a wrong clock.
+pub(crate) fn take_expired<'a>(records: &mut Vec<StoredRecord<'a>>, now: Timestamp) -> Vec<StoredRecord<'a>> {
+    let start = now - SignedDuration::from_hours(24 * AGE_MAX_DAYS);
+    let oldest_recent = records.iter().rposition(|record| (start..=now).contains(&record.entry.time));
+    records.extract_if(oldest_recent.unwrap_or(0).., |record| record.entry.time < start).collect()
 }
 
-/// The records beyond the bounds. The newest always stays, because on Kubernetes the next number follows from it.
-pub(crate) fn find_surplus(records: &[StoredRecord<'_>], now: Timestamp) -> Vec<Key> {
+/// The records to delete. The newest always stays, because on Kubernetes the next number follows from it.
+pub(crate) fn find_surplus(
+    state: &State,
+    cache: &mut RecordCache,
+    waiting: &mut ExpiredRecords,
+    now: Timestamp,
+) -> BTreeSet<Key> {
+    let mut records = cache.read(state);
+    let (newest, over_budget) = (records.first().map(|record| record.key), find_over_budget(&records));
+    let expired = take_expired(&mut records, now).iter().map(|it| (it.key.clone(), it.key.clone())).collect();
+    over_budget.into_iter().chain(waiting.confirm(state, expired)).filter(|key| Some(key) != newest).collect()
+}
+
+fn find_over_budget(records: &[StoredRecord<'_>]) -> Vec<Key> {
     let (mut configuration, mut workloads) = (CONFIGURATION_BUDGET, WORKLOAD_BUDGET);
     let (mut counts, mut surplus) = (BTreeMap::<_, usize>::new(), Vec::new());
-    for (position, record) in records.iter().enumerate() {
+    for record in records {
         let resource = &record.entry.resource;
         let count = counts.entry(resource).or_default();
         *count += 1;
         let is_workload = [DATAPLANE, MESH_SERVICE, WORKLOAD].iter().any(|kind| kind.name == resource.kind);
         let budget = if is_workload { &mut workloads } else { &mut configuration };
-        let is_kept = !is_expired(record, now) && *count <= PER_RESOURCE_MAX && budget.take(record.versions.len());
-        if !is_kept && position > 0 {
+        if *count > PER_RESOURCE_MAX || !budget.take(record.versions.len()) {
             surplus.push(record.key.clone());
         }
     }
@@ -68,11 +83,11 @@ pub(crate) fn find_surplus(records: &[StoredRecord<'_>], now: Timestamp) -> Vec<
 
 /// Deletes the records beyond the bounds. Run it on the leader. It returns when the store stops.
 pub async fn prune(store: &dyn Store) {
-    let mut records = RecordCache::default();
+    let (mut cache, mut expired) = (RecordCache::default(), ExpiredRecords::default());
     loop {
         let (revision, surplus) = {
             let state = store.snapshot();
-            (state.revision(), find_surplus(&records.read(&state), Timestamp::now()))
+            (state.revision(), Vec::from_iter(find_surplus(&state, &mut cache, &mut expired, Timestamp::now())))
         };
         for keys in surplus.chunks(DELETIONS_PER_TXN) {
             if let Err(error) = store.commit(keys.iter().cloned().fold(Txn::new(), Txn::delete)).await {

@@ -9,7 +9,7 @@ use serde_json::json;
 use store::{State, Txn};
 
 use crate::record::{HistoryRecord, RecordCache, WriteOrigin};
-use crate::retention::find_surplus;
+use crate::retention::{find_surplus, take_expired};
 use crate::version::{KeptVersion, Omission};
 
 fn resource(kind: Kind, name: &str, text: &str) -> Resource {
@@ -24,8 +24,8 @@ fn record(state: &mut State, created: Resource) {
     state.apply(&txn, Timestamp::now(), 1).unwrap();
 }
 
-#[test]
-fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
+#[tokio::test(start_paused = true)]
+async fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
     // Each case follows one write of a policy.
     for (kind, names, writes, bytes, days, kept, keeps_policy) in [
         (MESH_TIMEOUT, 1, 1100, 1, 0, 51, true),
@@ -39,12 +39,26 @@ fn the_oldest_records_go_first_and_churn_replaces_only_its_own() {
         record(&mut state, resource(MESH_TIMEOUT, "policy", ""));
         (0..writes).for_each(|n| record(&mut state, resource(kind, &(n % names).to_string(), &"x".repeat(bytes))));
         let now = Timestamp::now() + SignedDuration::from_hours(24 * days);
-        let mut cache = RecordCache::default();
-        let surplus = find_surplus(&cache.read(&state), now);
+        let (mut cache, mut expired) = Default::default();
+        let at_once = find_surplus(&state, &mut cache, &mut expired, now);
+        assert_eq!(at_once.is_empty(), days > 0, "the clock may be wrong");
+        tokio::time::advance(std::time::Duration::from_hours(48)).await;
+        let surplus = find_surplus(&state, &mut cache, &mut expired, now);
         state.apply(&surplus.into_iter().fold(Txn::new(), Txn::delete), now, 1).unwrap();
         let left: Vec<_> = cache.read(&state).iter().map(|record| record.entry.revision).collect();
         assert_eq!((left.len(), left[0], left.contains(&1)), (kept, writes + 1, keeps_policy), "{kind} {names} {days}");
     }
+}
+
+#[test]
+fn a_record_with_a_wrong_time_expires_with_its_neighbors_at_the_earliest() {
+    let (mut state, now) = (State::new(), Timestamp::now());
+    (0..5).for_each(|n| record(&mut state, resource(MESH_TIMEOUT, &n.to_string(), "")));
+    let mut records = RecordCache::default().read(&state);
+    for (record, age_days) in records.iter_mut().zip([1, 1000, 2, 100, -1000]) {
+        Arc::make_mut(&mut record.entry).time = now - SignedDuration::from_hours(24 * age_days);
+    }
+    assert_eq!(Vec::from_iter(take_expired(&mut records, now).iter().map(|it| it.entry.revision)), [2]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ pub mod localhost;
 pub mod rsa;
 pub mod token;
 pub mod user;
+mod validity;
 pub mod x509;
 
 pub use access::{AccessDenied, AccessRules, AccessTarget, Action, Allowed};
@@ -20,4 +21,5 @@ pub use certificate_user::certificate_user;
 pub use localhost::{LocalRequest, local_admin};
 pub use rsa::{KeyError, RsaPrivateKey, RsaPublicKey};
 pub use user::User;
+pub use validity::BACKDATE;
 pub use x509::{CertificatePair, X509Error};

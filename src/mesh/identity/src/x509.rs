@@ -20,10 +20,12 @@ pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,
 };
 pub use server_ca::{CaStage, CaStep, ServerCa, ServingReplica};
-pub use workload::{LeafKey, WorkloadCertificate, issue_workload, validity};
+pub use workload::{LeafKey, WorkloadCertificate, issue_workload, renew_at, validity};
+
+use std::ops::Range;
 
 use model::Timestamp;
-use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256, RsaKeySize, SerialNumber};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256, RsaKeySize, SerialNumber};
 use time::OffsetDateTime;
 
 use crate::der;
@@ -79,14 +81,12 @@ impl From<rcgen::Error> for X509Error {
     }
 }
 
-/// Certificates are backdated by this many seconds, for clocks that run behind.
-const BACKDATED_S: i64 = 10;
-
-/// Validity of CAs, in seconds: ten years.
-const AUTHORITY_VALIDITY_S: i64 = 10 * 365 * 24 * 3600;
-
-fn date(at: Timestamp) -> Result<OffsetDateTime, X509Error> {
-    OffsetDateTime::from_unix_timestamp(at.as_second()).map_err(|e| X509Error::Crypto(e.to_string()))
+fn set_validity(params: &mut CertificateParams, validity: Range<Timestamp>) -> Result<(), X509Error> {
+    let date = |at: Timestamp| {
+        OffsetDateTime::from_unix_timestamp(at.as_second()).map_err(|e| X509Error::Crypto(e.to_string()))
+    };
+    (params.not_before, params.not_after) = (date(validity.start)?, date(validity.end)?);
+    Ok(())
 }
 
 /// `at` plus some seconds, or the last possible time.

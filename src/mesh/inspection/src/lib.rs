@@ -17,6 +17,7 @@
 //! | `traffic` | live traffic, from the statistics of a sample of proxies |
 //! | `preview` | the effects of writes before they are made |
 //! | `history_questions` | the questions about the writes that users made in a zone |
+//! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
 
 mod admin_pages;
@@ -27,6 +28,7 @@ mod history_questions;
 mod inspector;
 mod neighbors;
 mod preview;
+mod proxy_clocks;
 mod proxy_in_zone;
 mod search;
 mod traffic;

@@ -11,7 +11,7 @@ use model::kinds::dataplane::registering_token;
 use model::registry::{CONFIG, DATAPLANE};
 use model::{Key, Labels, Resource, Spec, Timestamp};
 use serde::{Deserialize, Serialize};
-use store::{State, Store, Txn};
+use store::{ExpiredRecords, State, Store, Txn};
 
 const PREFIX: &str = "join-token-";
 
@@ -106,10 +106,12 @@ pub(crate) fn removal(state: &State, member: &JoinedMember) -> Txn {
 
 /// Deletes the records of expired join tokens and members once an hour. Run it on the leader. It never returns.
 pub async fn delete_expired(store: &dyn Store) {
+    let mut records = ExpiredRecords::default();
     loop {
         // Not at the start: after a restore, members first show that they have newer tokens than their records say.
         tokio::time::sleep(DELETE_INTERVAL).await;
-        for txn in expired(&store.snapshot(), Timestamp::now()) {
+        let state = store.snapshot();
+        for txn in records.confirm(&state, expired(&state, Timestamp::now())) {
             if let Err(error) = store.commit(txn).await {
                 tracing::warn!(%error, "could not delete expired records of join tokens and members, will try again");
                 break;
@@ -118,13 +120,13 @@ pub async fn delete_expired(store: &dyn Store) {
     }
 }
 
-pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<Txn> {
+pub(crate) fn expired(state: &State, now: Timestamp) -> Vec<(Key, Txn)> {
     let deletion = |record: &Arc<Resource>| {
         let txn = match JoinedMember::read(record) {
             Some(member) => (now.duration_since(member.expires) > MEMBER_KEPT).then(|| removal(state, &member))?,
             None => (JoinTokenRecord::read(record)?.expires <= now).then(|| Txn::new().delete(record.key.clone()))?,
         };
-        Some(txn.require_as_in(state, record.key.clone()))
+        Some((record.key.clone(), txn.require_as_in(state, record.key.clone())))
     };
     state.list_kind(CONFIG).filter_map(deletion).collect()
 }

@@ -14,6 +14,7 @@ mod query;
 mod quota;
 mod span;
 mod state;
+mod timers;
 mod txn;
 
 use async_trait::async_trait;
@@ -28,6 +29,7 @@ pub use query::{Page, Query};
 pub use quota::{Quota, QuotaExceeded, QuotaTracker, QuotaUsage, Tenant};
 pub use span::in_commit_span;
 pub use state::{Observation, Revision, Snapshot, State};
+pub use timers::{ExpiredRecords, MonotonicClock, ResourceTimers};
 pub use txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 
 /// How far a process has read the system that keeps the resources: the version of the last change, by kind. Unlike a

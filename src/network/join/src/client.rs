@@ -7,7 +7,7 @@ use failover::{AddressList, ConnectFailure, Connector};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use identity::client_tls::{Trust, client_config};
-use identity::token::JoinGrant;
+use identity::token::{JoinGrant, expiry};
 use jiff::{SignedDuration, Timestamp};
 use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -27,7 +27,7 @@ const REDEEM_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A server that is not verified yet must not fill the memory. A longer response is an error.
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
-/// A machine whose clock differs by more cannot join: it would reject new certificates for that long.
+/// A machine whose clock differs by more cannot join.
 const CLOCK_SKEW_MAX: SignedDuration = SignedDuration::from_secs(60);
 
 /// All that a member must store. It is secret.
@@ -44,6 +44,9 @@ pub struct Membership {
     pub ca_pem: String,
     /// Its dataplane token or zone token.
     pub token: String,
+    /// The token that `token` has replaced. With it, the member gets another one if `token` is refused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_token: Option<String>,
     pub secret: MemberSecret,
     /// See [`JoinToken::id`].
     pub join_token_id: String,
@@ -55,15 +58,37 @@ impl Membership {
     /// # Errors
     /// If the control plane is unreachable, or the token was revoked or has expired.
     pub async fn renew(&self) -> Result<(Self, Duration), JoinError> {
-        let (credential, server): (MemberCredential, _) = self.post(RENEW_PATH).await?;
+        self.renew_with(|token| self.post(RENEW_PATH, token), Timestamp::now()).await
+    }
+
+    async fn renew_with<F>(&self, ask: impl Fn(String) -> F, now: Timestamp) -> Result<(Self, Duration), JoinError>
+    where
+        F: Future<Output = Result<(MemberCredential, String), JoinError>>,
+    {
+        // The replica that issued a token may be the only one that accepts it, so the previous one is kept until the next renewal.
+        let (accepted, (credential, server)) = match (ask(self.token.clone()).await, &self.previous_token) {
+            (
+                Err(JoinError::Refused(why @ (JoinRefusal::NotRenewable(_) | JoinRefusal::Unavailable(_)))),
+                Some(previous),
+            ) => (previous, ask(previous.clone()).await.map_err(|_| why)?),
+            (answer, _) => (&self.token, answer?),
+        };
         let MemberCredential { token, zone, ca_pem, mut addresses, renew_after_s } = credential;
+        // A replica whose clock is far behind issues tokens that have already expired.
+        let is_worse = expiry(&token) < expiry(accepted).min(Some(now));
+        let (token, previous_token) = if token == *accepted || is_worse {
+            (accepted.clone(), self.previous_token.clone())
+        } else {
+            (token, Some(accepted.clone()))
+        };
         if addresses.is_empty() {
             addresses.clone_from(&self.addresses);
         } else if !addresses.contains(&server) {
             // The replicas may know each other by addresses that this member cannot reach.
             addresses.push(server);
         }
-        Ok((Self { token, zone, ca_pem, addresses, ..self.clone() }, Duration::from_secs(renew_after_s.into())))
+        let renewed = Self { token, previous_token, zone, ca_pem, addresses, ..self.clone() };
+        Ok((renewed, Duration::from_secs(renew_after_s.into())))
     }
 
     /// Revokes all tokens of the member, and deletes its Dataplane. It also succeeds if that was done before.
@@ -71,7 +96,7 @@ impl Membership {
     /// # Errors
     /// If the control plane is unreachable.
     pub async fn leave(&self) -> Result<(), JoinError> {
-        self.post(LEAVE_PATH).await.map(|((), _)| ())
+        self.post(LEAVE_PATH, self.token.clone()).await.map(|((), _)| ())
     }
 
     /// The addresses as URLs with this scheme, separated by commas.
@@ -79,8 +104,8 @@ impl Membership {
         urls(scheme, &self.addresses)
     }
 
-    async fn post<A: DeserializeOwned>(&self, path: &str) -> Result<(A, String), JoinError> {
-        let proof = MemberProof { token: self.token.clone(), secret: self.secret.clone() };
+    async fn post<A: DeserializeOwned>(&self, path: &str, token: String) -> Result<(A, String), JoinError> {
+        let proof = MemberProof { token, secret: self.secret.clone() };
         post(&self.addresses, &Trust::Pem(self.ca_pem.clone()), path, &proof).await
     }
 }
@@ -127,7 +152,7 @@ async fn redeem(request: RedeemRequest) -> Result<Membership, JoinError> {
     let MemberCredential { token, zone, ca_pem, .. } = credential;
     let join_token_id = request.token.id();
     let RedeemRequest { token: JoinToken { addresses, grant, .. }, name, secret, .. } = request;
-    Ok(Membership { name, zone, grant, addresses, ca_pem, token, secret, join_token_id })
+    Ok(Membership { name, zone, grant, addresses, ca_pem, token, previous_token: None, secret, join_token_id })
 }
 
 /// Asks each address by itself, because one of them may lead to another control plane by now.
@@ -202,6 +227,38 @@ async fn post<A: DeserializeOwned>(
 mod tests {
     use super::*;
     use crate::TrustAnchors;
+
+    #[tokio::test]
+    async fn a_member_keeps_its_previous_token_and_falls_back_to_it() {
+        use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+        // Tokens are named by their expiry.
+        let token = |exp: u32| {
+            [r#"{"alg":"RS256"}"#, &format!(r#"{{"exp":{exp}}}"#), "x"].map(|it| BASE64.encode(it)).join(".")
+        };
+        let stored = serde_json::json!({"name": "", "zone": "", "grant": {"zone": {"zone": ""}}, "addresses": [], "caPem": "",
+            "token": token(110), "secret": MemberSecret::generate(), "joinTokenId": ""});
+        let mut member: Membership = serde_json::from_value(stored).unwrap();
+        for (case, accepted, issued, expected) in [
+            ("renewed", 110, 900, (900, 110)),
+            ("confirmed by its issuer", 900, 900, (900, 110)),
+            ("refused by another replica", 110, 120, (120, 110)),
+            ("the new one has expired", 120, 50, (120, 110)),
+            ("renewed again", 120, 130, (130, 120)),
+        ] {
+            let ask = |presented: String| async move {
+                let (zone, ca_pem, addresses, renew_after_s) = Default::default();
+                let answer =
+                    (MemberCredential { token: token(issued), zone, ca_pem, addresses, renew_after_s }, String::new());
+                (presented == token(accepted)).then_some(answer).ok_or(JoinRefusal::NotRenewable(String::new()).into())
+            };
+            member = member.renew_with(ask, Timestamp::from_second(100).unwrap()).await.unwrap().0;
+            assert_eq!(
+                (&member.token, &member.previous_token),
+                (&token(expected.0), &Some(token(expected.1))),
+                "{case}"
+            );
+        }
+    }
 
     #[test]
     fn a_wrong_clock_is_reported_with_its_direction() {

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod applications;
+mod clocks;
 mod control_plane_ca;
 mod endpoints;
 mod examples;

@@ -72,6 +72,7 @@ pub struct CredentialGroup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum CredentialState {
     Expired,
+    NotYetValid,
     Expiring,
     Valid,
     /// A state of a newer release.

@@ -66,7 +66,14 @@ pub fn expiries(state: &State) -> Vec<Expiry> {
             Ok(()) => "run kumactl rotate mesh-ca",
             Err(_) => "apply a MeshIdentity with another name and a new CA, and then delete this one",
         };
-        Some(Expiry { key: identity.key.clone(), credential: "mesh CA", issued, expires, remedy })
+        Some(Expiry {
+            key: identity.key.clone(),
+            credential: "mesh CA",
+            not_before: Some(issued),
+            issued,
+            expires,
+            remedy,
+        })
     };
     state.list_kind(MESH_IDENTITY).filter_map(expiry).collect()
 }
@@ -115,7 +122,7 @@ fn start(pass: &mut Pass, identity: &Resource, trust: &Resource) -> Result<(), M
     if pass.state().get(&secret).is_some_and(|secret| !secret.is_owned_by(&identity.key)) {
         return Err(MeshRotationError::SecretExists(secret.name));
     }
-    let next = generate_authority(CertificateSubject::TrustDomain(&spec.trust_domain), pass.now())?;
+    let next = generate_authority(CertificateSubject::TrustDomain(&spec.trust_domain), pass.system_time())?;
     pass.put(secret, Labels::new(), Spec::from_typed(Secret::new(next.to_bundle()))?, Some(identity.key.clone()));
     let mut spec = spec.clone();
     spec.ca_bundles.push(CaBundle::pem(next.certificate_pem));

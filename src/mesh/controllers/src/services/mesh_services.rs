@@ -9,6 +9,7 @@ use model::kinds::selector::LabelSelector;
 use model::names::is_like_synced;
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE};
 use model::{Key, Labels, Resource, Spec, Timestamp};
+use store::ResourceTimers;
 
 use model::labels::{
     DELETION_GRACE_PERIOD_STARTED_AT as GRACE_LABEL, DISPLAY_NAME, ENV, MANAGED_BY, MESH as MESH_LABEL, ORIGIN,
@@ -18,17 +19,18 @@ use model::labels::{
 use super::super::pass::Pass;
 use super::super::selectors::workload;
 use super::super::settings::ControllerSettings;
+use super::super::stale_insights::after;
 
 /// Creates, updates and deletes generated MeshServices. A service without dataplanes is kept for the
 /// grace period, so that its address survives a redeployment.
-pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
+pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings, timers: &mut ResourceTimers) {
     for (mesh, name) in pass.work_set().workloads.clone() {
         let key = Key { kind: MESH_SERVICE, mesh, name: name.as_str().into() };
         let dataplanes = dataplanes(pass, &key.mesh, &name);
         match pass.state().get(&key).cloned() {
             // A service of this name that was not generated is left alone.
             Some(existing) if !existing.is_local() || existing.label(MANAGED_BY) != Some(GENERATOR) => {}
-            Some(existing) if dataplanes.is_empty() => retire(pass, &existing, settings),
+            Some(existing) if dataplanes.is_empty() => retire(pass, &existing, settings, timers),
             Some(existing) => update(pass, &existing, &dataplanes, settings),
             // A proxy chooses its workload, and could keep the service of another zone out with it.
             None if is_like_synced(&name) && !dataplanes.is_empty() => {
@@ -92,24 +94,18 @@ fn write(pass: &mut Pass, key: Key, labels: Labels, spec: MeshService, owner: Op
 }
 
 /// Starts the grace period of a service without dataplanes, or deletes the service when it is over.
-fn retire(pass: &mut Pass, service: &Resource, settings: &ControllerSettings) {
-    let started = service.label(GRACE_LABEL).and_then(|text| text.parse::<Timestamp>().ok());
-    let grace = jiff::SignedDuration::try_from(settings.deletion_grace_period).unwrap_or(jiff::SignedDuration::MAX);
-    let Some(started) = started else {
+fn retire(pass: &mut Pass, service: &Resource, settings: &ControllerSettings, timers: &mut ResourceTimers) {
+    let labeled = service.label(GRACE_LABEL).and_then(|text| text.parse::<Timestamp>().ok());
+    let started = labeled.unwrap_or_else(|| Timestamp::from_second(pass.system_time().as_second()).unwrap_or_default());
+    let end = after(timers.observe(&service.key, started, pass.now()), settings.deletion_grace_period);
+    if labeled.is_none() {
         let mut labels = service.meta.labels.clone();
-        let now = pass.now();
-        labels.insert(GRACE_LABEL.to_owned(), now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string());
+        labels.insert(GRACE_LABEL.to_owned(), started.to_string());
         pass.put(service.key.clone(), labels, service.spec.clone(), None);
-        if let Ok(end) = now.checked_add(grace) {
-            pass.wake_at(end);
-        }
-        return;
-    };
-    match started.checked_add(grace) {
-        Ok(end) if end <= pass.now() => pass.delete(&service.key),
-        Ok(end) => pass.wake_at(end),
-        Err(_) => {}
+    } else if end <= pass.now() {
+        return pass.delete(&service.key);
     }
+    pass.wake_at(end);
 }
 
 /// One port for each inbound, in order.

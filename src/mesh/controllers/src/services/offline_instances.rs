@@ -1,7 +1,6 @@
 //! Marks Dataplanes as offline when their proxies stay disconnected, and retires those that no caller needs any more.
 //!
-//! All times are read from the store, so a new leader continues where the last one stopped. The replica to which a proxy
-//! reconnects marks it as serving again.
+//! The replica to which a proxy reconnects marks it as serving again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,6 +10,7 @@ use model::kinds::dataplane::{Dataplane, ListenerState, ListenerType, Presence, 
 use model::kinds::mesh_service::MeshService;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use model::{Key, Resource, Timestamp};
+use store::ResourceTimers;
 
 use super::service_status::selected;
 use crate::pass::Pass;
@@ -39,11 +39,17 @@ pub(crate) struct OfflineTimers {
 }
 
 /// Updates the presence of Dataplanes whose proxies are disconnected: of all if the pass is `timed`, else of changed ones.
-pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSettings, timers: &mut OfflineTimers) {
+pub(crate) fn reconcile(
+    pass: &mut Pass,
+    timed: bool,
+    settings: &ControllerSettings,
+    timers: &mut ResourceTimers,
+    term: &mut OfflineTimers,
+) {
     let (state, now) = (pass.state(), pass.now());
-    let term_start = *timers.term_start.get_or_insert(now);
-    let retires = timers.next_retirement <= now;
-    timers.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
+    let term_start = *term.term_start.get_or_insert(now);
+    let retires = term.next_retirement <= now;
+    term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
     let dataplanes: Vec<_> = if timed || retires {
         state.list_kind(DATAPLANE).collect()
     } else {
@@ -52,22 +58,24 @@ pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSetti
     let disconnected: Vec<_> = dataplanes.into_iter().filter(|it| !is_online(state, it)).cloned().collect();
     let mut expired = Vec::new();
     for dataplane in disconnected {
-        let insight = pass.state().get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() });
-        let left = insight.map_or(dataplane.meta.creation_time, |insight| insight.meta.modification_time);
-        let left = if left < term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
+        let insight = Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() };
+        let stored = pass.state().get(&insight).map_or(dataplane.meta.creation_time, |it| it.meta.modification_time);
+        let left = timers.observe(&insight, stored, now);
+        let left = if left == term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
         // At a full second, so that many proxies share a pass.
         let offline_at = next_multiple(after(left, settings.deregistration_delay), 1);
         match Presence::from_dataplane(&dataplane) {
             Presence::Serving if offline_at > now => pass.wake_at(offline_at),
             Presence::Serving => {
                 tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
-                pass.put_status(&dataplane.key, Presence::Offline(now).in_status_of(&dataplane));
-                pass.wake_at(timers.next_retirement);
+                pass.put_status(&dataplane.key, Presence::Offline(pass.system_time()).in_status_of(&dataplane));
+                pass.wake_at(term.next_retirement);
             }
             Presence::Pending if !is_registered(&dataplane) => {}
             Presence::Pending | Presence::Offline(_) => {
-                pass.wake_at(timers.next_retirement);
-                if retires && after(left.max(dataplane.meta.modification_time), RETIREMENT_DELAY) <= now {
+                pass.wake_at(term.next_retirement);
+                let changed = timers.observe(&dataplane.key, dataplane.meta.modification_time, now);
+                if retires && after(left.max(changed), RETIREMENT_DELAY) <= now {
                     expired.push(dataplane);
                 }
             }
@@ -170,6 +178,7 @@ mod tests {
         for (second, expected, db_state, next) in [
             (1000, [serving; 4], ServiceState::Available, 1041),
             (1041, [offline; 4], ServiceState::Unavailable, 1050),
+            (1050, [offline; 4], ServiceState::Unavailable, 1080),
             (1170, [None, Some(Presence::Pending), offline, offline], ServiceState::Unavailable, 1200),
         ] {
             let mut work_set = WorkSet::default();

@@ -9,12 +9,13 @@ use super::claims::Claims;
 use super::jwt;
 use super::keys::SigningKey;
 use crate::rsa::KeyError;
+use crate::validity::{BACKDATE, long_lived};
 
 /// Default validity of dataplane and zone tokens, in hours: ten years.
 pub const DEFAULT_VALIDITY_HOURS: i64 = 24 * 365 * 10;
 
-/// Tokens are backdated by this many seconds, for clocks that run behind.
-const CLOCK_SKEW_S: i64 = 5;
+/// The claim `iat` is this many seconds in the past, as in Kuma. Expiry warnings count the lifetime from it, and not from `nbf`.
+const ISSUED_EARLIER_S: i64 = 5;
 
 #[derive(Serialize)]
 struct Registered<'a, C> {
@@ -36,10 +37,11 @@ pub fn issue<C: Claims>(
     key: &SigningKey,
     now: Timestamp,
 ) -> Result<String, KeyError> {
-    issue_with_id(claims, Uuid::new_v4().to_string(), valid_for, key, now)
+    sign(claims, Uuid::new_v4().to_string(), now - BACKDATE, valid_for, key, now)
 }
 
-/// The same with a given id, for the successor of another token.
+/// Issues the token of a member, whose tokens all have the same id. It is valid from 1970: nobody could replace it on the machine
+/// if the clock of one replica had put its start into the future.
 ///
 /// # Errors
 /// If signing fails.
@@ -50,8 +52,26 @@ pub fn issue_with_id<C: Claims>(
     key: &SigningKey,
     now: Timestamp,
 ) -> Result<String, KeyError> {
-    let issued = now.as_second().saturating_sub(CLOCK_SKEW_S);
-    let expiry = now.as_second().saturating_add(valid_for.as_secs());
-    let registered = Registered { claims, exp: expiry, nbf: issued, iat: issued, jti };
-    jwt::sign(&registered, &key.id, &key.key)
+    sign(claims, jti, Timestamp::UNIX_EPOCH, valid_for, key, now)
+}
+
+/// Issues a token for ten years that is valid even if `now` is wrong.
+///
+/// # Errors
+/// If signing fails.
+pub fn issue_long_lived<C: Claims>(claims: &C, key: &SigningKey, now: Timestamp) -> Result<String, KeyError> {
+    let validity = long_lived(now);
+    sign(claims, Uuid::new_v4().to_string(), validity.start, now.duration_until(validity.end), key, now)
+}
+
+fn sign<C: Claims>(
+    claims: &C,
+    jti: String,
+    not_before: Timestamp,
+    valid_for: SignedDuration,
+    key: &SigningKey,
+    now: Timestamp,
+) -> Result<String, KeyError> {
+    let (iat, exp) = (now.as_second() - ISSUED_EARLIER_S, now.as_second().saturating_add(valid_for.as_secs()));
+    jwt::sign(&Registered { claims, exp, nbf: not_before.as_second(), iat, jti }, &key.id, &key.key)
 }

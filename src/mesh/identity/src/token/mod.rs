@@ -12,7 +12,7 @@ mod validate;
 
 pub use claims::{ClaimError, Claims, DataplaneClaims, TokenId, UserClaims, ZoneClaims};
 pub use dataplane::{DataplaneRefusal, DataplaneSubject};
-pub use issue::{DEFAULT_VALIDITY_HOURS, issue, issue_with_id};
+pub use issue::{DEFAULT_VALIDITY_HOURS, issue, issue_long_lived, issue_with_id};
 pub use jwt::JwtError;
 pub use keys::{KeyNotFound, KeyRing, SigningKey, SigningKeyError, latest_signing_key, secret_data, secret_spec};
 pub use member::{JoinGrant, JoinedMember, short_hash};

@@ -51,6 +51,18 @@ fn segments(token: &str) -> (Value, Value) {
 }
 
 #[test]
+fn tokens_that_nobody_can_replace_are_valid_after_the_clock_is_corrected() {
+    let (key, day) = (signing_key("1"), SignedDuration::from_hours(24));
+    for token in [
+        issue_with_id(&user(), "id".to_owned(), day, &key, now() + day * 1000),
+        issue_long_lived(&user(), &key, now() + day * 1000),
+        issue_long_lived(&user(), &key, Timestamp::UNIX_EPOCH),
+    ] {
+        validator(KeyRing::User).validate::<UserClaims>(&token.unwrap(), &stored(&user_keys()), now()).unwrap();
+    }
+}
+
+#[test]
 fn issued_tokens_have_the_form_of_kuma() {
     let token = issue(&user(), SignedDuration::from_hours(24), &signing_key("1"), now()).unwrap();
     let (header, claims) = segments(&token);
@@ -58,7 +70,7 @@ fn issued_tokens_have_the_form_of_kuma() {
     let at = now().as_second();
     assert_eq!(
         (&claims["Name"], &claims["Groups"], &claims["exp"], &claims["nbf"], &claims["iat"]),
-        (&json!("john"), &json!(["team-a"]), &json!(at + 86_400), &json!(at - 5), &json!(at - 5))
+        (&json!("john"), &json!(["team-a"]), &json!(at + 86_400), &json!(at - 300), &json!(at - 5))
     );
     assert!(uuid::Uuid::parse_str(claims["jti"].as_str().unwrap()).is_ok());
 
@@ -151,7 +163,7 @@ fn refusals_are_told_in_words_of_kuma() {
         (of_key("7"), now(), "there is no signing key with KID 7. GlobalSecret of name \"user-token-signing-key-7\" is not found. If signing key was rotated, regenerate the token".to_owned()),
         (of_key("0"), now(), "there is no signing key with KID 0. GlobalSecret of name \"user-token-signing-key\" is not found. If signing key was rotated, regenerate the token".to_owned()),
         (token.clone(), now() + SignedDuration::from_secs(3600), "could not parse token: token has invalid claims: token is expired".to_owned()),
-        (token.clone(), now() - SignedDuration::from_secs(6), "token is not yet valid: 'valid_from' date is in the future. Check if the system clock on the instance that issued the token is set correctly: token has invalid claims: token is not valid yet".to_owned()),
+        (token.clone(), now() - SignedDuration::from_secs(301), "token is not yet valid: 'valid_from' date is in the future. Check if the system clock on the instance that issued the token is set correctly: token has invalid claims: token is not valid yet".to_owned()),
         (other, now(), "could not parse token: token signature is invalid: crypto/rsa: verification error".to_owned()),
     ] {
         assert_eq!(refusal(&token, at), message);

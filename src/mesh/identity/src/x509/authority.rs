@@ -9,10 +9,9 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
 
-use super::{
-    AUTHORITY_VALIDITY_S, BACKDATED_S, CertificatePair, X509Error, date, encode_pem, key_pem, later, rsa_key, serial,
-};
+use super::{CertificatePair, X509Error, encode_pem, key_pem, rsa_key, serial, set_validity};
 use crate::der;
+use crate::validity::long_lived;
 
 /// The subject of a generated CA.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +70,7 @@ fn authority_params(subject: CertificateSubject<'_>, now: Timestamp) -> Result<C
         params.subject_alt_names.push(SanType::URI(uri));
     }
     params.serial_number = Some(serial()?);
-    params.not_before = date(later(now, -BACKDATED_S))?;
-    params.not_after = date(later(now, AUTHORITY_VALIDITY_S))?;
+    set_validity(&mut params, long_lived(now))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(params)

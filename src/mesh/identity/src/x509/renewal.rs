@@ -11,7 +11,7 @@ use model::Timestamp;
 use super::authority::{Authority, CertificateSubject, generate_authority};
 use super::inspect::{certificates, hosts_of, validity_period};
 use super::server::{KeyAlgorithm, issue_server};
-use super::{CertificatePair, X509Error};
+use super::{CertificatePair, X509Error, later};
 
 pub(super) const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 /// An authority with less time left gets a successor.
@@ -56,7 +56,9 @@ impl RenewableCertificate {
             let can_sign = |authority: &&CertificatePair| left(&authority.certificate_pem, now) > YEAR;
             let signer = next.authorities.iter().find(can_sign).or(next.authorities.last());
             let signer = signer.ok_or_else(|| X509Error::KeyPair("no authority".to_owned()))?;
-            next.server = Some(issue_server(&Authority::load(signer)?, hosts, KeyAlgorithm::P256, YEAR, now)?);
+            // All replicas serve it, also if the clock of this one is ahead.
+            let validity = Timestamp::UNIX_EPOCH..later(now, YEAR.as_secs());
+            next.server = Some(issue_server(&Authority::load(signer)?, hosts, KeyAlgorithm::P256, validity)?);
         }
         Ok(Some(next))
     }

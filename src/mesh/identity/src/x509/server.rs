@@ -1,7 +1,8 @@
 //! Certificates of the control plane's own servers and clients.
 
+use std::ops::Range;
+
 use aws_lc_rs::digest::{SHA256, digest};
-use jiff::SignedDuration;
 use model::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
@@ -9,13 +10,8 @@ use rcgen::{
 };
 
 use super::authority::{Authority, CertificateSubject, generate_authority};
-use super::{AUTHORITY_VALIDITY_S, BACKDATED_S, CertificatePair, X509Error, date, key_pem, later, rsa_key, serial};
-
-/// Generated server certificates are backdated by this many seconds, for clocks that run behind.
-const GENERATED_BACKDATED_S: i64 = 300;
-
-/// Certificates that are never renewed live as long as their CA.
-const AUTHORITY_VALIDITY: SignedDuration = SignedDuration::from_secs(AUTHORITY_VALIDITY_S);
+use super::{CertificatePair, X509Error, key_pem, later, rsa_key, serial, set_validity};
+use crate::validity::{BACKDATE, TEN_YEARS, long_lived};
 
 /// Parameters of a generated server certificate.
 #[derive(Clone, Copy, Debug)]
@@ -34,9 +30,8 @@ pub struct GeneratedServer<'a> {
 /// # Errors
 /// If a host is not valid in a certificate, or the generator fails.
 pub fn generate_server(server: GeneratedServer<'_>, now: Timestamp) -> Result<CertificatePair, X509Error> {
-    let begins = later(now, -GENERATED_BACKDATED_S);
-    let authority = Authority::load(&generate_authority(CertificateSubject::Named(server.common_name), begins)?)?;
-    issue_server(&authority, server.hosts, server.algorithm, AUTHORITY_VALIDITY, begins)
+    let authority = Authority::load(&generate_authority(CertificateSubject::Named(server.common_name), now)?)?;
+    issue_server(&authority, server.hosts, server.algorithm, long_lived(now))
 }
 
 /// The algorithm of a generated key.
@@ -70,8 +65,7 @@ pub fn generate_for_hosts(
 ) -> Result<CertificatePair, X509Error> {
     let key = algorithm.generate()?;
     let mut params = for_hosts(hosts)?;
-    params.not_before = date(later(now, -GENERATED_BACKDATED_S))?;
-    params.not_after = date(later(now, AUTHORITY_VALIDITY_S))?;
+    set_validity(&mut params, now - BACKDATE..later(now, TEN_YEARS.as_secs()))?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages =
         vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::KeyCertSign];
@@ -113,7 +107,7 @@ pub fn issue_for_hosts(
     now: Timestamp,
 ) -> Result<CertificatePair, X509Error> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-    issue(authority, hosts, purpose, &key, AUTHORITY_VALIDITY, now)
+    issue(authority, hosts, purpose, &key, long_lived(now))
 }
 
 /// A server certificate, followed by its CA.
@@ -121,10 +115,9 @@ pub(super) fn issue_server(
     authority: &Authority,
     hosts: &[String],
     algorithm: KeyAlgorithm,
-    validity: SignedDuration,
-    now: Timestamp,
+    validity: Range<Timestamp>,
 ) -> Result<CertificatePair, X509Error> {
-    let mut pair = issue(authority, hosts, Purpose::Server, &algorithm.generate()?, validity, now)?;
+    let mut pair = issue(authority, hosts, Purpose::Server, &algorithm.generate()?, validity)?;
     pair.certificate_pem.push_str(authority.certificate_pem());
     Ok(pair)
 }
@@ -134,15 +127,13 @@ fn issue(
     hosts: &[String],
     purpose: Purpose,
     key: &KeyPair,
-    validity: SignedDuration,
-    now: Timestamp,
+    validity: Range<Timestamp>,
 ) -> Result<CertificatePair, X509Error> {
     let mut params = for_hosts(hosts)?;
     if let Some(first) = hosts.first() {
         params.distinguished_name.push(DnType::CommonName, first.as_str());
     }
-    params.not_before = date(later(now, -BACKDATED_S))?;
-    params.not_after = date(later(now, validity.as_secs()))?;
+    set_validity(&mut params, validity)?;
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
     params.extended_key_usages = purpose.extended_key_usages();

@@ -88,7 +88,7 @@ impl ServerCa {
             step: CaStep { rotation: 0, stage: CaStage::Done },
             names: BTreeSet::new(),
             replicas: BTreeMap::new(),
-            signer: generate_authority(CertificateSubject::Named(NAME), later(now, -BACKDATED_S))?,
+            signer: generate_authority(CertificateSubject::Named(NAME), now)?,
             next: None,
             former: served.map(root).into_iter().collect(),
             retired: Vec::new(),
@@ -143,7 +143,8 @@ impl ServerCa {
             return Ok(CertificatePair { certificate_pem: chain.collect(), key_pem: served.key_pem.clone() });
         }
         let hosts: Vec<_> = hosts.into_iter().collect();
-        issue_server(&Authority::load(&self.signer)?, &hosts, algorithm, YEAR, later(now, -BACKDATED_S))
+        let from = later(now, -BACKDATED_S);
+        issue_server(&Authority::load(&self.signer)?, &hosts, algorithm, from..later(from, YEAR.as_secs()))
     }
 
     /// The served certificate, followed by all CAs that clients should trust.
@@ -179,10 +180,10 @@ impl ServerCa {
     pub fn advance(&mut self, now: Timestamp) -> Result<(), X509Error> {
         self.step.stage = match self.step.stage {
             CaStage::Done => {
-                let (name, from) = (format!("{NAME} {}", self.step.rotation + 1), later(now, -BACKDATED_S));
+                let name = format!("{NAME} {}", self.step.rotation + 1);
                 let subject = CertificateSubject::Named(&name);
-                let mut next = generate_authority(subject, from)?;
-                let copy = cross_sign(&Authority::load(&self.signer)?, &Authority::load(&next)?, subject, from)?;
+                let mut next = generate_authority(subject, now)?;
+                let copy = cross_sign(&Authority::load(&self.signer)?, &Authority::load(&next)?, subject, now)?;
                 next.certificate_pem.insert_str(0, &copy);
                 self.next = Some(next);
                 self.step.rotation += 1;

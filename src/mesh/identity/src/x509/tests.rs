@@ -52,7 +52,7 @@ fn a_generated_authority_is_that_of_kuma() {
         let usage = certificate.key_usage().unwrap().unwrap().value;
         assert!(usage.key_cert_sign() && usage.crl_sign() && !usage.digital_signature());
         let at = now().as_second();
-        assert_eq!(certificate.validity().not_before.timestamp(), at - 10);
+        assert_eq!(certificate.validity().not_before.timestamp(), 0);
         assert_eq!(certificate.validity().not_after.timestamp(), at + 10 * 365 * 86_400);
     });
     let authority = Authority::load(&pair).unwrap();
@@ -98,9 +98,24 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
             assert!(extended.server_auth && extended.client_auth);
         });
         assert_eq!(leaf.expires_at, now() + SignedDuration::from_hours(120));
-        assert_eq!(leaf.renew_at(), now() + SignedDuration::from_hours(96));
+        assert_eq!(renew_at(validity(None), now()), now() + SignedDuration::from_hours(96));
         let short = issue_workload(&authority, &id(), LeafKey::Quick, SignedDuration::from_secs(1), now()).unwrap();
-        assert_eq!(short.renew_at(), now() + SignedDuration::from_secs(4));
+        assert_eq!(validity_period(&short.pair.certificate_pem), Some((later(now(), -300), later(now(), 5))));
+        assert_eq!(renew_at(SignedDuration::from_secs(1), now()), now() + SignedDuration::from_secs(4));
+    }
+}
+
+#[test]
+fn certificates_that_are_not_renewed_are_valid_after_the_clock_is_corrected() {
+    let hosts = &["cp".to_owned()];
+    for wrong in [Timestamp::UNIX_EPOCH, later(now(), 7200), later(now(), 900_000_000)] {
+        let ca = generate_authority(CertificateSubject::ENVOY_ADMIN, wrong).unwrap();
+        let admin = issue_for_hosts(&Authority::load(&ca).unwrap(), hosts, Purpose::Both, wrong).unwrap();
+        let server = GeneratedServer { common_name: "kuma", hosts, algorithm: KeyAlgorithm::P256 };
+        for pair in [ca, admin, generate_server(server, wrong).unwrap()] {
+            let (from, to) = validity_period(&pair.certificate_pem).unwrap();
+            assert!((from..to).contains(&now()), "issued at {wrong}");
+        }
     }
 }
 

@@ -6,7 +6,8 @@ use model::spiffe::SpiffeId;
 use rcgen::{CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 
 use super::authority::Authority;
-use super::{BACKDATED_S, CertificatePair, X509Error, date, key_pem, later, leaf_key as new_key, serial};
+use super::{CertificatePair, X509Error, key_pem, later, leaf_key as new_key, serial, set_validity};
+use crate::validity::BACKDATE;
 
 /// Default validity of workload certificates: five days.
 const DEFAULT_VALIDITY: SignedDuration = SignedDuration::from_hours(120);
@@ -20,12 +21,9 @@ pub struct WorkloadCertificate {
     pub expires_at: Timestamp,
 }
 
-impl WorkloadCertificate {
-    /// When to renew it: after four fifths of its validity.
-    pub fn renew_at(&self) -> Timestamp {
-        let lifetime = self.expires_at.as_second() - self.issued_at.as_second();
-        later(self.issued_at, lifetime / 5 * 4)
-    }
+/// When to renew a certificate that is issued `now`: after four fifths of its validity.
+pub fn renew_at(validity: SignedDuration, now: Timestamp) -> Timestamp {
+    later(now, validity.as_secs().max(VALIDITY_MIN_S) / 5 * 4)
 }
 
 /// The shortest validity, in seconds. A shorter certificate would have to be renewed at once, again and again.
@@ -65,8 +63,7 @@ pub fn issue_workload(
     let uri = spiffe_id.as_str().try_into().map_err(|_| X509Error::Name(spiffe_id.to_string()))?;
     params.subject_alt_names = vec![SanType::URI(uri)];
     params.serial_number = Some(serial()?);
-    params.not_before = date(later(now, -BACKDATED_S))?;
-    params.not_after = date(expires_at)?;
+    set_validity(&mut params, now - BACKDATE..expires_at)?;
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages =
         vec![KeyUsagePurpose::KeyEncipherment, KeyUsagePurpose::KeyAgreement, KeyUsagePurpose::DigitalSignature];

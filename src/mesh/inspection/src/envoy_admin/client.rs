@@ -3,6 +3,8 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+use model::Timestamp;
 use status::AdminRequest;
 
 /// Why Envoy's admin API did not answer.
@@ -25,4 +27,7 @@ pub trait EnvoyAdmin: Send + Sync + 'static {
 
     /// The same for a path with a small response, for which many proxies are asked at once.
     fn sample(&self, dataplane: &Arc<model::Resource>, path: String) -> AdminAnswer;
+
+    /// The time on the machine of the proxy, in whole seconds; `None` if it does not answer.
+    fn read_clock(&self, dataplane: &model::Resource) -> BoxFuture<'static, Option<Timestamp>>;
 }

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use failover::ConnectFailure;
+use futures::future::BoxFuture;
 use identity::client_tls::{ClientTlsError, Trust, client_config};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, X509Error, issue_for_hosts, proxy_host};
@@ -216,6 +217,16 @@ impl EnvoyAdmin for DirectAdmin {
 
     fn sample(&self, dataplane: &Arc<Resource>, path: String) -> AdminAnswer {
         self.get_queued(&self.samples, dataplane, path, SAMPLE_MIB_MAX)
+    }
+
+    fn read_clock(&self, dataplane: &Resource) -> BoxFuture<'static, Option<Timestamp>> {
+        let client = self.client(dataplane);
+        Box::pin(async move {
+            let (client, url) = client.await.ok()?;
+            let response = client.get(format!("{url}/ready")).send().await.ok()?;
+            let date = response.headers().get(reqwest::header::DATE)?;
+            jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date).ok()
+        })
     }
 }
 

@@ -15,6 +15,8 @@ pub struct Expiry {
     pub key: Key,
     /// Its type, such as "zone token". This is a label of a metric.
     pub credential: &'static str,
+    /// When a certificate becomes valid. `None` for a token, which is refused until then.
+    pub not_before: Option<Timestamp>,
     /// The start of its lifetime.
     pub issued: Timestamp,
     /// The end of its lifetime.
@@ -24,9 +26,13 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// A warning in the last quarter of the lifetime, and an error after it. Automatic renewal must happen earlier.
+    /// A warning in the last quarter of the lifetime, and an error outside of it. Automatic renewal must happen earlier.
     pub fn report(&self, now: Timestamp) -> Option<Unapplied> {
-        let Self { key, credential, issued, expires, remedy } = self;
+        let Self { key, credential, not_before, issued, expires, remedy } = self;
+        if let Some(start) = not_before.filter(|start| *start > now) {
+            let message = format!("the {credential} is not valid before {start:.0}: check the clocks; {remedy}");
+            return Some(Unapplied::new(key, UnappliedReason::CertificateNotYetValid, message));
+        }
         let (reason, verb) = match expires.duration_since(now) {
             left if !left.is_positive() => (UnappliedReason::CredentialExpired, "expired"),
             left if left < WARNING_MAX.min(expires.duration_since(*issued) / 4) => {
@@ -40,13 +46,14 @@ impl Expiry {
 
 #[cfg(test)]
 mod tests {
-    use super::UnappliedReason::{CredentialExpired, CredentialExpiring};
+    use super::UnappliedReason::{CertificateNotYetValid, CredentialExpired, CredentialExpiring};
     use super::*;
 
     #[test]
     fn the_warning_depends_on_the_lifetime() {
         let day = |days: i64| Timestamp::from_second(days * 86_400).unwrap();
         for (lifetime, now, expected) in [
+            (30, -1, Some(CertificateNotYetValid)),
             (30, 22, None),
             (30, 23, Some(CredentialExpiring)),
             (30, 30, Some(CredentialExpired)),
@@ -54,7 +61,14 @@ mod tests {
             (3650, 3621, Some(CredentialExpiring)),
         ] {
             let key = Key::global(crate::registry::ZONE, "east");
-            let expiry = Expiry { key, credential: "token", issued: day(0), expires: day(lifetime), remedy: "" };
+            let expiry = Expiry {
+                key,
+                credential: "CA",
+                not_before: Some(day(0)),
+                issued: day(0),
+                expires: day(lifetime),
+                remedy: "",
+            };
             assert_eq!(expiry.report(day(now)).map(|item| item.reason), expected, "day {now} of {lifetime}");
         }
     }

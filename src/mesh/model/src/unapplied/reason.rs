@@ -78,6 +78,8 @@ reasons! {
     LockedOut,
     /// A token or certificate that is in use has expired.
     CredentialExpired,
+    /// A certificate that is in use starts in the future.
+    CertificateNotYetValid,
     /// A stored producer policy has unsafe fields, so it applies only to the clients in its namespace.
     ConfinedToNamespace,
     /// The replica of a zone ingress cannot store changes, or generates another configuration than the control plane.

@@ -1,7 +1,32 @@
 //! The certificates and tokens in use, grouped so that their number does not grow with that of the proxies.
 
 use api_types::{CredentialGroup, CredentialState};
-use model::{Expiry, Timestamp};
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::DATAPLANE;
+use model::{Expiry, Key, Resource, Timestamp};
+
+/// The certificate in the insight of a connected proxy. It gets no warning before it expires, because a late renewal is a fault.
+pub fn read_workload_certificate(stored: &Resource) -> Option<Expiry> {
+    let insight: &DataplaneInsight = stored.spec()?;
+    insight.last_subscription().filter(|stream| stream.is_online())?;
+    let mtls = insight.mtls.as_ref()?;
+    let expires = mtls.certificate_expiration_time?.0;
+    Some(Expiry {
+        key: Key { kind: DATAPLANE, ..stored.key.clone() },
+        credential: "workload certificate",
+        not_before: mtls.last_certificate_regeneration.and_then(|issued| issued.0.checked_sub(identity::BACKDATE).ok()),
+        issued: expires,
+        expires,
+        remedy: "the control plane renews it while the proxy is connected, and when its own clock is corrected",
+    })
+}
+
+/// Whether such a certificate is invalid at this time, and not just about to be replaced in its insight.
+pub fn is_invalid_at(certificate: &Expiry, time: Timestamp) -> bool {
+    /// The insight with a renewed certificate may take this many seconds to arrive.
+    const INSIGHT_DELAY_S: i64 = 120;
+    certificate.not_before > Some(time) || time.duration_since(certificate.expires).as_secs() > INSIGHT_DELAY_S
+}
 
 /// A group with one credential.
 pub(crate) fn describe(expiry: &Expiry, now: Timestamp) -> CredentialGroup {
@@ -10,10 +35,11 @@ pub(crate) fn describe(expiry: &Expiry, now: Timestamp) -> CredentialGroup {
         zone: String::new(),
         state: match expiry.report(now) {
             None => CredentialState::Valid,
+            Some(_) if expiry.not_before > Some(now) => CredentialState::NotYetValid,
             Some(_) if expiry.expires > now => CredentialState::Expiring,
             Some(_) => CredentialState::Expired,
         },
-        proxies: usize::from(expiry.key.kind == model::registry::DATAPLANE),
+        proxies: usize::from(expiry.key.kind == DATAPLANE),
         expires: Timestamp::from_second(expiry.expires.as_second()).unwrap_or(expiry.expires),
         resource: (&expiry.key).into(),
         remedy: expiry.remedy.to_owned(),

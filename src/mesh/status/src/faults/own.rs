@@ -1,8 +1,11 @@
 //! Collects what is not in effect from the components of this replica.
 
+use std::sync::Arc;
+
 use api_types::{ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
-use model::{Expiry, Key, Scope, Unapplied, UnappliedReason, registry};
+use model::labels::ZONE;
+use model::{Expiry, Key, Resource, Scope, Unapplied, UnappliedReason, registry};
 use store::State;
 
 use super::{credentials, zone_ingresses};
@@ -19,6 +22,7 @@ impl StatusService {
         let expiries: Vec<_> = self.expiry_sources.iter().flat_map(|source| source()).collect();
         let health = self.own_health(&expiries);
         resources.extend(list_expiring(expiries));
+        resources.extend(list_expiring(self.find_invalid_certificates(&state)));
         if self.store.leadership().borrow().leads {
             resources.extend(self.trust_waits.borrow().iter().cloned());
         }
@@ -31,6 +35,18 @@ impl StatusService {
         let all = resources.iter().map(UnappliedStatus::from).chain(on_proxies).chain(in_zones);
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
         UnappliedList { total: items.len(), items, warnings, unknown: Vec::new(), replicas: vec![health] }
+    }
+
+    /// The workload certificates that are invalid by the clock of this replica. It includes those that other replicas and its
+    /// connected zones have issued, because they cannot see that their own clocks are wrong.
+    fn find_invalid_certificates(&self, state: &State) -> Vec<Expiry> {
+        let (now, zones) = (model::Timestamp::now(), self.zones.as_ref().map(|zones| zones.vitals()));
+        let is_current = |insight: &&Arc<Resource>| {
+            zones.as_ref().is_none_or(|zones| insight.label(ZONE).is_some_and(|zone| zones.contains_key(zone)))
+        };
+        let insights = state.list_kind(registry::DATAPLANE_INSIGHT).filter(is_current);
+        let certificates = insights.filter_map(|insight| credentials::read_workload_certificate(insight));
+        certificates.filter(|it| credentials::is_invalid_at(it, now)).collect()
     }
 
     fn own_health(&self, expiries: &[Expiry]) -> ReplicaHealth {
@@ -51,7 +67,7 @@ impl StatusService {
     }
 }
 
-/// The credentials that have expired or expire soon.
+/// The credentials that are invalid or expire soon.
 fn list_expiring(mut all: Vec<Expiry>) -> Vec<Unapplied> {
     /// A whole fleet can share one token. Those that expire first are listed, and the others counted.
     const LISTED_MAX: usize = 100;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use api_types::PropagationTotal;
 use futures::future::join_all;
 use model::kinds::mesh_trust::rollout::{
-    ACKNOWLEDGED, SKIP_UNTIL, STAGE, TrustStage, is_managed_copy, is_published, time_label,
+    ACKNOWLEDGED, SKIP_DURATION_S, SKIP_UNTIL, STAGE, TrustStage, is_managed_copy, is_published, time_label,
 };
 use model::registry::{MESH, MESH_TRUST};
 use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
@@ -83,7 +83,9 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
             wait.record(state, &trust.key.mesh, zone, refusal.as_ref().map_or(report.as_ref(), Err));
         }
         let mesh = state.get(&Key::global(MESH, &trust.key.mesh));
-        let skips = mesh.is_some_and(|mesh| Timestamp::now().as_second() < time_label(mesh, SKIP_UNTIL));
+        let left_s = mesh.map_or(0, |mesh| time_label(mesh, SKIP_UNTIL).saturating_sub(Timestamp::now().as_second()));
+        // A later end is from a wrong clock, and could hold for years.
+        let skips = (1..=SKIP_DURATION_S + identity::BACKDATE.as_secs()).contains(&left_s);
         match wait.message(state, trust, &zones, since.elapsed(), skips) {
             Some(message) => waits.push(Unapplied::new(&trust.key, UnappliedReason::WaitingForTrust, message)),
             None => done.push(Arc::clone(trust)),

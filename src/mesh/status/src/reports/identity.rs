@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use api_types::{CredentialGroup, IdentityFault, IdentityReport, TrustDomainSummary, UnappliedList, UnreachablePeer};
 use identity::x509::{CaStage, validity_period};
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TrustStage;
 use model::labels::ZONE;
@@ -34,7 +33,12 @@ impl StatusService {
         // A zone that is cut off renews certificates without reporting it.
         let is_cut_off = |zone: &str| list.unknown.iter().any(|peer| peer.is_cut_off(zone));
         let reported = dataplanes().filter(|dataplane| !dataplane.label(ZONE).is_some_and(is_cut_off));
-        let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(&state, dataplane)?)));
+        let certificate = |dataplane: &Resource| {
+            credentials::read_workload_certificate(
+                state.get(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() })?,
+            )
+        };
+        let certificates = reported.filter_map(|dataplane| Some((dataplane, certificate(dataplane)?)));
         let trusted = state.in_mesh(MESH_TRUST, mesh).filter_map(|trust| Some((trust, trusted_ca(trust)?)));
         let stored = certificates.chain(trusted).map(|(resource, expiry)| CredentialGroup {
             zone: resource.label(ZONE).filter(|_| is_global).unwrap_or_default().to_owned(),
@@ -74,21 +78,11 @@ impl StatusService {
     }
 }
 
-/// The certificate of a connected proxy. It gets no warning before it expires, because a late renewal is a fault.
-fn certificate(state: &State, dataplane: &Resource) -> Option<Expiry> {
-    let key = dataplane.key.clone();
-    let insight: &DataplaneInsight = state.spec(&Key::new(DATAPLANE_INSIGHT, &key.mesh, &key.name))?;
-    insight.last_subscription().filter(|stream| stream.is_online())?;
-    let expires = insight.mtls.as_ref()?.certificate_expiration_time?.0;
-    let remedy = "the control plane renews it while the proxy is connected";
-    Some(Expiry { key, credential: "workload certificate", issued: expires, expires, remedy })
-}
-
 /// The CA of a MeshTrust that is valid for the longest time.
 fn trusted_ca(trust: &Resource) -> Option<Expiry> {
     let (issued, expires) = trust.spec::<MeshTrust>()?.pems().filter_map(validity_period).max_by_key(|it| it.1)?;
     let remedy = "replace the CA where it was created; if you wrote the MeshTrust, add the new CA to it";
-    Some(Expiry { key: trust.key.clone(), credential: "trusted CA", issued, expires, remedy })
+    Some(Expiry { key: trust.key.clone(), credential: "trusted CA", not_before: Some(issued), issued, expires, remedy })
 }
 
 fn summarize_trust_domains(state: &State, mesh: &str, is_global: bool) -> Vec<TrustDomainSummary> {

@@ -61,6 +61,11 @@ pub(super) const CERTIFICATES: MetricGroup = MetricGroup {
             "Unix time at which the first certificate of a proxy of this replica expires.",
         )
         .by(&[("mesh", ANY)]),
+        gauge(
+            "xds_cert_not_before_timestamp_seconds",
+            "Unix time from which the certificates of all proxies of this replica are valid.",
+        )
+        .by(&[("mesh", ANY)]),
     ],
 };
 

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use controllers::mesh_defaults::{DefaultPolicies, build_signing_key, lacks_signing_key};
-use identity::token::{DEFAULT_VALIDITY_HOURS, KeyRing, SigningKey, UserClaims, issue, latest_signing_key};
+use identity::token::{KeyRing, SigningKey, UserClaims, issue_long_lived, latest_signing_key};
 use identity::user::ADMIN;
 use identity::x509::{CertificateSubject as Authority, generate_authority};
-use jiff::SignedDuration;
 use model::defaults::hostname_generators;
 use model::kinds::config::Config;
 use model::kinds::mesh::Mesh;
@@ -207,7 +206,6 @@ fn new_signing_key(secret: Key, ahead: &Keys) -> Result<(Put, SigningKey)> {
 
 fn admin_token(secret: Key, signing_key: &SigningKey) -> Result<Put> {
     let claims = UserClaims { name: ADMIN.to_owned(), groups: Some(vec![ADMIN.to_owned()]) };
-    let validity = SignedDuration::from_hours(DEFAULT_VALIDITY_HOURS);
-    let token = issue(&claims, validity, signing_key, Timestamp::now())?;
+    let token = issue_long_lived(&claims, signing_key, Timestamp::now())?;
     Ok(put(secret, Labels::new(), Spec::from_typed(Secret::new(token))?))
 }

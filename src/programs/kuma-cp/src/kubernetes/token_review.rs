@@ -125,7 +125,7 @@ impl TokenReviewer for ClusterReviewer {
         }
         let hash: [u8; 32] = Sha256::digest(token).into();
         let now = Timestamp::now();
-        let is_fresh = move |answer: &Reviewed| now.duration_since(answer.at) < ANSWER_TTL;
+        let is_fresh = move |answer: &Reviewed| now.duration_since(answer.at).abs() < ANSWER_TTL;
         let known = self.answers().get(&hash).filter(|answer| is_fresh(answer) && answer.at > since).cloned();
         if let Some(known) = known {
             return Ok(known.account);

@@ -35,7 +35,7 @@ pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
 fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
     let mut versions = BTreeMap::new();
     for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name) {
-        let (mut online, mut expiries) = (0_usize, Vec::new());
+        let (mut online, mut expiries, mut last_issued) = (0_usize, Vec::new(), None);
         for insight in state.in_mesh(DATAPLANE_INSIGHT, mesh).filter_map(|stored| stored.spec::<DataplaneInsight>()) {
             let Some(stream) = insight.subscriptions.iter().rfind(|stream| stream.is_online()) else { continue };
             online += 1;
@@ -43,6 +43,8 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
                 let agent = stream.version.as_ref().and_then(|version| version.kuma_dp.as_ref());
                 *versions.entry(agent.map_or("", |agent| agent.version.as_str())).or_insert(0.0) += 1.0;
                 expiries.extend(insight.mtls.as_ref().and_then(|mtls| mtls.certificate_expiration_time));
+                let issued = insight.mtls.as_ref().and_then(|mtls| mtls.last_certificate_regeneration);
+                last_issued = last_issued.max(issued.map(|time| time.0.as_second()));
             }
         }
         let offline = state.in_mesh(DATAPLANE, mesh).count().saturating_sub(online);
@@ -50,6 +52,9 @@ fn add_proxies(scrape: &mut MetricScrape, state: &State, instance_id: &str) {
         scrape.sample("mesh_dataplanes", &[mesh, "offline"], offline as f64);
         if let Some(first) = expiries.iter().map(|time| time.0.as_second()).min() {
             scrape.sample("xds_cert_expiration_timestamp_seconds", &[mesh], first as f64);
+        }
+        if let Some(start) = last_issued.map(|issued| issued - identity::BACKDATE.as_secs()) {
+            scrape.sample("xds_cert_not_before_timestamp_seconds", &[mesh], start as f64);
         }
     }
     for (version, count) in versions {

@@ -42,7 +42,14 @@ impl CertificateStatus {
             for (credential, pem) in
                 ["server certificate", "control plane CA"].into_iter().zip(leading_chain(&certificate.pem()))
             {
-                let expiry = |(issued, expires)| Expiry { key: key(), credential, issued, expires, remedy };
+                let expiry = |(issued, expires)| Expiry {
+                    key: key(),
+                    credential,
+                    not_before: Some(issued),
+                    issued,
+                    expires,
+                    remedy,
+                };
                 expiries.extend(validity_period(&pem).map(expiry));
             }
         }

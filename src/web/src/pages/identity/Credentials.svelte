@@ -11,7 +11,7 @@
   import Time from "../../text/Time.svelte";
 
   let { credentials }: { credentials: Schema<"CredentialGroup">[] } = $props();
-  const TONES = { Valid: "ok", Expiring: "warn", Expired: "bad" } as const;
+  const TONES = { Valid: "ok", Expiring: "warn", Expired: "bad", NotYetValid: "bad" } as const;
   const global = session.mode === "global";
 </script>
 

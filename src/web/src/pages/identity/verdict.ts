@@ -15,6 +15,9 @@ export function identityVerdict(report: Schema<"IdentityReport">, now: number): 
       detail: `${capitalize(first.remedy)}.`,
     };
   }
+  if (first?.state === "NotYetValid") {
+    return { tone: "bad", title: `A ${first.credential} is not valid yet.`, detail: "Check the clocks." };
+  }
   if (fault) {
     const title =
       fault.first.reason === "MissingTrust" ? "Some zones do not trust each other." : "Some identities do not work.";

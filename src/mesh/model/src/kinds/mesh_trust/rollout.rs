@@ -16,6 +16,8 @@ pub const TRUST_ZONES: &str = "trust.kuma.io/zones";
 pub const ROTATION: &str = "trust.kuma.io/rotation";
 /// On a Mesh: until this Unix time, stages do not wait for zones and proxies that cannot answer.
 pub const SKIP_UNTIL: &str = "trust.kuma.io/skip-until";
+/// How long a request to skip holds, in seconds. It must not apply to a later change, so after that stages wait again.
+pub const SKIP_DURATION_S: i64 = 600;
 /// On a MeshTrust: the rotation in progress.
 pub const ROTATING: &str = "trust.kuma.io/rotating";
 /// On a MeshTrust: its [`TrustStage`].

@@ -18,7 +18,8 @@ use crate::output::table::Fit::{Always, Below, Optional};
 use crate::output::table::table;
 
 /// The reasons of faults that are about connections and credentials, and not about resources.
-const CONNECTION_REASONS: [UnappliedReason; 7] = [
+const CONNECTION_REASONS: [UnappliedReason; 8] = [
+    UnappliedReason::CertificateNotYetValid,
     UnappliedReason::ClientRefused,
     UnappliedReason::CredentialExpired,
     UnappliedReason::CredentialExpiring,
