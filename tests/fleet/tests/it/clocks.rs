@@ -63,7 +63,6 @@ fn calls_survive_jumps_and_recover_from_a_boot_with_a_wrong_clock() {
         let check = cp.run("kumactl check");
         check.code == 1 && check.text.contains("CertificateNotYetValid")
     });
-    println!("{}", cp.run("kumactl check").text);
     set_clock(&cp, 0);
     within(seconds(60), "it recovers", || cp.run("kumactl check").code == 0 && caller.call(20001).is_ok());
     traffic.assert_lossless("the clock is corrected", Instant::now(), seconds(5));

@@ -1,5 +1,6 @@
 //! The stages of a new CA in a zone, and the copies on a global control plane.
 
+use identity::x509::{CertificateSubject, generate_authority};
 use model::kinds::mesh_identity::best_match;
 use model::kinds::mesh_trust::rollout::{ACKNOWLEDGED, ROTATION, TRUST_ZONES, TrustStage};
 use model::registry::ZONE;

@@ -177,7 +177,7 @@ fn the_last_second_is_valid_and_the_next_is_not() {
     let at = |s| now() + SignedDuration::from_secs(s);
     let ok = |t| validator(KeyRing::User).validate::<UserClaims>(&token, &stored(&secrets), t).is_ok();
     assert_eq!(expiry(&token), Some(at(10)));
-    assert!(ok(at(-5)) && ok(at(9)) && !ok(at(10)) && !ok(at(-6)));
+    assert!(ok(at(-300)) && ok(at(9)) && !ok(at(10)) && !ok(at(-301)));
 }
 
 #[test]
