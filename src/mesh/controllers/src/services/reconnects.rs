@@ -44,7 +44,6 @@ pub(crate) fn reconcile(pass: &mut Pass, timed: bool, settings: &ControllerSetti
         missing.retain(|client| client.key.kind == ZONE || is_in_service(period, client));
         let peak = progress.peak.filter(|(count, _)| *count >= back.len()).unwrap_or((back.len(), now));
         progress.peak = Some(peak);
-        // The clock may have been set back meanwhile.
         let elapsed = |since| now.duration_since(since).unsigned_abs();
         let quiet_time = if missing.is_empty() { QUIET_TIME } else { QUIET_TIME_IF_MISSING };
         if elapsed(peak.1) >= quiet_time || elapsed(*progress.started.get_or_insert(now)) >= PERIOD_MAX {
@@ -85,7 +84,7 @@ fn is_in_service(period: ReconnectPeriod, dataplane: &Resource) -> bool {
 fn take_from_service(pass: &mut Pass, period: ReconnectPeriod, dataplanes: &[Arc<Resource>]) {
     let presence = match period {
         ReconnectPeriod::AfterRestore => Presence::Pending,
-        ReconnectPeriod::AfterOutage => Presence::Offline(pass.now()),
+        ReconnectPeriod::AfterOutage => Presence::Offline(pass.system_time()),
     };
     for dataplane in dataplanes {
         tracing::info!(dataplane = %dataplane.key, "the proxy has not reconnected");
