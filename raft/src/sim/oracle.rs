@@ -152,7 +152,7 @@ fn value_of(resource: &Resource) -> Option<u64> {
 
 /// A hash of the encoded state.
 fn digest(state: &State) -> u64 {
-    let mut hash = Xxh3::new();
+    let mut hash = Xxh3::with_seed(state.fingerprint().0);
     for resource in state.iter() {
         let record = ResourceRecord::from_resource(resource, &Keyring::default()).expect("no secret");
         hash.update(&codec::encode(&record).expect("small"));

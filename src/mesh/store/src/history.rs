@@ -6,6 +6,7 @@ use imbl::Vector;
 use model::{Labels, Spec};
 
 use crate::feed::ChangeBatch;
+use crate::fingerprint::Fingerprint;
 
 const BATCHES_MAX: usize = 4096;
 /// Maximum memory for former versions of resources, in bytes. The newest batch is kept even if it needs more.
@@ -22,28 +23,33 @@ pub fn memory_of(labels: &Labels, spec: &Spec, status: Option<&Spec>) -> usize {
     RESOURCE_BYTES + labels + as_text_and_parsed(spec) + status.map_or(0, as_text_and_parsed)
 }
 
-/// Batches, oldest first, each with the memory of the versions that it replaced. Clones share their data.
+/// Batches, oldest first, each with the memory of the versions that it replaced, and the fingerprint before it. Clones share their data.
 #[derive(Clone, Default)]
 pub(crate) struct History {
-    batches: Vector<(Arc<ChangeBatch>, usize)>,
+    batches: Vector<(Arc<ChangeBatch>, usize, Fingerprint)>,
     bytes: usize,
 }
 
 impl History {
-    pub(crate) fn push(&mut self, batch: Arc<ChangeBatch>) {
+    pub(crate) fn push(&mut self, batch: Arc<ChangeBatch>, before: Fingerprint) {
         let replaced = batch.changes.iter().filter_map(|change| change.before.as_ref());
         let bytes = replaced.map(|old| memory_of(&old.meta.labels, &old.spec, old.status.as_ref())).sum();
         self.bytes += bytes;
         while (self.batches.len() >= BATCHES_MAX || self.bytes > BYTES_MAX)
-            && let Some((_, freed)) = self.batches.pop_front()
+            && let Some((_, freed, _)) = self.batches.pop_front()
         {
             self.bytes -= freed;
         }
-        self.batches.push_back((batch, bytes));
+        self.batches.push_back((batch, bytes, before));
     }
 
     pub(crate) fn newest_first(&self) -> impl Iterator<Item = &Arc<ChangeBatch>> {
-        self.batches.iter().rev().map(|(batch, _)| batch)
+        self.batches.iter().rev().map(|(batch, ..)| batch)
+    }
+
+    /// The fingerprint before the newest `count` batches; `None` if fewer are kept, and for 0.
+    pub(crate) fn fingerprint_before(&self, count: usize) -> Option<Fingerprint> {
+        self.batches.get(self.batches.len().checked_sub(count)?).map(|(.., before)| *before)
     }
 
     /// The newest batches, oldest first; `None` if fewer are kept.

@@ -7,6 +7,7 @@
 
 mod draft;
 mod feed;
+mod fingerprint;
 mod history;
 mod leadership;
 mod memory;
@@ -20,6 +21,7 @@ use async_trait::async_trait;
 
 pub use draft::DraftState;
 pub use feed::{ChangeBatch, Event, Feed, KindFilter, Watch};
+pub use fingerprint::Fingerprint;
 pub use history::memory_of;
 pub use leadership::{Leadership, while_leading};
 pub use memory::MemoryStore;
@@ -132,6 +134,7 @@ pub trait Store: Send + Sync + 'static {
 
     /// All changes after revision `from`, in order. The first event is a snapshot if `from` is `None`, or so
     /// old that its changes are no longer kept. A reader that falls too far behind also gets a snapshot.
+    /// A revision from outside this process must be checked with [`State::fingerprint_at`] first.
     fn watch(&self, from: Option<Revision>, filter: KindFilter) -> Watch;
 
     /// Who is the leader. Changes wake the receiver.

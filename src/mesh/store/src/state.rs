@@ -8,6 +8,7 @@ use imbl::{OrdMap, OrdSet};
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
 
 use crate::feed::ChangeBatch;
+use crate::fingerprint::Fingerprint;
 use crate::history::History;
 use crate::txn::{Guard, GuardFailure, Op, Put, StatusChange, Txn};
 
@@ -25,6 +26,7 @@ impl fmt::Display for Revision {
 #[derive(Clone, Default)]
 pub struct State {
     revision: Revision,
+    fingerprint: Fingerprint,
     resources: OrdMap<Key, Arc<Resource>>,
     owned: OrdMap<Key, OrdSet<Key>>,
     counts: OrdMap<Kind, usize>,
@@ -62,12 +64,26 @@ impl State {
         for resource in resources {
             state.insert(Arc::new(resource));
         }
+        state.resources.values().for_each(|resource| state.fingerprint.toggle(resource));
         state
     }
 
     /// The revision of the last transaction.
     pub fn revision(&self) -> Revision {
         self.revision
+    }
+
+    /// Tells this state from one of another history that has the same revision.
+    pub fn fingerprint(&self) -> Fingerprint {
+        self.fingerprint
+    }
+
+    /// The fingerprint that the store had at a revision; `None` whenever [`State::since`] is.
+    pub fn fingerprint_at(&self, revision: Revision) -> Option<Fingerprint> {
+        match self.revision.0.checked_sub(revision.0)? {
+            0 => Some(self.fingerprint),
+            behind => self.history.fingerprint_before(usize::try_from(behind).ok()?),
+        }
     }
 
     /// The resource with this key.
@@ -200,7 +216,9 @@ impl State {
         let is_change = |change: &Change| change.before.is_some() || change.after.is_some();
         let batch = Arc::new(ChangeBatch { revision, at, changes: changes.into_values().filter(is_change).collect() });
         self.revision = revision;
-        self.history.push(Arc::clone(&batch));
+        self.history.push(Arc::clone(&batch), self.fingerprint);
+        let versions = batch.changes.iter().flat_map(|change| [&change.before, &change.after]).flatten();
+        versions.for_each(|resource| self.fingerprint.toggle(resource));
         batch
     }
 
@@ -358,5 +376,27 @@ mod tests {
         assert_eq!((state.len(), state.revision()), (1, Revision(1)));
         assert!(state.get(&kept).is_some() && state.get(&new).is_none());
         assert_eq!(state.count(registry::CONFIG), 1);
+    }
+
+    #[test]
+    fn fingerprints_survive_a_restart_and_differ_after_a_rollback() {
+        let [owner, owned, other] = ["owner", "owned", "other"].map(|name| Key::global(registry::CONFIG, name));
+        let spec = Spec::from_typed("any").unwrap();
+        let put = |key: &Key| Txn::new().put(key.clone(), Labels::new(), spec.clone());
+        let mut state = State::new();
+        for txn in [
+            put(&owner).put_owned(owned.clone(), Labels::new(), spec.clone(), owner.clone()),
+            put(&owned).put_status(owned.clone(), spec.clone()),
+            put(&other).delete(owner.clone()),
+        ] {
+            let (mut rolled_back, revision) = (state.clone(), state.revision());
+            state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+            assert_eq!(state.fingerprint_at(revision), Some(rolled_back.fingerprint()));
+            assert_eq!(rolled_back.fingerprint_at(state.revision()), None);
+            rolled_back.apply(&txn, Timestamp::MAX, 1).unwrap();
+            assert_ne!(rolled_back.fingerprint(), state.fingerprint());
+            let restarted = State::restore(state.revision(), state.iter().map(|resource| (**resource).clone()));
+            assert_eq!((restarted.fingerprint(), restarted.fingerprint_at(revision)), (state.fingerprint(), None));
+        }
     }
 }
