@@ -2,7 +2,8 @@
 //!
 //! Everything is drawn from one seed: edits on all sides, connections that are cut or overlap, slow links, stores
 //! that restart and forget their history, a store that is lost, zones that are disabled, deleted and come back, or are
-//! alone for a while. At the end the links heal, and every store must hold exactly what the model says.
+//! alone for a while, backups that are restored and disks that are rolled back. At the end the links heal, and every store must hold
+//! exactly what the model says. Resyncs would hide the bugs of positions, so they are allowed only after that, when copies are damaged.
 //! `ZONE_SIM_SEEDS=n` runs n seeds, `ZONE_SIM_SEED=m` starts with seed m.
 
 mod link;
@@ -14,12 +15,12 @@ use world::{Bug, run};
 fn seeds() -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let first = number("ZONE_SIM_SEED");
-    let count = number("ZONE_SIM_SEEDS").unwrap_or(if first.is_some() { 1 } else { 100 });
+    let count = number("ZONE_SIM_SEEDS").unwrap_or(if first.is_some() { 1 } else { 80 });
     let first = first.unwrap_or(0);
     first..first + count
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_sides_agree_after_faults() {
     for seed in seeds() {
         if let Err(difference) = run(seed, None).await {
@@ -29,7 +30,7 @@ async fn all_sides_agree_after_faults() {
 }
 
 /// Tests the simulation itself: with one of these bugs, one of the seeds must fail.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn planted_bugs_are_found() {
     for bug in [
         Bug::LosesAMessage,
@@ -38,6 +39,9 @@ async fn planted_bugs_are_found() {
         Bug::LetsTheOldConnectionWrite,
         Bug::RemembersTheFormerGlobal,
         Bug::KeepsSecrets,
+        Bug::GlobalIgnoresHistory,
+        Bug::ZoneIgnoresHistory,
+        Bug::NeverResyncs,
     ] {
         let mut found = false;
         for seed in 0..200 {

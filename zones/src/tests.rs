@@ -3,6 +3,7 @@
 mod bad_input;
 mod kds;
 mod quota;
+mod rollback;
 mod takeover;
 mod trust;
 

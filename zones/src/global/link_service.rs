@@ -69,6 +69,7 @@ impl ZoneLink for LinkService {
         let received = slot.sent.borrow().passed();
         slot.status.send_modify(|status| {
             (status.sent, status.received) = (received, received);
+            status.behind = u64::from(!outbox.resumes());
             status.refused_by_global = inbox.refused().to_vec();
         });
         let link = OpenedLink { slot, credential, inbox, outbox, subscription, outgoing, changes, questions, messages };
@@ -116,14 +117,14 @@ impl LinkService {
         let caller = Caller::new(&zone_hello.store, credential.token.as_deref());
         inbox.begin_with(caller).await?;
         let received = inbox.resumes_at().filter(|position| position.store == zone_hello.store);
+        let zone_has = zone_hello.received.map(Position::from);
+        let outbox = Outbox::new(Arc::clone(store), own_id.clone(), Receiver::Zone(settings.peer(zone)), zone_has);
         let hello = GlobalHello {
-            store: own_id.clone(),
+            store: if outbox.resumes() { own_id } else { String::new() },
             version: settings.version.clone(),
             instance: settings.instance_id.clone(),
             received: received.map(Into::into),
         };
-        let zone_has = zone_hello.received.map(Position::from);
-        let outbox = Outbox::new(Arc::clone(store), own_id, Receiver::Zone(settings.peer(zone)), zone_has);
         entry.keep();
         Ok(Opened { hello, inbox, outbox, subscription })
     }

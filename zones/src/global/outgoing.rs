@@ -70,7 +70,7 @@ mod tests {
     #[tokio::test]
     async fn a_zone_that_does_not_read_lets_nothing_gather() {
         let (mut outgoing, _changes, messages) = Outgoing::open();
-        (1..=9999).for_each(|revision| outgoing.answer(Received { revision, refused: Vec::new() }));
+        (1..=9999).for_each(|revision| outgoing.answer(Received { revision, ..Received::default() }));
         assert_eq!((0..9999).filter(|_| outgoing.ask(Request::default())).count(), REQUESTS_LEN_MAX);
         outgoing.end(Status::aborted("enough"));
         let messages: Vec<_> = messages.take(REQUESTS_LEN_MAX + 2).collect().await;

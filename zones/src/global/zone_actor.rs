@@ -22,7 +22,7 @@ use super::outgoing::Outgoing;
 use super::questions::Questions;
 use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
-use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource};
+use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource, ResyncRequests};
 
 /// How long a link is still used when refused resources would fit. Otherwise a user who creates and deletes large resources could keep
 /// all changes out of the zone.
@@ -54,6 +54,7 @@ pub(super) struct ZoneActor {
     outgoing: Outgoing,
     questions: Questions,
     unanswered: Unanswered,
+    resync_requests: ResyncRequests,
     /// Whether the link will be ended, so that refused resources come again.
     retries_refused: bool,
     /// Cancelled when the link must end, or the actor has stopped.
@@ -77,6 +78,7 @@ impl ZoneActor {
     pub(super) fn start(context: Arc<GlobalContext>, link: OpenedLink) {
         let OpenedLink { slot, credential, inbox, outbox, subscription, outgoing, changes, questions, messages } = link;
         let own_context = Arc::clone(&context);
+        let resync_requests = outbox.resync_requests();
         let span = credential.span();
         context.arbiters.spawn(span.clone(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(credential.rate_limited(messages));
@@ -96,6 +98,7 @@ impl ZoneActor {
                 outgoing,
                 questions: Questions::default(),
                 unanswered: Unanswered::default(),
+                resync_requests,
                 retries_refused: false,
                 _stopped: ended.clone().drop_guard(),
                 ended,
@@ -154,14 +157,16 @@ impl ZoneActor {
     }
 
     /// The zone has stored everything up to a revision.
-    fn received(&mut self, Received { revision, refused }: Received) {
+    fn received(&mut self, Received { revision, refused, resyncs }: Received) {
+        self.resync_requests.update(resyncs);
         let now = Timestamp::now();
         while let Some(shipped) = self.unanswered.pop(revision) {
             self.subscription.answered(&shipped.types, refused.is_empty(), now);
         }
         self.slot.status.send_modify(|status| {
             status.received = revision;
-            status.behind = self.unanswered.revisions();
+            // A zone without a revision lacks everything, also before the last message of that is sent.
+            status.behind = self.unanswered.revisions().max(u64::from(revision == 0));
             status.refused_by_zone = RefusedResource::read_all(&refused, &self.slot.zone, &status.refused_by_zone);
         });
     }
@@ -304,7 +309,7 @@ impl Handler<Shipped> for ZoneActor {
         self.subscription.sent(&shipped.types, Timestamp::now());
         self.slot.status.send_modify(|status| {
             status.sent = shipped.revision;
-            status.behind += 1;
+            status.behind = self.unanswered.revisions() + 1;
         });
         self.unanswered.push(shipped);
     }

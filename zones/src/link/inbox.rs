@@ -8,6 +8,7 @@ use model::{Key, Kind, Resource};
 use store::{CommitError, Guard, Op, Quota, Revision, Snapshot, Store, Txn};
 use wire::zone_link as proto;
 
+use super::digest::DigestCheck;
 use super::message::{self, RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource};
 use super::position::{Caller, ExchangeState, Position};
 use super::quota::ZoneUsage;
@@ -65,6 +66,9 @@ pub struct Inbox {
     /// What was reported of what is not taken. That is done once, however often the same comes again.
     reported: Vec<RefusedResource>,
     quota: ZoneUsage,
+    digests: DigestCheck,
+    /// The state before the first message, while the sender sends everything.
+    before_full: Option<Snapshot>,
 }
 
 /// Changes of one kind, by a protocol without positions.
@@ -94,6 +98,8 @@ impl Inbox {
         let version = state.get(&Position::key(sender.zone())).map(|stored| stored.meta.version);
         let reported = exchange.refused.clone();
         Self {
+            digests: DigestCheck::new(&*store, sender.clone()),
+            before_full: None,
             store,
             sender,
             changes: BTreeMap::new(),
@@ -115,6 +121,10 @@ impl Inbox {
     }
 
     fn count_stored(&mut self) {
+        // Only zones have a limit.
+        if self.sender.zone().is_none() {
+            return;
+        }
         let state = self.store.snapshot();
         let governed = state.iter().filter(|stored| self.sender.governs(stored));
         self.quota.count(governed.map(Arc::as_ref));
@@ -133,7 +143,7 @@ impl Inbox {
     /// Where a new connection resumes. `None` while something is refused, so that it is tried again: its name may be free now, or
     /// there may be room for it.
     pub(crate) fn resumes_at(&self) -> Option<Position> {
-        self.position().filter(|_| self.refused().is_empty())
+        self.position().filter(|position| position.fingerprint.is_some() && self.refused().is_empty())
     }
 
     /// Whether something was refused for its size that would fit now. The sender has to send everything again, see [`Self::begin`].
@@ -152,14 +162,21 @@ impl Inbox {
     }
 
     /// Takes a message. When a transaction of the sender is complete it is committed, and this is the answer: it
-    /// names everything that is not taken until it changes.
+    /// names everything that is not taken until it changes. A digest is answered only if it differs.
     ///
     /// # Errors
     /// When it cannot be committed.
     pub async fn receive(&mut self, message: proto::Changes) -> Result<Option<proto::Received>, InboxError> {
+        if let Some(digest) = message.digest.filter(|_| !message.full) {
+            let differs = self.digests.compare(digest, self.store.snapshot()).await?;
+            return Ok(self.position().filter(|_| differs).map(|position| self.answer(position.revision)));
+        }
         if message.full && self.unnamed.is_none() {
             self.unnamed = Some(self.governed(None));
             self.exchange.refused.clear();
+            self.before_full = Some(self.store.snapshot().without_history().into());
+            // Somebody else may have changed the copies.
+            self.count_stored();
         }
         let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
         self.gather(puts, message.deletes).await?;
@@ -167,12 +184,16 @@ impl Inbox {
         let revision = position.revision;
         self.commit(Progress::Complete(Some(position.into()))).await?;
         self.report();
+        if let Some((before, digest)) = self.before_full.take().zip(message.digest) {
+            self.digests.finish_resync(digest, before, self.store.snapshot()).await?;
+        }
         Ok(Some(self.answer(revision)))
     }
 
     /// The answer to all messages up to a revision of the sender's store.
     pub(crate) fn answer(&self, revision: u64) -> proto::Received {
-        proto::Received { revision, refused: self.exchange.refused.iter().map(Into::into).collect() }
+        let refused = self.exchange.refused.iter().map(Into::into).collect();
+        proto::Received { revision, refused, resyncs: self.digests.resyncs }
     }
 
     /// Begins to receive from a zone. After another store or another token it must send everything again: a thief may have changed its
@@ -363,10 +384,8 @@ impl Inbox {
             // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
-                // What was refused has freed no memory, and has taken none. Only zones have a limit.
-                if self.sender.zone().is_some() {
-                    self.count_stored();
-                }
+                // What was refused has freed no memory, and has taken none.
+                self.count_stored();
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
             }

@@ -1,8 +1,10 @@
 //! The link: our own protocol between a zone and its global control plane. See `src/network/wire/proto/zone_link.proto`.
 //!
 //! Each side ships the changes of its store (`outbox`) and commits those of the other (`inbox`) together with the
-//! position that they lead to (`position`). So a link that was cut goes on exactly where it stopped.
+//! position that they lead to (`position`). So a link that was cut goes on exactly where it stopped, unless the sender has
+//! gone back in time. Copies that differ for any other reason are found and repaired by `digest`.
 
+mod digest;
 mod inbox;
 mod message;
 mod outbox;
@@ -19,7 +21,10 @@ mod token_guards;
 pub(crate) use inbox::KindChanges;
 pub use inbox::{Inbox, InboxError};
 pub(crate) use message::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
+#[cfg(test)]
+pub(crate) use outbox::DIGEST_INTERVAL;
 pub use outbox::Outbox;
+pub(crate) use outbox::ResyncRequests;
 pub(crate) use position::{Caller, is_same_store};
 pub use position::{Position, PositionError, refused_by_zone, store_id};
 pub use proposed_copies::ProposedCopies;

@@ -2,14 +2,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::kinds::references::source_fields;
 use model::registry::SECRET;
 use model::{Key, Resource};
 use store::{ChangeBatch, Event, KindFilter, Revision, Snapshot, Store, Watch};
 use tokio::sync::watch;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{Instant, sleep_until};
 use wire::zone_link as proto;
 
+use super::digest::{add_copy, digest_copies};
 use super::message;
 use super::position::Position;
 use super::receiver::Receiver;
@@ -22,6 +26,9 @@ const MESSAGE_BYTES: usize = 256 * 1024;
 /// After so many revisions that did not concern the receiver it is told how far the feed has come: the feed
 /// remembers only the latest changes, and a receiver that is too far behind needs everything again.
 const QUIET_REVISIONS_MAX: u64 = 1024;
+
+/// How often the receiver gets a digest.
+pub(crate) const DIGEST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What is still to be sent to one receiver. It keeps no copy of anything: a slow receiver costs nothing.
 pub struct Outbox {
@@ -37,21 +44,56 @@ pub struct Outbox {
     told: u64,
     /// Which revisions had something for the receiver.
     sent: watch::Sender<SentRevisions>,
+    verification: Verification,
+    resync_requests: ResyncRequests,
+    /// How many of these requests were served.
+    resyncs: u64,
+}
+
+/// The next step in comparing the copies of the receiver. A state waits until all changes that lead to it were sent.
+enum Verification {
+    DueAt(Instant),
+    Digest(Snapshot),
+    Hashing(JoinHandle<u64>),
+    Resync(Snapshot),
+}
+
+impl Verification {
+    fn after_interval() -> Self {
+        Self::DueAt(Instant::now() + DIGEST_INTERVAL)
+    }
+}
+
+/// Tells an [`Outbox`] that its receiver asks for everything again.
+#[derive(Clone, Default)]
+pub(crate) struct ResyncRequests(watch::Sender<u64>);
+
+impl ResyncRequests {
+    /// Takes `Received.resyncs`.
+    pub(crate) fn update(&self, resyncs: u64) {
+        self.0.send_replace(resyncs);
+    }
+
+    async fn until_more_than(&self, served: u64) -> u64 {
+        self.0.subscribe().wait_for(|requests| *requests > served).await.map_or(served, |requests| *requests)
+    }
 }
 
 /// A snapshot on its way.
 struct FullSync {
     revision: Revision,
     resources: std::vec::IntoIter<Arc<Resource>>,
+    /// In a resync, the digest of the copies that were sent.
+    digest: Option<u64>,
 }
 
 impl FullSync {
-    fn new(snapshot: &Snapshot, receiver: &Receiver) -> Self {
+    fn new(snapshot: &Snapshot, receiver: &Receiver, digest: Option<u64>) -> Self {
         // What refers to Secrets must not come before them.
         let others = snapshot.iter().filter(|resource| resource.key.kind != SECRET);
         let resources: Vec<_> =
             snapshot.list_kind(SECRET).chain(others).filter(|resource| receiver.may_get(resource)).cloned().collect();
-        Self { revision: snapshot.revision(), resources: resources.into_iter() }
+        Self { revision: snapshot.revision(), resources: resources.into_iter(), digest }
     }
 }
 
@@ -75,18 +117,30 @@ impl Step {
 }
 
 impl Outbox {
-    /// Goes on after what the receiver has. Without a position, or with one in another store, everything is sent.
+    /// Goes on after what the receiver has. Without a position, or with one in another store or history, everything is sent.
     pub fn new(store: Arc<dyn Store>, store_id: String, mut receiver: Receiver, received: Option<Position>) -> Self {
-        let from = received.filter(|position| position.store == store_id).map(|position| Revision(position.revision));
         let state = store.snapshot();
+        let received = received.filter(|position| position.store == store_id && position.leads_to(&state));
+        let from = received.map(|position| Revision(position.revision));
         receiver.look_at(&state);
         if let Some(missed) = from.and_then(|from| state.since(from)) {
             receiver.go_back(missed);
         }
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
-        let sent = watch::Sender::default();
-        Self { store, store_id, receiver, watch, ready: VecDeque::new(), full: None, told, sent }
+        let verification = if from.is_some() { Verification::Digest(state) } else { Verification::after_interval() };
+        let (ready, full, sent, resync_requests, resyncs) = Default::default();
+        Self { store, store_id, receiver, watch, ready, full, told, sent, verification, resync_requests, resyncs }
+            .with_sent_revisions(watch::Sender::default())
+    }
+
+    /// Whether a new outbox goes on at the position of its receiver.
+    pub(crate) fn resumes(&self) -> bool {
+        self.told > 0
+    }
+
+    pub(crate) fn resync_requests(&self) -> ResyncRequests {
+        self.resync_requests.clone()
     }
 
     /// Shows in `sent` which revisions have something for the receiver.
@@ -105,24 +159,68 @@ impl Outbox {
             if let Some(message) = self.next_of_full() {
                 return Some(message);
             }
-            match self.watch.next().await? {
-                Event::Snapshot(snapshot) => self.send_all(&snapshot),
-                Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
-                Event::Batch(batch) => self.send(&batch),
+            let passed = Revision(self.sent.borrow().passed());
+            match &mut self.verification {
+                Verification::Digest(state) if state.revision() == passed => {
+                    let (state, receiver) = (Arc::clone(state), self.receiver.clone());
+                    self.verification = Verification::Hashing(spawn_blocking(move || digest_copies(&state, receiver)));
+                }
+                Verification::Hashing(task) => {
+                    let digest = task.await.ok();
+                    self.verification = Verification::after_interval();
+                    return Some(proto::Changes { digest, ..proto::Changes::default() });
+                }
+                Verification::Resync(state) if state.revision() == passed => {
+                    let state = Arc::clone(state);
+                    self.send_all(&state, Some(0));
+                }
+                Verification::Digest(_) | Verification::Resync(_) => self.read_feed().await?,
+                Verification::DueAt(due) => {
+                    let (due, requests, served) = (*due, self.resync_requests(), self.resyncs);
+                    tokio::select! {
+                        biased;
+                        requests = requests.until_more_than(served) => {
+                            (self.resyncs, self.verification) = (requests, Verification::Resync(self.store.snapshot()));
+                        }
+                        () = sleep_until(due) => self.verification = Verification::Digest(self.store.snapshot()),
+                        read = self.read_feed() => read?,
+                    }
+                }
             }
         }
+    }
+
+    /// The next message, unless that needs a write, a request or a timer.
+    #[cfg(test)]
+    pub(crate) async fn next_ready(&mut self) -> Option<proto::Changes> {
+        // Unconstrained, because tokio lets a task that never waits see nothing more after a while.
+        match futures::FutureExt::now_or_never(tokio::task::unconstrained(self.next())) {
+            None if matches!(self.verification, Verification::Hashing(_)) => self.next().await,
+            ready => ready.flatten(),
+        }
+    }
+
+    /// Prepares the messages for the next event; `None` when the store has stopped.
+    async fn read_feed(&mut self) -> Option<()> {
+        match self.watch.next().await? {
+            Event::Snapshot(snapshot) => self.send_all(&snapshot, None),
+            Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
+            Event::Batch(batch) => self.send(&batch),
+        }
+        Some(())
     }
 
     /// Skips the changes that are left, and sends the newest state.
     fn start_anew(&mut self) {
         let snapshot = self.store.snapshot();
         self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All);
-        self.send_all(&snapshot);
+        self.send_all(&snapshot, None);
     }
 
-    fn send_all(&mut self, snapshot: &Snapshot) {
+    fn send_all(&mut self, snapshot: &Snapshot, digest: Option<u64>) {
+        self.verification = Verification::after_interval();
         self.receiver.look_at(snapshot);
-        self.full = Some(FullSync::new(snapshot, &self.receiver));
+        self.full = Some(FullSync::new(snapshot, &self.receiver, digest));
     }
 
     fn next_of_full(&mut self) -> Option<proto::Changes> {
@@ -132,12 +230,14 @@ impl Outbox {
         while bytes < MESSAGE_BYTES {
             let Some(resource) = full.resources.next() else {
                 let revision = full.revision;
+                message.digest = full.digest;
                 self.full = None;
                 self.complete(&mut message, revision);
                 self.sent.send_modify(|sent| sent.restart(revision.0));
                 break;
             };
             if let Some(copy) = self.receiver.copy(&resource) {
+                full.digest = full.digest.map(|digest| add_copy(digest, &copy));
                 bytes += message::size(&copy);
                 message.puts.push(message::resource(&copy));
             }
@@ -226,7 +326,8 @@ impl Outbox {
 
     /// Marks in a message that everything up to a revision has been sent.
     fn complete(&mut self, message: &mut proto::Changes, revision: Revision) {
-        message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0 });
+        let fingerprint = self.store.snapshot().fingerprint_at(revision).map(|fingerprint| fingerprint.0);
+        message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0, fingerprint });
         self.told = revision.0;
     }
 }

@@ -6,7 +6,7 @@ use model::registry::{CONFIG, ZONE};
 use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use store::{CommitError, Event, GuardFailure, KindFilter, Put, State, StatusChange, Store, Txn};
+use store::{CommitError, Event, GuardFailure, KindFilter, Put, Revision, State, StatusChange, Store, Txn};
 use uuid::Uuid;
 use wire::zone_link as proto;
 
@@ -27,6 +27,8 @@ pub struct Position {
     pub store: String,
     /// Its last revision that was received completely.
     pub revision: u64,
+    /// The [`store::Fingerprint`] of that revision. Without it, the position may be of any history.
+    pub fingerprint: Option<u64>,
 }
 
 /// What is kept of the exchange with another control plane.
@@ -107,6 +109,11 @@ impl Position {
         Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
     }
 
+    /// Whether the changes that `state` keeps lead from this position to it.
+    pub(super) fn leads_to(&self, state: &State) -> bool {
+        state.fingerprint_at(Revision(self.revision)).is_some_and(|own| self.fingerprint == Some(own.0))
+    }
+
     /// Whether a position is kept under this key.
     pub fn is_key(key: &Key) -> bool {
         key.kind == CONFIG && key.name.starts_with(Self::KEY_PREFIX)
@@ -141,13 +148,13 @@ impl ExchangeState {
 impl From<proto::Position> for Position {
     fn from(mut position: proto::Position) -> Self {
         position.store.truncate(position.store.floor_char_boundary(STORE_ID_LEN_MAX));
-        Self { store: position.store, revision: position.revision }
+        Self { store: position.store, revision: position.revision, fingerprint: position.fingerprint }
     }
 }
 
 impl From<Position> for proto::Position {
     fn from(position: Position) -> Self {
-        Self { store: position.store, revision: position.revision }
+        Self { store: position.store, revision: position.revision, fingerprint: position.fingerprint }
     }
 }
 
@@ -156,8 +163,7 @@ pub(crate) fn is_same_store(one: &str, other: &str) -> bool {
     one.split(' ').next() == other.split(' ').next()
 }
 
-/// The identifier of a store, made when it has none. A store that was lost and made anew has another one, and so has one
-/// that counts its revisions anew, so that nobody goes on at a revision of the former.
+/// The identifier of a store, made when it has none. A store that was lost and made anew has another one.
 ///
 /// # Errors
 /// When it cannot be written.
@@ -165,8 +171,7 @@ pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
     let key = Key::global(CONFIG, STORE_ID);
     loop {
         if let Some(config) = store.snapshot().get(&key).and_then(|config| config.spec::<Config>()) {
-            let id = format!("{} {RULES}", config.config);
-            return Ok(store.epoch().map_or_else(|| id.clone(), |epoch| format!("{id} {epoch}")));
+            return Ok(format!("{} {RULES}", config.config));
         }
         let spec = Spec::from_typed(Config { config: Uuid::new_v4().to_string() })?;
         let txn = Txn::new().require_absent(key.clone()).put(key.clone(), Labels::new(), spec);

@@ -13,7 +13,7 @@ pub(super) fn stored_key(key: Key, namespace: Option<&str>) -> Key {
 }
 
 /// The key that the sender knows, given the stored one.
-fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
+pub(super) fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
     let own = namespace.filter(|_| crd::is_namespaced(key.kind));
     let name = own.and_then(|namespace| key.name.strip_suffix(namespace)?.strip_suffix('.'));
     name.map_or_else(|| key.clone(), |name| Key { name: name.into(), ..key.clone() })

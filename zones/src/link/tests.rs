@@ -1,8 +1,9 @@
 //! Tests of the exchange between two stores, without a network.
 
+mod repair;
+
 use std::sync::Arc;
 
-use futures::FutureExt;
 use model::labels::{ENABLED, KDS_SYNC, ORIGIN, ZONE as ZONE_LABEL};
 use model::registry::{CONFIG, DATAPLANE, MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, SECRET, ZONE};
 use model::{Key, Kind, Labels, Meta, Resource, Spec, Timestamp};
@@ -51,12 +52,18 @@ impl World {
 async fn exchange(from: &Arc<dyn Store>, receiver: Receiver, to: &Arc<dyn Store>, sender: Sender) -> Sent {
     let mut inbox = Inbox::new(Arc::clone(to), sender);
     let mut outbox = Outbox::new(Arc::clone(from), store_id(&**from).await.unwrap(), receiver, inbox.position());
+    drain(&mut outbox, &mut inbox).await
+}
+
+/// Sends, stores and answers until nothing is left. Digests are not counted.
+async fn drain(outbox: &mut Outbox, inbox: &mut Inbox) -> Sent {
     let mut sent = Sent::default();
-    while let Some(message) = tokio::task::unconstrained(outbox.next()).now_or_never() {
-        let message = message.unwrap();
-        sent.messages += 1;
+    while let Some(message) = outbox.next_ready().await {
+        sent.messages += usize::from(message.full || message.digest.is_none());
         sent.resources += message.puts.len() + message.deletes.len();
-        inbox.receive(message).await.unwrap();
+        if let Some(answer) = inbox.receive(message).await.unwrap() {
+            outbox.resync_requests().update(answer.resyncs);
+        }
     }
     sent
 }
@@ -271,7 +278,7 @@ fn services(names: &[&str]) -> proto::Changes {
         let labels: Labels = (0..108).map(|n| (format!("text-{n}"), "x".repeat(50))).collect();
         message::resource(&to_global(&resource(name, labels), &ZoneIdentity::new("east")).unwrap())
     };
-    let position = Some(proto::Position { store: "east".to_owned(), revision: 1 });
+    let position = Some(proto::Position { store: "east".to_owned(), revision: 1, fingerprint: None });
     proto::Changes { puts: names.iter().map(put).collect(), position, ..proto::Changes::default() }
 }
 
@@ -384,10 +391,14 @@ async fn no_position_gives_a_zone_secrets_that_it_would_not_get_now() {
     global.commit(Txn::new().delete(Key::new(SECRET, "default", "deleted"))).await.unwrap();
     write(&global, SECRET, "default", "replaced", TO_ALL, shown.clone()).await;
     for revision in 0..global.snapshot().revision().0 {
-        let (zone, position) = (Receiver::Zone(ZonePeer::new("east")), Position { store: id.clone(), revision });
+        let fingerprint = global.snapshot().fingerprint_at(store::Revision(revision)).map(|it| it.0);
+        let (zone, position) =
+            (Receiver::Zone(ZonePeer::new("east")), Position { store: id.clone(), revision, fingerprint });
         let mut outbox = Outbox::new(Arc::clone(&global), id.clone(), zone, Some(position));
-        let messages = std::iter::from_fn(|| tokio::task::unconstrained(outbox.next()).now_or_never()?);
-        let specs: Vec<_> = messages.flat_map(|message| message.puts).map(|put| put.spec).collect();
+        let mut specs = Vec::new();
+        while let Some(message) = outbox.next_ready().await {
+            specs.extend(message.puts.into_iter().map(|put| put.spec));
+        }
         assert!(specs.contains(&shown.to_string()) && !specs.concat().contains("AAAA"), "{revision}: {specs:?}");
     }
 }
@@ -398,7 +409,7 @@ async fn little_is_stored_about_the_exchange_with_a_zone() {
     let long = "x".repeat(990);
     let id = |n| proto::ResourceId { r#type: long.clone(), mesh: long.clone(), name: format!("{n}{long}") };
     let puts = (0..100).map(|n| proto::Resource { id: Some(id(n)), ..Default::default() }).collect();
-    let position = Some(proto::Position { store: long.repeat(100), revision: 1 });
+    let position = Some(proto::Position { store: long.repeat(100), revision: 1, fingerprint: None });
     let mut inbox = Inbox::new(Arc::clone(&global), Sender::Zone { name: "east".into() });
     inbox.receive(proto::Changes { puts, position, ..Default::default() }).await.unwrap();
     assert!(global.snapshot().get(&Position::key(Some("east"))).unwrap().spec.json().len() < 40_000);
@@ -443,7 +454,7 @@ async fn a_transaction_that_is_too_large_does_not_stop_the_link() {
     world.to_zone().await;
     assert_eq!(names(&world.zone, MESH), ["a", "b", "c", "d", "e", "f", "g"]);
     assert_eq!(position::ExchangeState::read(&world.zone.snapshot(), None).refused[0].name, "bad");
-    assert_eq!(world.to_zone().await, Sent::default());
+    assert!(position::ExchangeState::read(&world.zone.snapshot(), None).position.is_some());
 }
 
 #[tokio::test]

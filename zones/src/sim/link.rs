@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use futures::FutureExt;
-use store::Store;
+use store::{Revision, Store};
 use wire::zone_link::Changes;
 
 use crate::link::{Inbox, InboxError, Outbox, Receiver, Sender, store_id};
@@ -17,28 +16,27 @@ pub(super) struct OneWay {
 }
 
 impl OneWay {
-    /// Both sides say hello. `skip` is for a bug: the sender believes that more was received.
+    /// Both sides say hello. `skip` is for a bug: the sender trusts any revision, and believes that so many more were received.
     pub(super) async fn open(
         from: &Arc<dyn Store>,
         to: &Arc<dyn Store>,
         receiver: Receiver,
         sender: Sender,
-        skip: u64,
+        skip: Option<u64>,
     ) -> Self {
         let inbox = Inbox::new(Arc::clone(to), sender);
         let mut position = inbox.position();
-        position.iter_mut().for_each(|position| position.revision += skip);
-        let newest = from.snapshot().revision().0;
-        position = position.filter(|position| skip == 0 || position.revision <= newest);
+        if let Some((position, skip)) = position.as_mut().zip(skip) {
+            position.revision += skip;
+            position.fingerprint = from.snapshot().fingerprint_at(Revision(position.revision)).map(|it| it.0);
+        }
         let outbox = Outbox::new(Arc::clone(from), store_id(&**from).await.expect("an id"), receiver, position);
         Self { outbox, on_the_way: VecDeque::new(), inbox }
     }
 
     /// Puts the next message on its way, if there is one.
-    pub(super) fn ship(&mut self) -> bool {
-        // Unconstrained, because tokio lets a task that never waits see nothing more after a while.
-        let next = tokio::task::unconstrained(self.outbox.next()).now_or_never();
-        let Some(Some(message)) = next else { return false };
+    pub(super) async fn ship(&mut self) -> bool {
+        let Some(message) = self.outbox.next_ready().await else { return false };
         self.on_the_way.push_back(message);
         true
     }
@@ -51,6 +49,13 @@ impl OneWay {
         Ok(true)
     }
 
+    /// The receiver's requests for a resync arrive. Returns how many it has made.
+    pub(super) fn request_resyncs(&self) -> u64 {
+        let resyncs = self.inbox.answer(0).resyncs;
+        self.outbox.resync_requests().update(resyncs);
+        resyncs
+    }
+
     /// For a bug: the receiver does not notice that another connection took over.
     pub(super) fn forget_who_writes(&mut self, to: &Arc<dyn Store>, sender: Sender) {
         self.inbox = Inbox::new(Arc::clone(to), sender);
@@ -59,7 +64,7 @@ impl OneWay {
     /// Sends and delivers until nothing is left.
     pub(super) async fn drain(&mut self) -> Result<bool, InboxError> {
         let mut moved = false;
-        while self.ship() {}
+        while self.ship().await {}
         while self.deliver(|_| {}).await? {
             moved = true;
         }

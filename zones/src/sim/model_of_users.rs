@@ -23,6 +23,15 @@ pub(super) struct Model {
 }
 
 impl Model {
+    /// Undoes what the users of one side have done since `earlier`.
+    pub(super) fn go_back(&mut self, side: Option<usize>, earlier: Self) {
+        self.written.retain(|(author, ..), _| *author != side);
+        self.written.extend(earlier.written.into_iter().filter(|((author, ..), _)| *author == side));
+        if side.is_none() {
+            self.disabled = earlier.disabled;
+        }
+    }
+
     /// What the store of the global control plane must hold.
     pub(super) fn expected_in_global(&self) -> BTreeMap<Written, String> {
         self.written.clone()

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::kinds::zone::Zone;
-use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ZONE as ZONE_LABEL};
+use model::labels::{DISPLAY_NAME, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, ZONE as ZONE_LABEL};
 use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, SECRET, ZONE};
 use model::{Key, Kind, Labels, Spec};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
-use store::{MemoryStore, State, Store, Txn};
+use store::{MemoryStore, Revision, Snapshot, State, Store, Txn};
 
 use super::link::OneWay;
 use super::model_of_users::{KINDS, Model, Written, seen};
 use crate::flow::{ZoneIdentity, ZonePeer};
-use crate::link::{Receiver, Sender};
+use crate::link::{DIGEST_INTERVAL, Receiver, Sender};
 use crate::zone::forget_global;
 
 const ZONES: [&str; 3] = ["east", "north", "west"];
@@ -38,6 +38,12 @@ pub(super) enum Bug {
     RemembersTheFormerGlobal,
     /// Secrets stay in a zone that does not need them any more.
     KeepsSecrets,
+    /// The global control plane resumes at a revision of a history that it has lost.
+    GlobalIgnoresHistory,
+    /// A zone does that.
+    ZoneIgnoresHistory,
+    /// A different digest has no effect.
+    NeverResyncs,
 }
 
 /// The connection of a zone.
@@ -55,6 +61,8 @@ struct World {
     /// Connections of former leaders whose messages still arrive at the global control plane.
     former: Vec<(usize, OneWay)>,
     model: Model,
+    /// The last backup of each side, with the model at that time.
+    backups: BTreeMap<Option<usize>, (Snapshot, Model)>,
 }
 
 /// Runs a seed. The error is the difference between the stores and the model.
@@ -68,6 +76,7 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
         connections: ZONES.iter().map(|_| None).collect(),
         former: Vec::new(),
         model: Model::default(),
+        backups: BTreeMap::new(),
     };
     world.write(None, MESH, MESH_NAME.to_owned()).await;
     for _ in 0..STEPS {
@@ -79,29 +88,50 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     for _ in 0..STEPS / 10 {
         world.edit(None).await;
         for zone in 0..ZONES.len() {
-            world.ship(zone);
+            world.ship(zone).await;
             world.deliver(zone).await;
         }
     }
     world.heal().await;
-    world.compare()
+    world.compare()?;
+    // The same for one side that goes back twice, and passes the positions of the others before they connect.
+    let side = world.pick_side();
+    world.back_up(side);
+    for edits in [5, 15] {
+        world.go_back(side);
+        for _ in 0..edits {
+            world.edit(side).await;
+        }
+        world.heal().await;
+        world.compare()?;
+    }
+    world.damage_and_repair().await
+}
+
+/// A store that starts with the resources of a state, so many revisions after it.
+fn reopen(state: &State, skipped: u64) -> Arc<dyn Store> {
+    let resources = state.iter().map(|resource| (**resource).clone());
+    Arc::new(MemoryStore::with_state(State::restore(Revision(state.revision().0 + skipped), resources)))
 }
 
 impl World {
     async fn step(&mut self) {
         let zone = self.random.random_range(0..ZONES.len());
-        match self.random.random_range(0..100) {
+        let side = self.pick_side();
+        match self.random.random_range(0..104) {
             0..25 => self.edit(None).await,
             25..45 => self.edit(Some(zone)).await,
-            45..60 => self.ship(zone),
+            45..60 => self.ship(zone).await,
             60..85 => self.deliver(zone).await,
             85..89 => self.connect(zone).await,
             89..91 => self.connections[zone] = None,
-            91..93 => self.restart(zone),
+            91..93 => self.replace_store(side, reopen(&self.store(side).snapshot(), 0)),
             93..94 => self.lose(zone).await,
             94..96 => self.delete_zone(zone).await,
             96..98 => self.switch(zone).await,
             98..99 => self.be_alone(zone).await,
+            99..101 => self.back_up(side),
+            101..103 => self.go_back(side),
             _ => self.deliver_former().await,
         }
     }
@@ -177,20 +207,25 @@ impl World {
         if self.global.snapshot().get(&key).is_none() {
             self.put_zone(zone, true).await;
         }
-        let skip = u64::from(self.bug == Some(Bug::GoesOnTooLate));
+        let (skip_down, skip_up) = match self.bug {
+            Some(Bug::GoesOnTooLate) => (Some(1), Some(1)),
+            Some(Bug::GlobalIgnoresHistory) => (Some(0), None),
+            Some(Bug::ZoneIgnoresHistory) => (None, Some(0)),
+            _ => (None, None),
+        };
         let peer = Receiver::Zone(ZonePeer::new(name));
-        let to_zone = OneWay::open(&self.global, &self.zones[zone], peer, Sender::Global { term: 1 }, skip).await;
+        let to_zone = OneWay::open(&self.global, &self.zones[zone], peer, Sender::Global { term: 1 }, skip_down).await;
         let identity = Receiver::Global(ZoneIdentity::new(name));
         let sender = Sender::Zone { name: name.into() };
-        let to_global = OneWay::open(&self.zones[zone], &self.global, identity, sender, skip).await;
+        let to_global = OneWay::open(&self.zones[zone], &self.global, identity, sender, skip_up).await;
         let earlier = self.connections[zone].replace(Connection { to_zone, to_global });
         self.former.extend(earlier.map(|earlier| (zone, earlier.to_global)));
     }
 
-    fn ship(&mut self, zone: usize) {
+    async fn ship(&mut self, zone: usize) {
         if let Some(connection) = &mut self.connections[zone] {
-            connection.to_zone.ship();
-            connection.to_global.ship();
+            connection.to_zone.ship().await;
+            connection.to_global.ship().await;
         }
     }
 
@@ -218,21 +253,35 @@ impl World {
         }
     }
 
-    /// A store starts again: it holds what it held, but forgot how that came.
-    fn restart(&mut self, zone: usize) {
-        let restarted = |store: &Arc<dyn Store>| -> Arc<dyn Store> {
-            let state = store.snapshot();
-            let resources = state.iter().map(|resource| (**resource).clone());
-            Arc::new(MemoryStore::with_state(State::restore(state.revision(), resources)))
-        };
-        if self.random.random_bool(0.3) {
-            self.global = restarted(&self.global);
-            self.connections.iter_mut().for_each(|connection| *connection = None);
-            self.former.clear();
-        } else {
-            self.zones[zone] = restarted(&self.zones[zone]);
+    /// A zone, or `None` for the global control plane.
+    fn pick_side(&mut self) -> Option<usize> {
+        self.random.random_bool(0.6).then(|| self.random.random_range(0..ZONES.len()))
+    }
+
+    /// A control plane starts again with this store.
+    fn replace_store(&mut self, side: Option<usize>, store: Arc<dyn Store>) {
+        if let Some(zone) = side {
+            self.zones[zone] = store;
             self.forget_connections(zone);
+        } else {
+            self.global = store;
+            (0..ZONES.len()).for_each(|zone| self.forget_connections(zone));
         }
+    }
+
+    fn back_up(&mut self, side: Option<usize>) {
+        self.backups.insert(side, (self.store(side).snapshot(), self.model.clone()));
+    }
+
+    /// A disk is rolled back with its log, or a backup is restored, which skips the same revisions each time.
+    fn go_back(&mut self, side: Option<usize>) {
+        let Some((state, model)) = self.backups.get(&side).cloned() else { return };
+        let store: Arc<dyn Store> = match self.random.random_bool(0.5) {
+            true => Arc::new(MemoryStore::with_state((*state).clone())),
+            false => reopen(&state, 1 << 24),
+        };
+        self.replace_store(side, store);
+        self.model.go_back(side, model);
     }
 
     /// A zone loses its disks. What its users wrote is gone with them.
@@ -242,7 +291,7 @@ impl World {
         self.forget_connections(zone);
     }
 
-    /// A zone has no global control plane for a while, and a user deletes a resource that came from there.
+    /// A zone has no global control plane for a while, and a user changes what came from there.
     async fn be_alone(&mut self, zone: usize) {
         self.forget_connections(zone);
         let store = Arc::clone(&self.zones[zone]);
@@ -250,12 +299,47 @@ impl World {
             let term = store.leadership().borrow().term;
             forget_global(&*store, term).await;
         }
-        let state = store.snapshot();
+        self.damage(Some(zone)).await;
+    }
+
+    /// A copy is deleted or changed, or one appears, without a change of the position.
+    async fn damage(&mut self, side: Option<usize>) {
+        let (state, origin) = (self.store(side).snapshot(), side.map_or(ORIGIN_ZONE, |_| ORIGIN_GLOBAL));
         let of_kinds = KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
-        let copies: Vec<_> = of_kinds.filter(|resource| resource.label(ORIGIN) == Some(ORIGIN_GLOBAL)).collect();
-        if let Some(copy) = copies.choose(&mut self.random) {
-            store.commit(Txn::new().delete(copy.key.clone())).await.expect("no guards");
+        let copies: Vec<_> = of_kinds.filter(|resource| resource.label(ORIGIN) == Some(origin)).collect();
+        let Some(copy) = copies.choose(&mut self.random) else { return };
+        let (key, mut labels) = (copy.key.clone(), copy.meta.labels.clone());
+        labels.insert(DISPLAY_NAME.to_owned(), "damaged".to_owned());
+        let txn = match self.random.random_range(0..3) {
+            0 => Txn::new().delete(key),
+            1 => Txn::new().put(key, labels, copy.spec.clone()),
+            _ => Txn::new().put(Key { name: "damaged".into(), ..key }, labels, copy.spec.clone()),
+        };
+        self.store(side).commit(txn).await.expect("no guards");
+    }
+
+    /// Damage must be repaired at the next connection, or after the interval.
+    async fn damage_and_repair(&mut self) -> Result<(), String> {
+        if self.request_resyncs() > 0 {
+            return Err("the digests of equal copies differ".to_owned());
         }
+        let side = self.pick_side();
+        self.damage(side).await;
+        if self.random.random_bool(0.5) {
+            self.heal().await;
+        } else {
+            tokio::time::sleep(DIGEST_INTERVAL).await;
+            self.drain().await;
+        }
+        if self.bug != Some(Bug::NeverResyncs) {
+            self.request_resyncs();
+        }
+        self.drain().await;
+        self.compare()
+    }
+
+    fn request_resyncs(&self) -> u64 {
+        self.connections.iter().flatten().map(|it| it.to_zone.request_resyncs() + it.to_global.request_resyncs()).sum()
     }
 
     fn forget_connections(&mut self, zone: usize) {
@@ -291,6 +375,10 @@ impl World {
         for zone in 0..ZONES.len() {
             self.connect(zone).await;
         }
+        self.drain().await;
+    }
+
+    async fn drain(&mut self) {
         loop {
             let mut moved = false;
             for zone in 0..ZONES.len() {

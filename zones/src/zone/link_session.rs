@@ -27,7 +27,8 @@ use super::reports::{self, ReceivedRevisions};
 use super::settings::{ZoneSettings, ZoneToken};
 use crate::flow::{ZoneIdentity, is_governed_by_global};
 use crate::link::{
-    Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, Sender, sent_id, store_id,
+    Inbox, InboxError, Outbox, Position, PositionError, Receiver, RefusedResource, ResyncRequests, Sender, sent_id,
+    store_id,
 };
 
 /// The longest message, see the service.
@@ -108,7 +109,9 @@ pub(super) async fn run(
     // Says what was refused before, which may be long ago.
     outgoing.received.send_replace(Some(inbox.answer(received)));
     let revisions = watch::Sender::new(ReceivedRevisions::after(received));
-    let reader = Reader { inbox, answers, outgoing: &outgoing, revisions: &revisions, status, synced_at: None };
+    let resync_requests = outbox.resync_requests();
+    let reader =
+        Reader { inbox, resync_requests, answers, outgoing: &outgoing, revisions: &revisions, status, synced_at: None };
     // All at the same time, so that neither side waits for the other to read.
     tokio::select! {
         ended = reader.read(messages, &**store, changes) => ended,
@@ -254,6 +257,7 @@ const SHORTEST_LINK: Duration = Duration::from_secs(10);
 /// Reads what the global control plane sends.
 struct Reader<'a> {
     inbox: Inbox,
+    resync_requests: ResyncRequests,
     answers: &'a Arc<dyn ZoneAnswers>,
     outgoing: &'a Outgoing,
     revisions: &'a watch::Sender<ReceivedRevisions>,
@@ -311,7 +315,8 @@ impl Reader<'_> {
                 let changes = self.outgoing.changes.clone();
                 tokio::spawn(replies::reply(Arc::clone(self.answers), question, self.revisions.subscribe(), changes));
             }
-            global_message::Message::Received(Received { refused, .. }) => {
+            global_message::Message::Received(Received { refused, resyncs, .. }) => {
+                self.resync_requests.update(resyncs);
                 self.status.send_modify(|it| it.refused = RefusedResource::read_all(&refused, "global", &it.refused));
             }
             global_message::Message::Hello(_) => {}

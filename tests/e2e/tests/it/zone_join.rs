@@ -8,6 +8,7 @@ use test_support::until;
 
 use crate::kumactl::Kumactl;
 use crate::status_on_kubernetes::start;
+use crate::world::SOON;
 
 /// A global control plane, and the settings with which the zone `east` joins it.
 async fn global(sandbox: &Sandbox) -> Result<(ControlPlaneProcess, Kumactl, ControlPlaneSettings)> {
@@ -39,12 +40,25 @@ async fn replicas_on_kubernetes_share_one_use_of_a_join_token() -> Result<()> {
     let sandbox = Sandbox::new().await?;
     cluster.create_namespace("kuma-system", json!({})).await?;
     cluster.install_definitions().await?;
-    let (_global, kumactl, settings) = global(&sandbox).await?;
+    let (global, kumactl, settings) = global(&sandbox).await?;
     let join = |name| start(&sandbox, &cluster, name, &settings.variables);
     let replicas = tokio::try_join!(join("first"), join("second"))?;
     until_zone_is(&kumactl, "Online").await?;
+    // The second mesh arrives after the zone has stored a position.
+    replicas.0.until("/meshes/default", SOON, |_| true).await?;
+    global.apply(&json!({"type": "Mesh", "name": "early"})).await?;
+    replicas.0.until("/meshes/early", SOON, |_| true).await?;
     drop(replicas);
     until_zone_is(&kumactl, "Offline").await?;
-    let _without_token = start(&sandbox, &cluster, "third", &[]).await?;
-    until_zone_is(&kumactl, "Online").await
+    let mut without_token = start(&sandbox, &cluster, "third", &[]).await?;
+    until_zone_is(&kumactl, "Online").await?;
+
+    // Copies that were read from Kubernetes have the digest of those that were sent. A resync would arrive before these meshes.
+    for name in ["one", "two"] {
+        global.apply(&json!({"type": "Mesh", "name": name})).await?;
+        without_token.until(&format!("/meshes/{name}"), SOON, |_| true).await?;
+    }
+    let log = without_token.process().log();
+    assert!(!log.contains("repair"), "{log}");
+    Ok(())
 }

@@ -104,6 +104,8 @@ pub(super) const ZONES: MetricGroup = MetricGroup {
         )
         .by(&[("reason", &["event"]), ("result", &["changed", "no_changes"]), ("zone_name", ANY)]),
         histogram("kds_resources_sync", Milliseconds, "Time to store changes from another control plane."),
+        counter("kds_resources_repaired_total", "Copies that differed from another control plane, and were repaired.")
+            .by(&[("zone_name", ANY)]),
         counter("kds_nack_total", "Resources from another control plane that this one has refused.")
             .by(&[("zone_name", ANY), ("resource_type", ANY)]),
     ],

@@ -1,0 +1,106 @@
+//! Finds out whether a receiver stores what its sender has for it.
+//!
+//! The sender sends a digest of all copies when a connection resumes, and then at intervals. If the stored copies have another one, the
+//! receiver asks for a resync: all copies at the position that it already has. So whatever a resync changes was wrong.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::labels::{DISPLAY_NAME, MESH};
+use model::{Key, Labels, Resource, Spec};
+use store::{Snapshot, State, Store};
+use tokio::task::{JoinError, spawn_blocking};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::receiver::Receiver;
+use super::sender::Sender;
+use super::stored_name::sent_key;
+use crate::flow::ResourceCopy;
+
+/// How many of the repaired resources are named in the log.
+const EXAMPLES_MAX: usize = 5;
+
+/// The digest of all that a receiver gets of a state.
+pub(super) fn digest_copies(state: &State, mut receiver: Receiver) -> u64 {
+    receiver.look_at(state);
+    state.iter().filter_map(|resource| receiver.copy(resource)).fold(0, |digest, copy| add_copy(digest, &copy))
+}
+
+/// A digest is the sum of the hashes of its copies, so their order does not matter.
+pub(super) fn add_copy(digest: u64, copy: &ResourceCopy) -> u64 {
+    digest.wrapping_add(hash(&copy.key, &copy.labels, &copy.spec, copy.status.as_ref()))
+}
+
+/// Part of the protocol: between releases with different hashes, every change leads to a resync.
+fn hash(key: &Key, labels: &Labels, spec: &Spec, status: Option<&Spec>) -> u64 {
+    // A store on Kubernetes adds these.
+    let implied = [[MESH, &*key.mesh], [DISPLAY_NAME, &*key.name]];
+    let labels = labels.iter().map(|(label, value)| [&**label, &**value]).filter(|label| !implied.contains(label));
+    let fields = [key.kind.name, &*key.mesh, &*key.name, spec.json(), status.map_or("{}", Spec::json)];
+    fields.into_iter().chain(labels.flatten()).fold(0, |seed, field| xxh3_64_with_seed(field.as_bytes(), seed))
+}
+
+/// The receiver's side, for one connection.
+pub(super) struct DigestCheck {
+    sender: Sender,
+    /// The namespace of copies in the store.
+    namespace: Option<String>,
+    /// The difference between the digests that a resync could not change. It stands for resources that the receiver refuses, and for
+    /// fields that its release does not know.
+    expected_difference: u64,
+    /// How many resyncs were asked for.
+    pub(super) resyncs: u64,
+}
+
+impl DigestCheck {
+    pub(super) fn new(store: &dyn Store, sender: Sender) -> Self {
+        Self { sender, namespace: store.namespace_of_copies().map(str::to_owned), expected_difference: 0, resyncs: 0 }
+    }
+
+    /// Compares the sender's digest with the stored copies. Returns whether it asks for a resync.
+    pub(super) async fn compare(&mut self, sent: u64, state: Snapshot) -> Result<bool, JoinError> {
+        let difference = subtract(sent, &self.hash_stored(state).await?);
+        let differs = difference != 0 && difference != self.expected_difference;
+        self.resyncs += u64::from(differs);
+        Ok(differs)
+    }
+
+    /// Logs and counts what a resync with the digest `sent` has changed.
+    pub(super) async fn finish_resync(
+        &mut self,
+        sent: u64,
+        before: Snapshot,
+        after: Snapshot,
+    ) -> Result<(), JoinError> {
+        let (before, after) = (self.hash_stored(before).await?, self.hash_stored(after).await?);
+        let repaired: BTreeSet<_> =
+            before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).collect();
+        let (from, resources) = (self.sender.zone().unwrap_or("Global"), repaired.len());
+        if repaired.is_empty() {
+            self.expected_difference = subtract(sent, &after);
+            tracing::info!(from, "a resync has found nothing to repair");
+            return Ok(());
+        }
+        metrics::counter!("kds_resources_repaired_total", "zone_name" => from.to_owned()).increment(resources as u64);
+        let examples: Vec<_> = repaired.iter().take(EXAMPLES_MAX).map(ToString::to_string).collect();
+        tracing::warn!(from, resources, ?examples, "repaired copies that differed from the other control plane");
+        Ok(())
+    }
+
+    /// The hash of each stored copy, computed on a blocking thread.
+    async fn hash_stored(&self, state: Snapshot) -> Result<BTreeMap<Key, u64>, JoinError> {
+        let (sender, namespace) = (self.sender.clone(), self.namespace.clone());
+        spawn_blocking(move || {
+            let entry = |Resource { key, meta, spec, status }: &Resource| {
+                // A zone computes its own statuses.
+                let status = status.as_ref().filter(|_| sender.zone().is_some());
+                (key.clone(), hash(&sent_key(key, namespace.as_deref()), &meta.labels, spec, status))
+            };
+            state.iter().filter(|stored| sender.governs(stored)).map(|stored| entry(stored)).collect()
+        })
+        .await
+    }
+}
+
+fn subtract(digest: u64, hashes: &BTreeMap<Key, u64>) -> u64 {
+    hashes.values().copied().fold(digest, u64::wrapping_sub)
+}
