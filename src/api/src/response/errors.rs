@@ -240,6 +240,7 @@ impl From<StatusError> for Problem {
         match error {
             StatusError::NoProxies => Self::unavailable(detail),
             StatusError::NoZones => Self::not_found_because("Could not retrieve the state of zones", detail),
+            StatusError::LostRevision(_) => Self::revision_gone(detail),
             StatusError::UnknownRevision { .. } => Self::not_found_because("Could not retrieve propagation", detail),
         }
     }

@@ -220,7 +220,7 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
             )
             .query::<String>(
                 "epoch",
-                "With `from`: the `epoch` of a bookmark. Fails with 410 if the store is another one.",
+                "With `from`: the `epoch` of the same event. Fails with 410 if the store has lost that revision.",
             )
             .with_revision()
             .streams::<watch::ListEvent>()

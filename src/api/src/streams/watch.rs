@@ -42,7 +42,7 @@ pub(crate) struct ListEvent {
     /// All changes up to this revision were sent: resume with it as `from`. Of several events of one revision, only the last has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     revision: Option<u64>,
-    /// In a `BOOKMARK`: identifies the store that counts the revisions.
+    /// Comes with `revision`, and changes with it. It tells that revision from the same number in a store that was restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     epoch: Option<String>,
     /// An item of the list. For `DELETED`, its last version in the list.
@@ -87,10 +87,10 @@ async fn watch(call: Call, kind: Kind) -> Answer {
 
 /// Checks that the changes after `from` are known, and that the mesh exists or was deleted by one of them.
 fn check_start(call: &Call, state: &State, from: Revision) -> Result<(), Problem> {
-    let is_same_store = call.query.get("epoch").is_none_or(|asked| asked == epoch(call, state));
-    let Some(batches) = state.since(from).filter(|_| is_same_store) else {
+    let is_same_history = call.query.get("epoch").is_none_or(|asked| epoch(state, from).as_deref() == Some(asked));
+    let Some(batches) = state.since(from).filter(|_| is_same_history) else {
         return Err(Problem::revision_gone(format!(
-            "this replica does not have the changes after revision {from}, which is too old or from another store; {LIST_AGAIN}"
+            "this replica does not have the changes after revision {from}, which is too old, from another store, or lost in a restore; {LIST_AGAIN}"
         )));
     };
     let mesh = Key::global(registry::MESH, call.param("mesh"));
@@ -102,9 +102,9 @@ fn check_start(call: &Call, state: &State, from: Revision) -> Result<(), Problem
     }
 }
 
-/// A store that starts empty uses the same revisions again, but gets a new cluster ID.
-fn epoch(call: &Call, state: &State) -> String {
-    call.api.store.epoch().map_or_else(|| crate::cluster_id::read(state), str::to_owned)
+/// The fingerprint of a revision; `None` if the changes after it are not kept, so that no watch can resume there.
+fn epoch(state: &State, revision: Revision) -> Option<String> {
+    state.fingerprint_at(revision).map(|fingerprint| format!("{:016x}", fingerprint.0))
 }
 
 /// The type, resource and revision of an event that is not rendered yet.
@@ -191,7 +191,7 @@ impl EventSource for WatchSource {
             }
             if self.bookmark_at <= Instant::now() {
                 self.bookmark_at = Instant::now() + HEARTBEAT;
-                let (revision, epoch) = (Some(self.read.0), Some(epoch(&call, &state)));
+                let (revision, epoch) = (Some(self.read.0), epoch(&state, self.read));
                 return Ok(frame(&ListEvent { revision, epoch, ..ListEvent::default() }));
             }
             drop(state);
@@ -213,5 +213,6 @@ impl EventSource for WatchSource {
 fn render(call: &Call, (event_type, resource, revision): &UnsentEvent) -> Result<String, Problem> {
     let document = document::render(&*sources::redact_for_client(call, resource)?);
     let resource = serde_json::from_str(&document).map_err(|error| Problem::internal(TITLE, error))?;
-    Ok(frame(&ListEvent { r#type: *event_type, revision: revision.map(|it| it.0), resource, ..ListEvent::default() }))
+    let epoch = revision.and_then(|revision| epoch(&call.api.store.snapshot(), revision));
+    Ok(frame(&ListEvent { r#type: *event_type, revision: revision.map(|it| it.0), epoch, resource, end: None }))
 }

@@ -1,13 +1,14 @@
 //! Watches of lists, and the live stream.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use api::Connection;
+use api::{ApiState, Connection, Settings};
 use axum::body::Body;
 use http_body_util::BodyExt;
 use model::{Key, Labels, Spec, registry};
 use serde_json::{Value, json};
-use store::{Store, Txn};
+use store::{MemoryStore, Revision, State, Store, Txn};
 use tokio::time::Instant;
 use tower::ServiceExt;
 
@@ -69,6 +70,36 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
     }
     let mut filtered = Events::open(&server, &format!("{WATCH}&from={listed}&filter[labels.team]=x"), "").await;
     assert_eq!([filtered.summary().await, filtered.summary().await], ["BOOKMARK 2", "ADDED b 3, DELETED b 4"]);
+}
+
+fn restart_with(state: State) -> Server {
+    let (store, settings) = (Arc::new(MemoryStore::with_state(state)), Settings::default());
+    let status = settings.new_status(Arc::clone(&store) as Arc<dyn Store>);
+    Server::with_state(store, ApiState::with_status(Arc::new(status), settings))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_revision_is_neither_resumed_nor_awaited() {
+    let server = Server::new();
+    server.mesh("m").await;
+    let (backup, mut watch) = (server.store.snapshot(), Events::open(&server, WATCH, "").await);
+    let resume =
+        |event: &Value| format!("{WATCH}&from={}&epoch={}", event["revision"], event["epoch"]).replace('"', "");
+    let kept = resume(&watch.next().await[0]);
+    server.dataplane("m", "lost").await;
+    let lost = resume(&watch.next().await[0]);
+    Events::open(&server, &lost, "").await;
+
+    let rolled_back = restart_with((*backup).clone());
+    rolled_back.dataplane("m", "new").await;
+    Events::open(&rolled_back, &kept, "").await;
+    assert_eq!(rolled_back.local(&format!("GET {lost}"), None).await.status, 410);
+
+    let restored = restart_with(State::restore(Revision(100), backup.iter().map(|resource| (**resource).clone())));
+    for (revision, is_gone) in [(1, false), (2, true), (100, false)] {
+        let status = restored.local(&format!("GET /propagation?revision={revision}"), None).await.status;
+        assert_eq!(status == 410, is_gone, "{revision}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

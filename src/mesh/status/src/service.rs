@@ -86,4 +86,10 @@ pub enum StatusError {
     /// The awaited revision did not arrive in time.
     #[error("revision {revision} is not known here, the newest is {newest}")]
     UnknownRevision { revision: Revision, newest: Revision },
+    /// Nothing shows that the awaited revision is in the history of this store.
+    #[error(
+        "revision {0} was lost in a restore, or is too old: check that the resource has your change, \
+         and wait for it with 'kumactl wait TYPE NAME'"
+    )]
+    LostRevision(Revision),
 }

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::joining_endpoints::until_joined;
 use super::own::{Awaited, until_revision};
-use super::{replicas, zones};
+use super::{replicas, written, zones};
 use crate::questions::timeout::with_timeout;
 use crate::service::{StatusError, StatusService};
 
@@ -25,7 +25,7 @@ impl StatusService {
     /// deadline. After that, replicas and zones have `timeout` to answer.
     ///
     /// # Errors
-    /// If this process has neither proxies nor zones, or does not get the revision in time.
+    /// If this process has neither proxies nor zones, does not get the revision in time, or has lost it.
     pub async fn await_propagation(
         &self,
         mut awaited: Awaited,
@@ -37,6 +37,12 @@ impl StatusService {
             && timeout_at(deadline, until_revision(&*self.store, revision)).await.is_err()
         {
             return Err(StatusError::UnknownRevision { revision, newest: self.store.snapshot().revision() });
+        }
+        if let Awaited::Revision(revision) = awaited
+            && self.store.epoch().is_none()
+            && !written::is_known(&self.store.snapshot(), revision)
+        {
+            return Err(StatusError::LostRevision(revision));
         }
         let wait = deadline.saturating_duration_since(Instant::now());
         let timeout = timeout.map(|timeout| timeout.saturating_add(wait));

@@ -16,6 +16,11 @@ pub(crate) fn keys(state: &State, revision: Revision) -> Vec<Key> {
     keys
 }
 
+/// Whether a revision is recent, or wrote a resource or a history record that still exists. Those that a restore skips are neither.
+pub(super) fn is_known(state: &State, revision: Revision) -> bool {
+    state.since(revision).is_some() || state.iter().any(|it| it.meta.version == revision.0)
+}
+
 /// The last change of a resource, up to a revision, that can affect proxies. A repeated write or a new condition affects none,
 /// so waiting for that would succeed too early. If the change is too old, the resource counts as created.
 pub(crate) fn last_change(state: &State, key: &Key, up_to: Revision) -> Option<(Revision, Change)> {
