@@ -75,8 +75,16 @@ async fn what_envoy_has_acknowledged_is_served_again_without_the_group() {
     drop(envoy);
     world.until(|control_plane| control_plane.proxies().is_empty()).await;
     drop(task);
-    let (envoy, _task) = start(&log, None).await;
+    let (envoy, task) = start(&log, None).await;
     envoy.accept_all().until(|served| *served == clusters).await;
+    drop(task);
+
+    // The group returns with another history, at a lower revision.
+    let restored = World::new().await;
+    put_ingress(&restored, json!({})).await;
+    restored.service("old", 80).await;
+    let (envoy, _task) = start(&log, Some(restored.channel().await)).await;
+    envoy.accept_all().until(|served| served.len() == 1 && served.keys().all(|name| name.contains("_old_"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

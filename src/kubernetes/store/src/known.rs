@@ -140,7 +140,13 @@ impl KnownObjects {
         let mut news: Vec<_> = gone.iter().flat_map(|id| self.forget(id)).collect();
         self.unlisted.extend(self.writing.iter().filter(|id| id.kind == kind).map(|id| (id.clone(), listed_at)));
         for object in list.items {
-            self.unlisted.remove(&self.id(kind, &object));
+            let id = self.id(kind, &object);
+            self.unlisted.remove(&id);
+            // A newer list has an older object after etcd was restored.
+            let went_back = |known: &&mut KnownObject| version(&object) < known.version && known.version <= listed_at;
+            if let Some(known) = self.objects.get_mut(&id).filter(went_back) {
+                known.version = 0;
+            }
             news.extend(self.see(state, kind, WatchEvent::Applied(object)));
         }
         news
@@ -275,6 +281,19 @@ mod tests {
             assert!(known.forget_unlisted().is_empty(), "another transaction has ended");
             known.end_writing(&[id.clone()].into());
             assert_eq!((known.forget_unlisted().is_empty(), known.get(&id).is_some()), (stays, stays));
+        }
+    }
+
+    #[test]
+    fn only_a_newer_list_brings_an_older_object_back() {
+        let mesh = |version| json!({"metadata": {"name": "a", "uid": "1", "resourceVersion": version}, "spec": {}});
+        let id = ObjectId { kind: MESH, name: "a".into() };
+        for (listed_at, expected) in [("5", 7), ("1000005", 4)] {
+            let mut known = KnownObjects::new(Locations { system_namespace: "kuma-system".into() });
+            known.answered(id.clone(), from_value(mesh("7")).unwrap());
+            let list = from_value(json!({"metadata": {"resourceVersion": listed_at}, "items": [mesh("4")]})).unwrap();
+            known.see(&State::new(), MESH, WatchEvent::Relisted(list));
+            assert_eq!(known.get(&id).unwrap().version, expected);
         }
     }
 }

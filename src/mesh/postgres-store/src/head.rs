@@ -44,7 +44,7 @@ impl Head {
         self.written_by_others || self.has_moved || self.revision < known
     }
 
-    /// Where revisions continue after a reset. Zones may remember revisions that a restored database and all running replicas
+    /// Where revisions continue after a reset. Clients may remember revisions that a restored database and all running replicas
     /// have never seen, so only the clock gives a number that is higher than all of them.
     pub(crate) fn unused_revision(&self, known: u64) -> u64 {
         let by_clock = if self.revision == 0 { 0 } else { (self.age_s + 1) * REVISIONS_PER_SECOND_MAX };

@@ -6,6 +6,7 @@
 //!
 //! The log cannot be trusted after another program has written to the table, or after the server was restarted, replaced or
 //! restored. The first replica that notices *resets* it: it skips to an unused revision, and all replicas read the table again.
+//! A machine that resumes from a snapshot shows none of these signs, so each new connection also compares the table with the memory.
 
 mod connection;
 mod error;

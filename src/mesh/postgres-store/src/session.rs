@@ -26,6 +26,23 @@ pub(crate) struct Session<'a> {
 }
 
 impl Session<'_> {
+    /// Causes a reset if the log leads from the published state to something else than the table. Then the database has gone back
+    /// while this replica was disconnected, and others have used its revisions again.
+    pub(crate) async fn verify_history(&self) -> Result<(), PostgresError> {
+        let known = self.known();
+        if known == 0 {
+            return Ok(());
+        }
+        let Some((head, entries, table)) = self.tables.load(known).await? else { return Ok(()) };
+        let replayed = self.published().replay(&head, &entries);
+        if replayed.is_none_or(|replayed| replayed.state.fingerprint() == table.state.fingerprint()) {
+            return Ok(());
+        }
+        tracing::error!(had = known, "the database has other writes at the same revisions: writes are lost");
+        self.shared.health.send_modify(|health| health.lost_writes = Some(Timestamp::now()));
+        self.tables.request_reset().await
+    }
+
     /// Publishes all that was committed before the call, and takes or renews the lease if that is due.
     pub(crate) async fn refresh(&mut self) -> Result<(), PostgresError> {
         let now = Instant::now();
@@ -154,7 +171,7 @@ impl Session<'_> {
             return Ok(());
         }
         let replaced = || PostgresError::Failed("another program has changed the database".to_owned());
-        let (newest, mirror) = self.tables.load(self.known()).await?.ok_or_else(replaced)?;
+        let (newest, _, mirror) = self.tables.load(self.known()).await?.ok_or_else(replaced)?;
         tracing::info!(resources = mirror.state.len(), revision = newest.revision, "read the whole database");
         self.publish(&newest, mirror, leads && newest.term == head.term);
         Ok(())

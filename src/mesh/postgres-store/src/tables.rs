@@ -130,13 +130,13 @@ impl Tables {
         upsert.and(delete).and(append).and(commit)
     }
 
-    /// Reads the whole table without blocking writers; `None` if a reset is needed first.
-    pub(crate) async fn load(&self, known: u64) -> Result<Option<(Head, Mirror)>, PostgresError> {
+    /// Does the same as [`Tables::read`], and reads the whole table without blocking writers; `None` if a reset is needed first.
+    pub(crate) async fn load(&self, known: u64) -> Result<Option<(Head, Vec<String>, Mirror)>, PostgresError> {
         self.connection.run(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {LONG_TRANSACTION}")).await?;
-        let (head, _) = self.read(known).await?;
+        let (head, entries) = self.read(known).await?;
         let mirror = if head.needs_reset(known) { None } else { Some(self.mirror(&head).await?) };
         self.connection.run("COMMIT").await?;
-        Ok(mirror.map(|mirror| (head, mirror)))
+        Ok(mirror.map(|mirror| (head, entries, mirror)))
     }
 
     /// The whole table, in a transaction that has read `head`.
@@ -144,6 +144,11 @@ impl Tables {
         let (head, rows) = (head.clone(), row::select(&self.connection, "store_meta").await?);
         let loaded = tokio::task::spawn_blocking(move || Mirror::load(&head, rows)).await;
         loaded.map_err(|error| PostgresError::Failed(error.to_string()))?
+    }
+
+    /// Sets [`Head::has_moved`].
+    pub(crate) async fn request_reset(&self) -> Result<(), PostgresError> {
+        self.connection.run("UPDATE store_head SET server = ''").await
     }
 
     /// Skips to an unused revision and empties the log, so that all replicas and their readers start from a snapshot.

@@ -60,6 +60,7 @@ impl Worker {
     /// Serves until the connection fails or the store closes.
     async fn serve(&self, requests: &mut mpsc::Receiver<Request>) -> Result<(), PostgresError> {
         let mut session = Box::pin(self.connect()).await?;
+        Box::pin(session.verify_history()).await?;
         loop {
             let first = tokio::select! {
                 biased;

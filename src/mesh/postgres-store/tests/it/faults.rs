@@ -53,6 +53,22 @@ async fn a_crash_loses_no_acknowledged_write_and_a_restore_is_noticed() -> Resul
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_history_with_the_same_revision_and_server_is_noticed() -> Result<()> {
+    if !test_support::has_program("postgres") {
+        return Ok(());
+    }
+    let (server, settings) = migrated().await?;
+    let store = open(&settings).await?;
+    let lost = commit(&store, put(config("lost"), number(1))).await.revision;
+    server.sql("SET kuma.logged_write = on; UPDATE resources SET name = 'other' WHERE name = 'lost'").await?;
+    let others = "FROM pg_stat_activity WHERE datname = 'kuma' AND pid <> pg_backend_pid()";
+    server.sql(&format!("SELECT pg_terminate_backend(pid) {others}")).await?;
+    eventually("it reads the table", async || store.snapshot().get(&config("other")).is_some()).await?;
+    assert!(store.lost_writes().is_some() && store.snapshot().since(lost).is_none());
+    Ok(())
+}
+
 /// What happens to the request that writes a resource with this name.
 const NEVER_ARRIVES: &str = "never-arrives";
 const GETS_NO_ANSWER: &str = "gets-no-answer";
@@ -108,5 +124,6 @@ async fn a_leader_that_goes_silent_with_the_lock_is_replaced_and_fenced() -> Res
     agree(&settings, &[&a, &b]).await?;
     let fenced = refused(&a, put(config("fenced"), number(1)).require_term(term)).await;
     assert!(matches!(fenced, GuardFailure::Term { .. }) && a.snapshot().len() == 2);
+    assert_eq!(a.lost_writes(), None);
     Ok(())
 }

@@ -44,7 +44,7 @@ pub(crate) async fn agree(settings: &PostgresSettings, replicas: &[&PostgresStor
         let (found, expected) = (replica.snapshot(), new.snapshot());
         ensure!(found.revision() == expected.revision() && found.len() == expected.len(), "{found:?}, {expected:?}");
         let difference = found.iter().zip(expected.iter()).find(|(found, expected)| found != expected);
-        ensure!(difference.is_none(), "{difference:?}");
+        ensure!(difference.is_none() && found.fingerprint() == expected.fingerprint(), "{difference:?}");
     }
     Ok(())
 }
