@@ -17,7 +17,7 @@ use crate::settings::RaftSettings;
 use crate::storage::data_dir::{DataDir, random_id};
 use crate::storage::snapshot;
 
-/// How far the revisions of a restored group jump ahead. Writes after the backup are lost, but clients may
+/// How far the revisions of a restored group jump ahead at least. Writes after the backup are lost, but clients may
 /// remember their revisions and versions, so these must not be used again.
 const REVISIONS_SKIPPED: u64 = 1 << 24;
 
@@ -45,7 +45,9 @@ pub async fn restore(settings: &RaftSettings, backup: &Path) -> Result<Revision,
         let file = SnapshotFile::open(&backup).map_err(failed)?;
         let keys = crate::open::read_keys(&dir, &key_path, None)?;
         let contents = snapshot::read(&file, &keys.current()).map_err(failed)?;
-        let revision = Revision(contents.state.revision().0 + REVISIONS_SKIPPED);
+        // Only the clock tells two restores of one backup apart.
+        let by_clock = model::Timestamp::now().as_microsecond().unsigned_abs();
+        let revision = Revision(by_clock.max(contents.state.revision().0 + REVISIONS_SKIPPED));
         let state = State::restore(revision, contents.state.iter().map(|resource| (**resource).clone()));
         create(dir, key_file.as_deref(), &state)?;
         Ok(revision)

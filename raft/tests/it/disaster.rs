@@ -1,13 +1,14 @@
 //! Backup, restore, and recovery from the last replica.
 
 use std::fs;
+use std::process::Command;
 
 use model::Labels;
 use raft::{OpenError, RaftSettings, RaftStore};
 use store::Store;
 use store_conformance::fixture::{commit, config, number, number_in, put, secret, stored};
 
-use crate::fixture::{Group, alone, listening, open};
+use crate::fixture::{Group, alone, applied, listening, open};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_restores_everything_into_a_new_group() {
@@ -39,7 +40,10 @@ async fn a_backup_restores_everything_into_a_new_group() {
         meta.version = stored(&restored, &config("7")).meta.version;
         meta
     });
-    assert!(commit(&restored, put(config("new"), number(1))).await.revision > saved);
+    let written = commit(&restored, put(config("new"), number(1))).await.revision;
+    let second = tempfile::tempdir().unwrap();
+    fs::copy(dir.path().join("cluster.keys"), second.path().join("cluster.keys")).unwrap();
+    assert!(saved < written && written < raft::restore(&alone(second.path()), &file).await.unwrap());
     restored.shutdown().await;
     drop(restored);
     let error = raft::restore(&settings, &file).await.unwrap_err();
@@ -76,4 +80,24 @@ async fn a_directory_without_a_replica_has_nothing_to_recover() {
     let dir = tempfile::tempdir().unwrap();
     let error = raft::recover_alone(&RaftSettings::new(dir.path())).await.unwrap_err();
     assert!(matches!(error, OpenError::Settings(_)), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_whose_disk_is_rolled_back_catches_up_under_the_same_leader() {
+    let mut group = Group::with_replicas(3).await;
+    let ((follower, dir), snapshot) = (group.replicas.remove(2), tempfile::tempdir().unwrap());
+    let (leader, listen) = (group.leader().await, follower.address().parse().ok());
+    follower.shutdown().await;
+    drop(follower);
+    assert!(Command::new("cp").arg("-aT").args([dir.path(), snapshot.path()]).status().unwrap().success());
+    for disk in [dir, snapshot] {
+        let follower = RaftStore::open(RaftSettings { listen, ..listening(disk.path()) }).await.unwrap();
+        // Also without a new write.
+        applied(&follower, leader.snapshot().revision()).await;
+        for n in 0..20 {
+            applied(&follower, commit(leader, put(config("a"), number(n))).await.revision).await;
+        }
+        assert_eq!(follower.snapshot().fingerprint(), leader.snapshot().fingerprint());
+        follower.shutdown().await;
+    }
 }
