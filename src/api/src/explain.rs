@@ -71,7 +71,7 @@ async fn ask_zone_of_proxy<T: ExplainTopic>(
     let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
     let found = find_dataplane(&all, call.param("name"), |it| is_online(&state, &it.key)).map_err(problem)?;
     let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
-    if call.settings().zone().is_some() {
+    if call.settings().site.zone().is_some() {
         return call.api.inspector.explain(question(found.key.name.to_string())).await.map_err(problem);
     }
     let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(&state, found);
@@ -82,7 +82,7 @@ async fn ask_zone_of_proxy<T: ExplainTopic>(
 }
 
 async fn explain_arrival(call: &Call, zone: &str, arriving: ArrivingCall) -> Result<ServerSide, NoAnswer> {
-    if call.settings().zone().is_some() {
+    if call.settings().site.zone().is_some() {
         return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
     }
     let question = ExplainQuestion { mesh: call.param("mesh").to_owned(), topic: ArrivalTopic::Arrival(arriving) };

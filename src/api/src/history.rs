@@ -74,7 +74,7 @@ async fn newest_state(call: &Call) -> (Snapshot, Option<String>) {
 
 /// The parameter `zone`, unless it names this control plane.
 fn other_zone(call: &Call, state: &State) -> Result<Option<String>, Problem> {
-    match call.query.non_empty("zone").map(str::to_owned).filter(|zone| call.settings().zone() != Some(zone)) {
+    match call.query.non_empty("zone").map(str::to_owned).filter(|zone| call.settings().site.zone() != Some(zone)) {
         Some(zone) if !call.api.status.zone_names(state).contains(&zone) => {
             Err(Problem::not_found_because(TITLE, format!("zone: this control plane has no zone {zone:?}")))
         }
@@ -107,7 +107,7 @@ async fn list(call: Call) -> Answer {
     page.next = (end < page.total).then(|| paging::next_url(&call, end));
     page.notes.extend(unknown_name.filter(|_| page.total == 0));
     page.notes.extend(stale);
-    page.notes.extend(call.settings().is_federated_zone().then(|| IN_ZONE.to_owned()));
+    page.notes.extend(call.settings().site.is_federated_zone().then(|| IN_ZONE.to_owned()));
     page.notes.extend(call.user.is_anonymous().then(|| ANONYMOUS.to_owned()));
     json::bounded_response(&page)
 }

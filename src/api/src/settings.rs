@@ -151,17 +151,4 @@ impl Settings {
     pub fn new_status(&self, store: Arc<dyn Store>) -> StatusService {
         StatusService::new(store, self.store_type, self.site.clone(), self.instance_id.clone())
     }
-
-    /// The zone's name; `None` on global.
-    pub fn zone(&self) -> Option<&str> {
-        match &self.site {
-            Site::Global => None,
-            Site::Zone { name, .. } => Some(name),
-        }
-    }
-
-    /// Whether this is a zone of a global control plane.
-    pub fn is_federated_zone(&self) -> bool {
-        matches!(self.site, Site::Zone { federated: true, .. })
-    }
 }

@@ -45,7 +45,7 @@ impl ApiState {
         let store = Arc::clone(&status.store);
         Self {
             inspector: Inspector::new(Arc::clone(&status), HistoryReader::new(Arc::clone(&store), settings.read_only)),
-            joining: Arc::new(JoinService::new(Arc::clone(&store), settings.zone())),
+            joining: Arc::new(JoinService::new(Arc::clone(&store), settings.site.zone())),
             store,
             settings,
             status,

@@ -86,7 +86,7 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     }
     // Its tokens are valid in all zones, and a zone egress gets the private keys of the external services of its zone.
     let has_tag = |tag: &str| request.tags.as_ref().is_some_and(|tags| tags.contains_key(tag));
-    if call.settings().zone().is_none()
+    if call.settings().site.zone().is_none()
         && (has_tag(LISTENER_ZONE_INGRESS) || has_tag(LISTENER_ZONE_EGRESS))
         && !has_tag(ZONE)
     {
@@ -111,7 +111,7 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
         workload: request.workload,
         mesh: request.mesh.clone(),
     };
-    if call.settings().is_federated_zone() {
+    if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, &request.mesh).await?;
     }
     signed(call, KeyRing::dataplane(&request.mesh), claims, valid_for.unwrap_or(TEN_YEARS)).await

@@ -77,11 +77,11 @@ async fn report(call: &Call, view: &MeshView, selection: TrafficSelection) -> Re
     let question = TrafficQuestion { mesh: call.param("mesh").to_owned(), selection, window_seconds };
     let Gathered { answers: measured, unreachable: unknown } = call.api.inspector.measure_traffic(&question).await;
     let mut summary =
-        answers::traffic::summarize(view, &question.selection, &measured, call.settings().zone().is_none());
+        answers::traffic::summarize(view, &question.selection, &measured, call.settings().site.zone().is_none());
     for zone in &unknown {
         summary.add_gap(format!("The proxies of zone {} are missing: {}.", zone.zone(), zone.why()));
     }
-    if call.settings().is_federated_zone() {
+    if call.settings().site.is_federated_zone() {
         summary
             .add_gap("Only the proxies of this zone were read. Ask the global control plane for all zones.".to_owned());
     }

@@ -20,9 +20,6 @@ pub(super) const TITLE: &str = "Could not change the certificates of the control
 /// Each replica writes the CA once in a stage. After more conflicts than that, the client gets the last one.
 const ATTEMPTS_MAX: usize = 10;
 
-/// A transaction has a limited size, so more acknowledgements are deleted in several.
-const DELETIONS_MAX: usize = 1000;
-
 /// `GET /control-plane-ca`.
 pub(crate) async fn status(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
@@ -48,8 +45,8 @@ pub(crate) async fn advance(call: Call) -> Answer {
     if step.stage == CaStage::Done {
         let keys = state.list_kind(CONFIG).map(|config| config.key.clone());
         let keys: Vec<_> = keys.filter(CaAcknowledgement::is_key).collect();
-        for keys in keys.chunks(DELETIONS_MAX) {
-            if let Err(error) = call.api.store.commit(keys.iter().cloned().fold(Txn::new(), Txn::delete)).await {
+        for txn in Txn::new().delete_in_chunks(&keys) {
+            if let Err(error) = call.api.store.commit(txn).await {
                 tracing::warn!(%error, "could not delete the acknowledgements of proxies, the next rotation will");
             }
         }

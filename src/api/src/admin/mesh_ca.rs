@@ -57,7 +57,7 @@ async fn progress(call: Call) -> Answer {
 
 /// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
 async fn request(call: Call) -> Answer {
-    if call.settings().is_federated_zone() {
+    if call.settings().site.is_federated_zone() {
         return Err(Problem::invalid_because(TITLE, "run the command on the global control plane of this zone"));
     }
     if call.settings().read_only {
@@ -91,7 +91,7 @@ async fn request(call: Call) -> Answer {
 
 /// The zone of a MeshTrust, if this is a global control plane.
 fn zone_of<'a>(call: &Call, trust: &'a Resource) -> Option<&'a str> {
-    trust.label(ZONE).filter(|_| call.settings().zone().is_none())
+    trust.label(ZONE).filter(|_| call.settings().site.zone().is_none())
 }
 
 /// Whether a rotation is running and no zone has completed it. A zone that was left behind must not prevent the next one.

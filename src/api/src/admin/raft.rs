@@ -153,7 +153,7 @@ async fn restore(call: Call) -> Answer {
     if restored.created + restored.updated + restored.deleted > 0 {
         call.record_revision(store::Revision(restored.revision)).await;
     }
-    if !call.settings().is_federated_zone() {
+    if !call.settings().site.is_federated_zone() {
         let meshes: Vec<_> =
             call.acknowledged_state().await?.list_kind(MESH).map(|mesh| Arc::clone(&mesh.key.name)).collect();
         for mesh in meshes {

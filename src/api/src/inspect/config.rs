@@ -16,7 +16,7 @@ const NOT_FOUND: &str = "Could not retrieve Dataplane";
 
 /// `GET …/dataplanes/{name}/_config`. A global control plane asks the zone of the proxy.
 pub(crate) async fn config(call: Call) -> Answer {
-    let is_global = call.settings().zone().is_none();
+    let is_global = call.settings().site.zone().is_none();
     if is_global && call.api.status.zones.is_none() {
         return Err(Problem::read_only("Not allowed on global CP"));
     }

@@ -20,7 +20,7 @@ pub(crate) async fn generate(call: Call) -> Answer {
     call.may(grant.zone().map_or(Action::GenerateDataplaneToken(grant.mesh()), Action::GenerateZoneToken))?;
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request)?;
-    if call.settings().is_federated_zone() {
+    if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, grant.mesh()).await?;
     }
     let state = state_with_key(&call, &joining::key_ring(grant)).await?;

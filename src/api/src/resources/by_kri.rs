@@ -26,7 +26,7 @@ pub(crate) async fn by_kri(call: Call) -> Answer {
 /// Resources of this control plane are stored under their own name. Copies from other zones have a hashed name,
 /// so they are found by the labels that the identifier is made of.
 fn find(call: &Call, state: &State, kri: &Kri) -> Option<Arc<Resource>> {
-    let here = kri.zone.is_empty() || call.settings().zone() == Some(&*kri.zone);
+    let here = kri.zone.is_empty() || call.settings().site.zone() == Some(&*kri.zone);
     let key = Key::new(kri.kind, &kri.mesh, &kri.name);
     let whole = kri.with_section("");
     let is_named = |resource: &Resource| Kri::from_resource(resource) == whole;

@@ -21,7 +21,7 @@ pub(crate) fn check(body: &Claims<'_>, key: &Key, settings: &Settings) -> Violat
         violations.add("name", "name from the URL has to be the same as in body");
     }
     // The global control plane stores the resource under the name of the zone and its own name.
-    if let Some(zone) = settings.zone().filter(|_| settings.is_federated_zone())
+    if let Some(zone) = settings.site.zone().filter(|_| settings.site.is_federated_zone())
         && zone.len() + 1 + body.name.len() >= names::DNS_NAME_LEN_MAX
     {
         violations.add("name", "the length of the name must be shorter");

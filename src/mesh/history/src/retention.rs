@@ -27,8 +27,6 @@ const WORKLOAD_BUDGET: Budget = Budget { records: 250, bytes: 4 << 20 };
 const PASS_PAUSE: Duration = Duration::from_secs(1);
 /// Records also expire while nobody writes.
 const IDLE_PAUSE: Duration = Duration::from_secs(3600);
-/// Keeps a transaction short. The rest follows in further ones.
-const DELETIONS_PER_TXN: usize = 1000;
 
 struct Budget {
     records: usize,
@@ -74,8 +72,8 @@ pub async fn prune(store: &dyn Store) {
             let state = store.snapshot();
             (state.revision(), find_surplus(&records.read(&state), Timestamp::now()))
         };
-        for keys in surplus.chunks(DELETIONS_PER_TXN) {
-            if let Err(error) = store.commit(keys.iter().cloned().fold(Txn::new(), Txn::delete)).await {
+        for txn in Txn::new().delete_in_chunks(&surplus) {
+            if let Err(error) = store.commit(txn).await {
                 tracing::warn!(%error, "could not delete old records of the history, will try again");
                 break;
             }

@@ -53,7 +53,7 @@ pub struct CollectedNeighbors {
 impl Inspector {
     /// The neighbors in this zone, or in all zones of a global control plane.
     pub async fn collect_neighbors(&self, state: &State, service: &Kri) -> CollectedNeighbors {
-        if self.status.zone().is_some() {
+        if self.status.site.zone().is_some() {
             return self.find_own_neighbors(state, service);
         }
         let question = ParticipantsQuestion { service: service.to_string(), participants: () };

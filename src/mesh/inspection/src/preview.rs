@@ -51,9 +51,9 @@ impl Inspector {
         {
             effects.not_covered.push("some derived resources: preview fewer MeshIdentities at a time".to_owned());
         }
-        let Some(zone) = self.status.zone() else { return Ok(effects) };
+        let Some(zone) = self.status.site.zone() else { return Ok(effects) };
         let mut changes = draft.changes();
-        if self.status.is_federated_zone() {
+        if self.status.site.is_federated_zone() {
             let kinds: BTreeSet<_> =
                 changes.iter().filter(|it| reaches_other_zones(it, zone)).map(|it| it.key.kind).collect();
             effects

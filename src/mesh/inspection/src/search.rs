@@ -35,7 +35,7 @@ impl Inspector {
         let hits =
             kinds.copied().collect::<BTreeSet<_>>().into_iter().flat_map(|kind| state.list_kind(kind)).filter_map(
                 |resource| {
-                    let zone = self.status.zone().or(resource.label(model::labels::ZONE)).unwrap_or_default();
+                    let zone = self.status.site.zone().or(resource.label(model::labels::ZONE)).unwrap_or_default();
                     let mut hit = look_up(&terms, resource, zone, || {
                         let (view, _) = self.status.running.as_ref()?.view(&resource.key.mesh)?;
                         identity_of(&view, view.dataplane(&resource.key.name)?)

@@ -75,7 +75,7 @@ enum ReadingError {
 impl Inspector {
     /// Measures this zone, or all zones of a global control plane. It takes the time of the window.
     pub async fn measure_traffic(&self, question: &TrafficQuestion) -> Gathered<ZoneTraffic> {
-        let Some(zone) = self.status.zone() else { return self.measure_zones(question).await };
+        let Some(zone) = self.status.site.zone() else { return self.measure_zones(question).await };
         Gathered {
             answers: [(zone.to_owned(), self.measure_and_decide(question).await)].into(),
             unreachable: Vec::new(),

@@ -1,9 +1,11 @@
 //! Labels: the keys that have a meaning, the computed ones, and what writers may set.
 
 mod reserved;
+mod site;
 pub mod topology;
 
 pub use reserved::{COMPUTED, check_known, check_owned, is_set_by_controller};
+pub use site::Site;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -68,42 +70,6 @@ pub const ENABLED: &str = "enabled";
 /// Whether a key belongs to Kuma.
 pub fn is_reserved(key: &str) -> bool {
     key.starts_with("kuma.io/") || key.starts_with("k8s.kuma.io/")
-}
-
-/// The control plane that writes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Site {
-    /// The global control plane.
-    Global,
-    /// A zone control plane.
-    Zone {
-        /// Name of the zone.
-        name: String,
-        /// Whether it has a global control plane.
-        federated: bool,
-        /// Whether it runs on Kubernetes.
-        kubernetes: bool,
-    },
-}
-
-impl Site {
-    /// A zone of its own on Universal.
-    pub fn universal_zone(name: &str) -> Self {
-        Self::Zone { name: name.to_owned(), federated: false, kubernetes: false }
-    }
-
-    /// The origin of what it creates.
-    pub fn origin(&self) -> &'static str {
-        match self {
-            Self::Global => ORIGIN_GLOBAL,
-            Self::Zone { .. } => ORIGIN_ZONE,
-        }
-    }
-
-    /// Whether a resource with these labels was created on this side.
-    pub fn is_origin_of(&self, labels: &Labels) -> bool {
-        labels.get(ORIGIN).is_none_or(|origin| origin == self.origin())
-    }
 }
 
 /// A Kubernetes namespace.

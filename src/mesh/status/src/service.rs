@@ -59,19 +59,6 @@ impl StatusService {
             trust_waits: watch::Sender::default(),
         }
     }
-
-    /// The name of this zone; `None` on a global control plane.
-    pub fn zone(&self) -> Option<&str> {
-        match &self.site {
-            Site::Global => None,
-            Site::Zone { name, .. } => Some(name),
-        }
-    }
-
-    /// Whether this is a zone of a global control plane.
-    pub fn is_federated_zone(&self) -> bool {
-        matches!(self.site, Site::Zone { federated: true, .. })
-    }
 }
 
 /// Why there is no report.

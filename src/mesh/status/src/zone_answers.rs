@@ -14,7 +14,7 @@ use crate::service::{StatusError, StatusService};
 impl StatusService {
     /// The name that a resource of this zone has at the global control plane.
     pub fn name_at_global(&self, resource: &Resource) -> String {
-        zones::flow::name_at_global(resource, self.zone().unwrap_or_default())
+        zones::flow::name_at_global(resource, self.site.zone().unwrap_or_default())
     }
 
     /// Answers [`crate::ZoneFaultsQuestion`].

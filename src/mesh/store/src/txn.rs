@@ -205,6 +205,12 @@ impl Txn {
         self
     }
 
+    /// Copies of this transaction that together delete these resources. One transaction has a limited size.
+    pub fn delete_in_chunks(self, keys: &[Key]) -> Vec<Self> {
+        const DELETIONS_MAX: usize = 1000;
+        keys.chunks(DELETIONS_MAX).map(|keys| keys.iter().cloned().fold(self.clone(), Self::delete)).collect()
+    }
+
     /// Whether the transaction does nothing.
     pub fn is_empty(&self) -> bool {
         self.ops.is_empty()

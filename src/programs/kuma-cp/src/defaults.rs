@@ -75,13 +75,11 @@ async fn ensure(
     leadership: Leadership,
     ready: &Part,
 ) -> Result<usize> {
-    /// Users can create more Zones than one transaction can delete.
-    const DELETIONS_MAX: usize = 1000;
     let txn = || Txn::new().require_term(leadership.term);
     let former = other_zones(&store.snapshot(), &settings.mode);
-    for zones in former.chunks(DELETIONS_MAX) {
-        zones.iter().for_each(|zone| tracing::info!(%zone, "deleting a former zone: this zone was renamed"));
-        store.commit(zones.iter().cloned().fold(txn(), Txn::delete)).await?;
+    former.iter().for_each(|zone| tracing::info!(%zone, "deleting a former zone: this zone was renamed"));
+    for deletions in txn().delete_in_chunks(&former) {
+        store.commit(deletions).await?;
     }
     let with_ranges = virtual_ranges::record(txn(), &store.snapshot(), settings)?;
     let needed = write(store, settings, ahead, with_ranges, missing::build_required).await?;

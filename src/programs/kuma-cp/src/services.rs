@@ -75,7 +75,7 @@ fn report_zones(
     global_status: watch::Receiver<GlobalStatus>,
     status: &mut StatusService,
 ) {
-    if let Some(zone) = status.zone().filter(|_| settings.is_federated_zone()) {
+    if let Some(zone) = status.site.zone().filter(|_| settings.site().is_federated_zone()) {
         let link = zone_connection::unapplied(zone, Arc::clone(&status.store), global_status.clone());
         status.unapplied_sources.push(link);
         status.expiry_sources.push(Arc::new(move || Vec::from_iter(global_status.borrow().token.clone())));

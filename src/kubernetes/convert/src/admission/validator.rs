@@ -73,10 +73,7 @@ pub fn check_resource(
         return Err(Refusal::Failed { code: 400, message: format!("meshes.kuma.io {:?} not found", resource.mesh) });
     }
     warnings.extend((resource.kind.codec.warn)(&document));
-    if is_for_clients
-        && producer::stays_in_zone(resource.kind)
-        && matches!(settings.site, labels::Site::Zone { federated: true, .. })
-    {
+    if is_for_clients && producer::stays_in_zone(resource.kind) && settings.site.is_federated_zone() {
         warnings.push(
             "applies only to clients in this zone: for all zones, create it on the global control plane".to_owned(),
         );

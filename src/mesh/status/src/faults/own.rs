@@ -23,7 +23,7 @@ impl StatusService {
             resources.extend(self.trust_waits.borrow().iter().cloned());
         }
         resources.extend(self.zones.iter().flat_map(|_| zone_trust::missing(&state)));
-        if self.is_federated_zone() {
+        if self.site.is_federated_zone() {
             resources.extend(zone_ingresses::list_missing(&state));
         }
         let on_proxies = self.running.iter().flat_map(|running| reports::list_unapplied(&running.proxies()));

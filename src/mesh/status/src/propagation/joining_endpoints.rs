@@ -76,7 +76,7 @@ fn joining<'a>(state: &'a State, service: &Key) -> impl Iterator<Item = &'a PodE
 }
 
 async fn admit(status: &StatusService, key: &Key, pods: &BTreeSet<PodEndpoint>) {
-    let (deadline, zone) = (Instant::now() + JOIN_TIMEOUT, status.zone().unwrap_or_default());
+    let (deadline, zone) = (Instant::now() + JOIN_TIMEOUT, status.site.zone().unwrap_or_default());
     let acknowledged = async {
         let mut changes = status.store.watch(None, KindFilter::Only(vec![DATAPLANE, MESH_SERVICE]));
         while changes.next().await.is_some() && !are_prepared(&status.store.snapshot(), key, pods, zone) {}

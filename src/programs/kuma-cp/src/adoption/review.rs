@@ -32,7 +32,7 @@ pub(crate) fn review(data: &mut KumaData, state: &State, settings: &Settings, no
     if data.is_on_kubernetes() {
         // The settings will be those of the chart, not those of this process.
         settings_checks::kubernetes(&mut report, data);
-        if data.setting(keys::MODE.path()).is_some_and(|mode| mode != "global") {
+        if data.is_global() == Some(false) {
             let zone = data.setting(keys::ZONE_NAME.path()).and_then(|name| name.as_str()).unwrap_or_default();
             let base = ViewSettings { zone: zone.into(), kubernetes: true, ..ViewSettings::default() };
             check_views(&mut report, state, settings, &base);

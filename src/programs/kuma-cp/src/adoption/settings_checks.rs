@@ -78,7 +78,7 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
 /// Reports the settings to put into the values of the chart.
 pub(super) fn kubernetes(report: &mut ImportReport, data: &KumaData) {
     report.difference("access.static.writeResources", WRITES);
-    if data.setting(keys::MODE.path()).is_some_and(|mode| mode == "global") {
+    if data.is_global() == Some(true) {
         if !super::global_checks::has_zone_tokens(data) {
             report.difference(super::global_checks::ZONE_AUTH, super::global_checks::NO_TOKENS);
         }
@@ -96,7 +96,7 @@ fn wrong_site(data: &KumaData, state: &State, settings: &Settings) -> Vec<String
     // A global control plane has the resources of zones under other names.
     let has_own = || state.iter().any(|it| it.label(ORIGIN) == Some(ORIGIN_ZONE) && display_name(it) == &*it.key.name);
     let is_zone = || has_own() || state.get(&Key::global(GLOBAL_SECRET, "envoy-admin-ca")).is_some();
-    let is_global = text(keys::MODE.path()).map_or_else(|| !is_zone(), |mode| mode == "global");
+    let is_global = data.is_global().unwrap_or_else(|| !is_zone());
     let mut wrong = Vec::new();
     if is_global != (settings.mode == Mode::Global) {
         wrong.push(format!("mode: {}", if is_global { "global" } else { "zone" }));

@@ -81,6 +81,11 @@ impl KumaData {
         path.split('.').try_fold(self.config.as_ref()?, |section, key| section.get(key))
     }
 
+    /// Whether the source is a global control plane; `None` if its settings are unknown.
+    pub(super) fn is_global(&self) -> Option<bool> {
+        Some(self.setting(keys::MODE.path())? == "global")
+    }
+
     /// Whether the resources are objects in a Kubernetes cluster.
     pub(crate) fn is_on_kubernetes(&self) -> bool {
         match self.setting(keys::STORE_TYPE.path()) {

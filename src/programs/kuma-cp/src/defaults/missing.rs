@@ -31,7 +31,7 @@ const KEYS_AT_A_TIME: usize = 8;
 /// Missing resources that nobody needs at once: the signing key of zone tokens.
 pub(super) fn build_deferred(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
     let mut missing = Missing::new(state, settings, ahead);
-    if !settings.is_federated_zone() {
+    if !settings.site().is_federated_zone() {
         missing.zone_key();
     }
     make_keys(missing.keys)
@@ -41,7 +41,7 @@ pub(super) fn build_deferred(state: &State, settings: &Settings, ahead: &Arc<Key
 pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Keys>) -> Result<Vec<Put>> {
     let mut missing = Missing::new(state, settings, ahead);
     let is_global = settings.mode == Mode::Global;
-    let federated = settings.is_federated_zone();
+    let federated = settings.site().is_federated_zone();
     if !is_global {
         missing.authority("envoy-admin-ca", Authority::ENVOY_ADMIN);
     }

@@ -24,7 +24,7 @@ pub(super) async fn run(store: &dyn Store, settings: &Settings, term: u64) -> Re
     }
     let is_own = |policy: &Resource| match settings.mode {
         Mode::Global => policy.label(ORIGIN) != Some(ORIGIN_ZONE),
-        Mode::Zone { .. } => policy.is_local() || !settings.is_federated_zone(),
+        Mode::Zone { .. } => policy.is_local() || !settings.site().is_federated_zone(),
     };
     for policy in state.iter().filter(|policy| is_own(policy)) {
         let Some(spec) = find_upgraded_spec(policy) else { continue };

@@ -73,7 +73,7 @@ impl Cluster {
     /// Makes the service report what the controllers cannot generate or write, and that this replica gets no changes.
     pub(crate) fn report_to(&self, status: &mut StatusService) {
         let (errors, store, replica) = (self.errors.clone(), self.store.clone(), hostname());
-        let zone = Key::global(registry::ZONE, status.zone().unwrap_or("global"));
+        let zone = Key::global(registry::ZONE, status.site.zone().unwrap_or("global"));
         status.unapplied_sources.push(Arc::new(move || errors.unapplied()));
         let (problem, key) = (self.status_problem.subscribe(), zone.clone());
         status.unapplied_sources.push(Arc::new(move || {

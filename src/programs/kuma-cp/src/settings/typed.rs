@@ -220,11 +220,6 @@ impl Settings {
         }
     }
 
-    /// Whether this is a zone of a global control plane.
-    pub(crate) fn is_federated_zone(&self) -> bool {
-        matches!(&self.mode, Mode::Zone { global_address: Some(_), .. })
-    }
-
     /// Name of the zone; empty on a global control plane.
     pub(crate) fn site_name(&self) -> &str {
         self.tree.zone_name()

@@ -159,7 +159,7 @@ fn start_kubernetes_tasks(
     tasks.on_leader("Kubernetes controllers", input.clone(), |(cluster, settings), _| async move {
         cluster.run_controllers(&settings).await;
     });
-    if !settings.is_federated_zone() && !settings.skip_tenant_resources {
+    if !settings.site().is_federated_zone() && !settings.skip_tenant_resources {
         tasks.on_leader("mesh defaults", input, |(cluster, settings), now| async move {
             mesh_defaults::run(&cluster.api, &cluster.store, &settings, now).await;
         });
