@@ -24,17 +24,26 @@ pub(super) async fn inspect(subject: Subject, name: &str, query: &ListQuery<'_>,
     let kind = subject.single_kind().map(|kind| kind.name).or(query.kind);
     let parameters = query_string(&[("type", kind), ("size", Some(&size)), ("offset", Some(query.range.offset))]);
     let path = format!("/meshes/{}/_services/{}", escaped(query.mesh), escaped(name));
-    let neighbors = client.get_json(&format!("{path}/_neighbors?{parameters}")).await?;
-    if let Some(data) = format_data(query.format, &neighbors)? {
-        return Ok(data);
+    let [neighbors_path, service_path] =
+        [format!("{path}/_neighbors?{parameters}"), format!("{path}?{}", query_string(&[("type", kind)]))];
+    if matches!(query.format, Format::Json | Format::Yaml) {
+        return Ok(format_data(query.format, &client.get_json(&neighbors_path).await?)?.unwrap_or_default());
     }
-    let service: ServiceSummary = client.fetch(&format!("{path}?{}", query_string(&[("type", kind)]))).await?;
-    let mut instances = Vec::new();
-    if service.status != ServiceHealth::External {
+    let fetch_service = async {
+        let service: ServiceSummary = client.fetch(&service_path).await?;
+        if service.status == ServiceHealth::External {
+            return Ok((service, Vec::new(), Vec::new()));
+        }
         let selected = ListQuery { service: Some(&service.kri), ..ListQuery::new(query.mesh, query.format, query.now) };
-        instances = proxies::fetch(&selected, client).await?.decode::<StatusPage<ProxySummary>>()?.items;
-    }
-    Ok(describe(&service, &instances, &neighbors.decode()?, query.format))
+        let page: StatusPage<ProxySummary> = proxies::fetch(&selected, client).await?.decode()?;
+        anyhow::Ok((service, page.items, page.unknown))
+    };
+    // Both can wait for a zone that does not answer.
+    let (neighbors, service) = tokio::join!(client.fetch::<ServiceNeighbors>(&neighbors_path), fetch_service);
+    let (mut neighbors, (service, instances, mut unknown)) = (neighbors?, service?);
+    unknown.retain(|peer| !neighbors.unknown.contains(peer));
+    neighbors.unknown.append(&mut unknown);
+    Ok(describe(&service, &instances, &neighbors, query.format))
 }
 
 fn describe(service: &ServiceSummary, instances: &[ProxySummary], all: &ServiceNeighbors, format: Format) -> String {
