@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::kinds::mesh_trust::MeshTrust;
+use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::kinds::references::{authority_secrets, secrets_read_for, source_fields, takes_stored_authority};
 use model::{Key, Resource, Timestamp, registry};
 use store::{CommitError, Put, Revision, State, StatusChange, Store, Txn};
@@ -138,7 +139,15 @@ fn with_current_secrets(state: &State, backup: &State, current: &State) -> State
     let of_backup = state.iter().filter(|old| !is_kept(&old.key));
     let of_today =
         current.iter().filter(|new| is_kept(&new.key) && (has_owner(state, new) || !has_owner(current, new)));
-    State::restore(backup.revision(), of_backup.chain(of_today).map(|resource| Resource::clone(resource)))
+    // The CAs stay, and so does the request to rotate them, which an offline zone has yet to see.
+    let with_rotation = |resource: &Arc<Resource>| {
+        let mut resource = Resource::clone(resource);
+        if let Some(stored) = current.get(&resource.key) {
+            keep_rollout_labels(&mut resource.meta.labels, Some(&stored.meta.labels));
+        }
+        resource
+    };
+    State::restore(backup.revision(), of_backup.chain(of_today).map(with_rotation))
 }
 
 /// The meshes in which an identity whose authority is not generated was changed or deleted since the backup. That authority may be

@@ -5,7 +5,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
 use model::kinds::mesh_identity;
-use model::kinds::mesh_trust::rollout::{ROTATION, TRUST_ZONES, trusts_zones};
+use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
@@ -44,16 +44,13 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let site = &call.settings().site;
     let mut labels = compute_labels(key, body, site)?;
     check(call, key, body, &labels, stored)?;
-    // A zone that is offline has yet to see the request.
-    if let Some(rotation) = stored.filter(|_| key.kind == registry::MESH).and_then(|mesh| mesh.label(ROTATION)) {
-        labels.entry(ROTATION.to_owned()).or_insert_with(|| rotation.to_owned());
-    }
+    let mut warnings = keep_rollout_labels(&mut labels, stored.map(|stored| &stored.meta.labels));
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|violations| Problem::invalid(title, violations))?;
     let spec = prepare(key, body.spec.clone(), stored.is_none()).map_err(|e| Problem::internal(title, e))?;
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
-    let mut warnings = (key.kind.codec.warn)(&document);
+    warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
     warnings.extend(policy_warnings(&state, key, &labels, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);

@@ -1,7 +1,7 @@
 //! The write that brings a version back. The client previews and sends it like any other, so it passes the same checks.
 
 use api_types::{KubectlWrite, Rollback, RollbackVerb, RollbackWrite};
-use model::kinds::mesh_trust::rollout::{ROTATION, SKIP_UNTIL};
+use model::kinds::mesh_trust::rollout::is_rollout_label;
 use model::{Key, Meta, Resource, Spec, Timestamp, crd, document};
 use serde_json::Value;
 use store::State;
@@ -52,9 +52,9 @@ pub(crate) fn plan(state: &State, key: &Key, version: Option<&KeptVersion>, tool
     Rollback { refused: None, write: Some(write) }
 }
 
-/// These labels of a Mesh request a rotation of its CA, which cannot be taken back.
+/// The history shows the labels of a CA rotation, but only the control plane writes them.
 fn without_rotation(mut version: KeptVersion) -> KeptVersion {
-    version.labels.retain(|label, _| ![ROTATION, SKIP_UNTIL].contains(&label.as_str()));
+    version.labels.retain(|label, _| !is_rollout_label(label));
     version
 }
 

@@ -1,6 +1,7 @@
 //! One version of a resource, as the history keeps it: what its author wrote, without secrets.
 
 use model::envoy::quotes::REDACTED;
+use model::kinds::mesh_trust::rollout::is_rollout_label;
 use model::kinds::references::{has_private_key, redact_inline_keys};
 use model::{Form, Key, Labels, Resource, labels};
 use serde::{Deserialize, Serialize};
@@ -72,7 +73,8 @@ impl KeptVersion {
 /// # Errors
 /// If the stored spec is not JSON.
 pub fn render_manifest(resource: &Resource) -> Result<Value, serde_json::Error> {
-    let labels = own_labels(resource).map(|(key, value)| (key.clone(), value.clone())).collect();
+    let labels = own_labels(resource).filter(|(key, _)| !is_rollout_label(key));
+    let labels = labels.map(|(key, value)| (key.clone(), value.clone())).collect();
     let spec = serde_json::from_str(resource.spec.json())?;
     Ok(KeptVersion { labels, spec, omission: None }.document(&resource.key))
 }

@@ -1,11 +1,12 @@
 //! Labels that the control plane adds to resources.
 
+use model::kinds::mesh_trust::rollout::keep_rollout_labels;
 use model::labels::{self, LabelSubject, Namespace};
 use model::registry::MESH_SERVICE;
 use serde_json::Value;
 
 use super::patch::difference;
-use super::resource_object::ResourceObject;
+use super::resource_object::{ResourceObject, old_metadata};
 use super::review::{AdmissionRequest, Allowance, Refusal};
 use super::settings::AdmissionSettings;
 use super::writers;
@@ -25,22 +26,27 @@ fn keep(field: &str, object: &mut Value, old: &Value) {
 /// # Errors
 /// Why the object is refused.
 pub fn add_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -> Result<Allowance, Refusal> {
-    Ok(Allowance { patch: difference(&request.object, &with_defaults(request, settings)?), warnings: Vec::new() })
+    let (object, warnings) = with_defaults(request, settings)?;
+    Ok(Allowance { patch: difference(&request.object, &object), warnings })
 }
 
-/// The object after [`add_defaults`].
+/// The object after [`add_defaults`], and the warnings.
 ///
 /// # Errors
 /// Why it is refused.
-pub fn with_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -> Result<Value, Refusal> {
-    let Some(resource) = ResourceObject::read(request)? else { return Ok(request.object.clone()) };
+pub fn with_defaults(
+    request: &AdmissionRequest,
+    settings: &AdmissionSettings,
+) -> Result<(Value, Vec<String>), Refusal> {
+    let Some(resource) = ResourceObject::read(request)? else { return Ok((request.object.clone(), Vec::new())) };
     writers::check(request, &resource, settings)?;
     // The API server checks the schema before it calls the validator, and its errors name no successor.
     super::fields::check(request)?;
     let is_privileged = settings.is_privileged(&request.user_info.username);
-    let mut given = resource.labels.clone();
+    let (mut given, mut warnings) = (resource.labels.clone(), Vec::new());
     if !is_privileged {
         given.retain(|key, _| !labels::COMPUTED.contains(&key.as_str()));
+        warnings = keep_rollout_labels(&mut given, Some(&old_metadata(request).labels));
     }
     let namespace = request.namespace.as_str();
     let is_system = namespace == settings.system_namespace;
@@ -62,5 +68,5 @@ pub fn with_defaults(request: &AdmissionRequest, settings: &AdmissionSettings) -
             keep("identities", spec, &request.old_object["spec"]);
         }
     }
-    Ok(object)
+    Ok((object, warnings))
 }

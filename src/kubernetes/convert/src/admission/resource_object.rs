@@ -25,6 +25,11 @@ pub(super) fn labels_of(meta: &ObjectMeta) -> Labels {
     meta.labels.iter().chain(annotated).map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
+/// The metadata before a request; empty for a new object.
+pub(super) fn old_metadata(request: &AdmissionRequest) -> ObjectMeta {
+    read::<MetadataView>(&request.old_object).map(|old| old.metadata).unwrap_or_default()
+}
+
 impl ResourceObject {
     /// Reads the object of a request; `None` when it is no resource of Kuma.
     pub(super) fn read(request: &AdmissionRequest) -> Result<Option<Self>, Refusal> {

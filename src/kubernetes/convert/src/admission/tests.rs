@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::kinds::mesh_trust::rollout::{ROTATION, SKIP_UNTIL};
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -82,6 +83,16 @@ fn unknown_reserved_labels_and_wrong_computed_ones_are_refused() {
         let request = request_of("CREATE", "shop", timeout(json!({key: "global"})));
         assert!(add_defaults(&request, &settings(true)).unwrap_err().to_string().contains(key), "{key}");
     }
+}
+
+#[test]
+fn users_neither_set_nor_remove_the_labels_of_a_rotation() {
+    let mesh = |labels| json!({"kind": "Mesh", "metadata": {"name": "default", "labels": labels}});
+    let (object, old_object) = (mesh(json!({SKIP_UNTIL: "9"})), mesh(json!({ROTATION: "7"})));
+    let request = AdmissionRequest { old_object, ..request_of("UPDATE", "", object) };
+    let allowance = add_defaults(&request, &settings(false)).unwrap();
+    let labels = &patched(&request.object, &allowance)["metadata"]["labels"];
+    assert_eq!((labels, allowance.warnings.len()), (&json!({ROTATION: "7", "kuma.io/origin": "zone"}), 1));
 }
 
 #[test]

@@ -6,10 +6,10 @@ use model::labels::{self, LabelSubject, Namespace, Site};
 use model::{KdsFlags, Kind, Labels, registry};
 
 use super::metadata_size;
-use super::resource_object::{ResourceObject, labels_of};
+use super::resource_object::{ResourceObject, labels_of, old_metadata};
 use super::review::{AdmissionRequest, Refusal, WriteOperation};
 use super::settings::AdmissionSettings;
-use crate::objects::{MetadataView, read, stored_len};
+use crate::objects::stored_len;
 
 /// The size of an object with addresses, in bytes. It leaves room below the limit of etcd for what the control plane adds.
 const ADDRESSED_LEN_MAX: usize = 768 << 10;
@@ -122,7 +122,7 @@ fn check_labels(
     resource: &ResourceObject,
     settings: &AdmissionSettings,
 ) -> Result<(), Refusal> {
-    let old = read::<MetadataView>(&request.old_object).map(|old| old.metadata).unwrap_or_default();
+    let old = old_metadata(request);
     let stored = labels_of(&old);
     if !labels::check_writable_origin(resource.kind, &stored, &settings.site).is_empty() {
         let origin = stored.get(labels::ORIGIN).map_or("", String::as_str);

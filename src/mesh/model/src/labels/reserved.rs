@@ -1,4 +1,4 @@
-//! Which labels under `kuma.io/` and `k8s.kuma.io/` users may write. Stored and synced resources are not checked.
+//! Which labels under `kuma.io/`, `k8s.kuma.io/` and `trust.kuma.io/` users may write. Stored and synced resources are not checked.
 
 use super::topology::{INTERNAL_TRAFFIC_POLICY, NODE_NAME, SESSION_AFFINITY};
 use super::{
@@ -6,7 +6,7 @@ use super::{
     IS_HEADLESS_SERVICE, KDS_SYNC, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, MANAGED_BY, MESH, NAMESPACE, ORIGIN,
     POLICY_ROLE, PROPAGATED_KEY_PREFIX, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD, ZONE, field, is_reserved,
 };
-use crate::kinds::mesh_trust::rollout::TRUST_ZONES;
+use crate::kinds::mesh_trust::rollout::{TRUST_PREFIX, TRUST_ZONES, TRUSTED_ZONE, is_rollout_label};
 use crate::meta::Labels;
 use crate::violation::Violations;
 
@@ -33,8 +33,10 @@ pub fn is_set_by_controller(key: &str) -> bool {
 /// Refuses unknown reserved labels, and unknown values of the labels that users set.
 pub fn check_known(given: &Labels) -> Violations {
     let mut violations = Violations::new();
-    let is_owned = |key: &str| COMPUTED.contains(&key) || is_set_by_controller(key);
-    for (key, value) in given.iter().filter(|(key, _)| is_reserved(key) && !is_owned(key) || *key == TRUST_ZONES) {
+    let is_owned = |key: &str| COMPUTED.contains(&key) || is_set_by_controller(key) || is_rollout_label(key);
+    let is_checked = |key: &str| (is_reserved(key) || key.starts_with(TRUST_PREFIX)) && !is_owned(key);
+    let is_misspelled_zones = |key: &str, value: &str| key == TRUSTED_ZONE && value == ENABLED;
+    for (key, value) in given.iter().filter(|(key, value)| is_checked(key) || is_misspelled_zones(key, value)) {
         match SET_BY_USERS.iter().find(|(known, _)| known == key) {
             Some((_, values)) if values.is_empty() || values.contains(&value.as_str()) => {}
             Some((_, values)) => violations.add(field(key), format!("must be {}, got {value:?}", values.join(" or "))),

@@ -26,6 +26,8 @@ use crate::service::StatusService;
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 /// The pause in a long wait. A report visits all proxies.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A request to skip lasts minutes. One that ends later than this, in seconds, was not written by a control plane.
+const SKIP_AHEAD_MAX_S: i64 = 86_400;
 
 struct PendingTrust {
     trust: Arc<Resource>,
@@ -83,7 +85,8 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
             wait.record(state, &trust.key.mesh, zone, refusal.as_ref().map_or(report.as_ref(), Err));
         }
         let mesh = state.get(&Key::global(MESH, &trust.key.mesh));
-        let skips = mesh.is_some_and(|mesh| Timestamp::now().as_second() < time_label(mesh, SKIP_UNTIL));
+        let skip_until = mesh.map_or(0, |mesh| time_label(mesh, SKIP_UNTIL));
+        let skips = (1..SKIP_AHEAD_MAX_S).contains(&skip_until.saturating_sub(Timestamp::now().as_second()));
         match wait.message(state, trust, &zones, since.elapsed(), skips) {
             Some(message) => waits.push(Unapplied::new(&trust.key, UnappliedReason::WaitingForTrust, message)),
             None => done.push(Arc::clone(trust)),

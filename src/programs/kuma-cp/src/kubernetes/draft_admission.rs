@@ -79,12 +79,13 @@ impl ObjectAdmission for DraftAdmission {
         }
         let mut request = self.request(state, key, object)?;
         request.object["metadata"]["namespace"] = request.namespace.as_str().into();
-        request.object = admission::with_defaults(&request, &self.settings).map_err(with_fields)?;
+        let (object, mut warnings) = admission::with_defaults(&request, &self.settings).map_err(with_fields)?;
+        request.object = object;
         if let Some(spec) = request.object.get("spec").filter(|spec| key.kind.form == Form::Spec && !spec.is_null()) {
             // The schema of the CRD.
             key.kind.codec.admit(spec.clone())?;
         }
-        let warnings = self.check(state, &request).map_err(with_fields)?;
+        warnings.extend(self.check(state, &request).map_err(with_fields)?);
         Ok((self.conversion.resource(key, &request.object)?, warnings))
     }
 

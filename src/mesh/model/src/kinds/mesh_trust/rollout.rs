@@ -10,9 +10,12 @@ use crate::labels::ENABLED;
 use crate::meta::Labels;
 use crate::resource::Resource;
 
+/// The prefix of these labels.
+pub(crate) const TRUST_PREFIX: &str = "trust.kuma.io/";
 /// On a Mesh, set by users: `enabled` makes its zones trust each other.
 pub const TRUST_ZONES: &str = "trust.kuma.io/zones";
-/// On a Mesh: the last requested rotation. On a MeshTrust: the last completed one. A rotation is named by its Unix time.
+/// On a Mesh: the last requested rotation. On a MeshTrust: the last completed one. On the Secrets of a CA: the one that
+/// generated it. A rotation is named by its Unix time.
 pub const ROTATION: &str = "trust.kuma.io/rotation";
 /// On a Mesh: until this Unix time, stages do not wait for zones and proxies that cannot answer.
 pub const SKIP_UNTIL: &str = "trust.kuma.io/skip-until";
@@ -24,6 +27,9 @@ pub const STAGE: &str = "trust.kuma.io/stage";
 pub const ACKNOWLEDGED: &str = "trust.kuma.io/acknowledged";
 /// On a MeshTrust that the global control plane maintains: the zone whose CAs it has.
 pub const TRUSTED_ZONE: &str = "trust.kuma.io/zone";
+
+/// How far the names of two rotations can be apart, in seconds: 100 years.
+const ROTATION_DISTANCE_MAX_S: i64 = 100 * 365 * 86_400;
 
 /// A change of a MeshTrust that proxies have to acknowledge. Only a rotation has more than the first stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -77,6 +83,36 @@ pub fn trusts_zones(mesh: &Resource) -> bool {
 /// The Unix time in a label; 0 if there is none.
 pub fn time_label(resource: &Resource, label: &str) -> i64 {
     resource.label(label).and_then(|value| value.parse().ok()).unwrap_or(0)
+}
+
+/// Whether the rotation `completed` is the `requested` one or a later one.
+///
+/// Users of Kuma and of older releases can write any number. With a bounded distance, none blocks all further rotations.
+pub fn fulfills(completed: i64, requested: i64) -> bool {
+    requested <= 0 || (requested..=requested.saturating_add(ROTATION_DISTANCE_MAX_S)).contains(&completed)
+}
+
+/// Whether a MeshTrust, or a Secret of a CA, is from before a rotation.
+pub fn predates(resource: &Resource, rotation: i64) -> bool {
+    !fulfills(time_label(resource, ROTATION), rotation)
+}
+
+/// Whether only the control plane writes this label.
+pub fn is_rollout_label(key: &str) -> bool {
+    [ROTATION, SKIP_UNTIL, ROTATING, STAGE, ACKNOWLEDGED, TRUSTED_ZONE].contains(&key)
+}
+
+/// Gives these labels their `stored` values in what a user writes, as for a status. Returns a warning for each other value.
+/// That is no error, because an exported file must still apply after a rotation, and to another control plane.
+pub fn keep_rollout_labels(given: &mut Labels, stored: Option<&Labels>) -> Vec<String> {
+    let mut kept = stored.cloned().unwrap_or_default();
+    kept.retain(|key, _| is_rollout_label(key));
+    let ignored = given.iter().filter(|(key, value)| is_rollout_label(key) && kept.get(*key) != Some(value));
+    let warn = |(key, _)| format!("labels[{key:?}]: is ignored, because only the control plane sets it: remove it");
+    let warnings = ignored.map(warn).collect();
+    given.retain(|key, _| !is_rollout_label(key));
+    given.append(&mut kept);
+    warnings
 }
 
 /// Whether the control plane of a zone created a MeshTrust for a MeshIdentity.

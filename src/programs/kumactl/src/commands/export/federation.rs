@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
-use model::kinds::mesh_trust::rollout::TRUSTED_ZONE;
+use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_rollout_label};
 use model::kinds::references::identity_of_authority_secret;
 use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
@@ -69,9 +69,9 @@ pub(super) fn keep_from_global(resources: &mut Vec<(Kind, Value)>) -> Result<()>
     Ok(())
 }
 
-/// Removes the labels that this control plane has computed. The global one would refuse them.
+/// Removes the labels that this control plane has computed. The global one would refuse or ignore them.
 pub(super) fn remove_computed(labels: &mut Map<String, Value>) {
-    labels.retain(|key, _| key == MESH || !COMPUTED.contains(&key.as_str()));
+    labels.retain(|key, _| key == MESH || !COMPUTED.contains(&key.as_str()) && !is_rollout_label(key));
 }
 
 /// Whether a policy belongs to an application's namespace. Without its labels it would apply to the whole mesh.
