@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
 use controllers::identities::mesh_ca::has_provider;
 use controllers::identities::rotation::{check_rotatable, published};
+use controllers::identities::rotation_request::{choose_name, find_old_cas, record_old_cas};
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{
-    ROTATING, ROTATION, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, time_label,
+    ROTATING, ROTATION, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, predates, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
@@ -50,9 +51,11 @@ async fn progress(call: Call) -> Answer {
     for trust in published(&state, mesh) {
         let zone = zones.entry(zone_of(&call, trust).unwrap_or_default().to_owned()).or_default();
         zone.stage = zone.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
-        zone.outdated |= time_label(trust, ROTATION) < asked;
+        zone.outdated |= predates(trust, asked);
     }
-    Ok(json::response(&MeshRotationReport { rotation, zones, obstacles: obstacles(&state, mesh) }))
+    let left = find_old_cas(&state, mesh).filter(|trust| !is_published(trust) || !predates(trust, rotation));
+    let still_trusted_by = left.map(|trust| trust.key.name.to_string()).collect();
+    Ok(json::response(&MeshRotationReport { rotation, zones, obstacles: obstacles(&state, mesh), still_trusted_by }))
 }
 
 /// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
@@ -67,23 +70,20 @@ async fn request(call: Call) -> Answer {
     let (mesh, is_set) = (call.mesh(&state)?, |name| call.query.get(name) == Some("true"));
     let (mut labels, mut rotation) = (mesh.meta.labels.clone(), time_label(&mesh, ROTATION));
     let started = !is_set("resume") && !is_in_progress(&call, &state, rotation);
+    let mut txn = Txn::new().require_as_in(&state, mesh.key.clone());
     if started {
         let obstacles = obstacles(&state, &mesh.key.name);
         if !obstacles.is_empty() {
             return Err(Problem::invalid_because(TITLE, obstacles.join("; ")));
         }
-        // Also after the clock was set back, it must be newer than those that zones have completed.
-        let completed = published(&state, &mesh.key.name).map(|trust| time_label(trust, ROTATION));
-        let plausible =
-            completed.chain([rotation]).filter(|time| *time <= Timestamp::MAX.as_second() || *time == rotation);
-        rotation = plausible.map(|time| time.saturating_add(1)).fold(now, i64::max);
+        rotation = choose_name(&state, &mesh.key.name, now);
+        txn = record_old_cas(txn, &state, &mesh.key.name).map_err(|error| Problem::internal(TITLE, error))?;
         labels.insert(ROTATION.to_owned(), rotation.to_string());
     }
     labels.remove(SKIP_UNTIL);
     labels.extend(is_set("skipUnreachable").then(|| (SKIP_UNTIL.to_owned(), (now + SKIP_DURATION_S).to_string())));
     if labels != mesh.meta.labels {
-        let txn = Txn::new().require_as_in(&state, mesh.key.clone()).put(mesh.key.clone(), labels, mesh.spec.clone());
-        let committed = call.commit(txn).await?;
+        let committed = call.commit(txn.put(mesh.key.clone(), labels, mesh.spec.clone())).await?;
         committed.map_err(|error| Problem::from_commit(TITLE, &mesh.key, &error))?;
     }
     Ok(json::response(&MeshRotationStart { rotation, started }))

@@ -4,6 +4,7 @@
 pub mod local_sources;
 pub mod mesh_ca;
 pub mod rotation;
+pub mod rotation_request;
 pub mod zone_trust;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -216,7 +217,8 @@ fn prepare(
                 mesh_identity::trust_domain(identity, &settings.zone).map_err(|e| initialization(e.to_string()))?;
             let pair = generate_authority(CertificateSubject::TrustDomain(&domain), pass.now())
                 .map_err(|e| initialization(e.to_string()))?;
-            rotation::store_authority(pass, identity, &pair).map_err(|e| initialization(e.to_string()))?;
+            rotation::store_authority(pass, identity, &pair, rotation::requested(pass.state(), &identity.key.mesh))
+                .map_err(|e| initialization(e.to_string()))?;
             Ok(pair)
         }
         loaded => loaded.map_err(|e| initialization(e.to_string())),

@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The progress of a rotation.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct MeshRotationReport {
     /// The last requested rotation, as a Unix time; 0 if the Mesh has none.
     pub rotation: i64,
@@ -16,6 +17,9 @@ pub struct MeshRotationReport {
     pub zones: BTreeMap<String, ZoneProgress>,
     /// Why a rotation cannot replace all CAs.
     pub obstacles: Vec<String>,
+    /// The MeshTrusts with an old CA that the last rotation will not remove.
+    #[serde(default)]
+    pub still_trusted_by: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

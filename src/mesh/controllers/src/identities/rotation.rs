@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use identity::x509::{CertificatePair, CertificateSubject, X509Error, generate_authority, validity_period};
 use model::kinds::mesh_identity::MeshTrustCreation;
-use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, TrustStage, is_published, time_label};
+use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, TrustStage, is_published, predates, time_label};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::kinds::references::{authority_secrets, takes_stored_authority};
 use model::kinds::secret::Secret;
@@ -95,7 +95,7 @@ pub(super) fn advance(pass: &mut Pass, identity: &Resource, current_pem: &str) -
 /// Whether a rotation has to start. It is repeated if a MeshIdentity was deleted during it, because that CA is still trusted.
 fn is_due(state: &State, trust: &Resource) -> bool {
     let mesh = &trust.key.mesh;
-    let is_outdated = |trust: &Resource| time_label(trust, ROTATION) < requested(state, mesh);
+    let is_outdated = |trust: &Resource| predates(trust, requested(state, mesh));
     let is_idle = || published(state, mesh).all(|trust| TrustStage::from_trust(trust).is_none());
     TrustStage::from_trust(trust).is_none()
         && (is_outdated(trust) || orphans(state, mesh).iter().any(|orphan| is_outdated(orphan)) && is_idle())
@@ -103,12 +103,22 @@ fn is_due(state: &State, trust: &Resource) -> bool {
 
 fn start(pass: &mut Pass, identity: &Resource, trust: &Resource) -> Result<(), MeshRotationError> {
     let Some(spec) = trust.spec::<MeshTrust>() else { return Ok(()) };
-    let (mut labels, rotation) = (trust.meta.labels.clone(), requested(pass.state(), &trust.key.mesh).to_string());
+    let requested = requested(pass.state(), &trust.key.mesh);
+    let (mut labels, rotation) = (trust.meta.labels.clone(), requested.to_string());
     if check_rotatable(pass.state(), identity).is_err() {
         // The API reports this. The request must not take effect later, when the identity is changed.
         if labels.insert(ROTATION.to_owned(), rotation.clone()) != Some(rotation) {
             pass.put(trust.key.clone(), labels, trust.spec.clone(), None);
         }
+        return Ok(());
+    }
+    labels.insert(ROTATING.to_owned(), rotation);
+    let is_new =
+        |key: &Key| pass.state().get(key).is_some_and(|it| it.is_owned_by(&identity.key) && !predates(it, requested));
+    // The MeshTrust was deleted with its labels, but the CA is already replaced.
+    if predates(trust, requested) && authority_secrets(identity).iter().all(is_new) {
+        TrustStage::Issuing.start(&mut labels);
+        pass.put(trust.key.clone(), labels, trust.spec.clone(), None);
         return Ok(());
     }
     let secret = next_secret(identity);
@@ -119,7 +129,6 @@ fn start(pass: &mut Pass, identity: &Resource, trust: &Resource) -> Result<(), M
     pass.put(secret, Labels::new(), Spec::from_typed(Secret::new(next.to_bundle()))?, Some(identity.key.clone()));
     let mut spec = spec.clone();
     spec.ca_bundles.push(CaBundle::pem(next.certificate_pem));
-    labels.insert(ROTATING.to_owned(), rotation);
     TrustStage::Distributing.start(&mut labels);
     pass.put(trust.key.clone(), labels, Spec::from_typed(spec)?, None);
     Ok(())
@@ -136,7 +145,7 @@ fn end_stage(
     match stage {
         TrustStage::Distributing => match next_authority(pass.state(), identity) {
             Some(next) if mesh_ca::distributes_next(trust) && check_rotatable(pass.state(), identity).is_ok() => {
-                store_authority(pass, identity, &next)?;
+                store_authority(pass, identity, &next, time_label(trust, ROTATING))?;
                 TrustStage::Issuing.start(&mut labels);
             }
             _ => TrustStage::clear(&mut labels),
@@ -153,6 +162,8 @@ fn end_stage(
             spec.ca_bundles = vec![CaBundle::pem(current_pem)];
             TrustStage::Removing.start(&mut labels);
         }
+        // Somebody has applied an earlier version of the MeshTrust.
+        TrustStage::Removing if spec.ca_bundles.len() > 1 => TrustStage::Issuing.start(&mut labels),
         TrustStage::Removing => {
             labels.extend(trust.label(ROTATING).map(|rotation| (ROTATION.to_owned(), rotation.to_owned())));
             TrustStage::clear(&mut labels);
@@ -162,10 +173,16 @@ fn end_stage(
     Ok(())
 }
 
-/// Writes the generated CA of an identity to its Secrets.
-pub(super) fn store_authority(pass: &mut Pass, identity: &Resource, pair: &CertificatePair) -> serde_json::Result<()> {
+/// Writes the generated CA of an identity to its Secrets, with the rotation that it is from, or 0.
+pub(super) fn store_authority(
+    pass: &mut Pass,
+    identity: &Resource,
+    pair: &CertificatePair,
+    rotation: i64,
+) -> serde_json::Result<()> {
+    let labels = Labels::from_iter((rotation > 0).then(|| (ROTATION.to_owned(), rotation.to_string())));
     for (secret, value) in authority_secrets(identity).into_iter().zip([&pair.certificate_pem, &pair.key_pem]) {
-        pass.put(secret, Labels::new(), Spec::from_typed(Secret::new(value.as_bytes()))?, Some(identity.key.clone()));
+        pass.put(secret, labels.clone(), Spec::from_typed(Secret::new(value.as_bytes()))?, Some(identity.key.clone()));
     }
     Ok(())
 }
@@ -174,7 +191,7 @@ pub(super) fn store_authority(pass: &mut Pass, identity: &Resource, pair: &Certi
 pub(super) fn clean_orphans(pass: &mut Pass, mesh: &str) {
     let has_identity = pass.state().in_mesh(MESH_IDENTITY, mesh).any(|identity| mesh_ca::has_provider(identity));
     for orphan in orphans(pass.state(), mesh) {
-        if !has_identity && time_label(&orphan, ROTATION) < requested(pass.state(), mesh) {
+        if !has_identity && predates(&orphan, requested(pass.state(), mesh)) {
             pass.delete(&orphan.key);
         } else if TrustStage::from_trust(&orphan).is_some() {
             let mut labels = orphan.meta.labels.clone();

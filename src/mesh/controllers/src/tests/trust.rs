@@ -60,6 +60,30 @@ async fn each_stage_of_a_new_ca_waits_for_its_acknowledgement() {
 }
 
 #[tokio::test]
+async fn writes_to_a_mesh_trust_neither_prevent_nor_repeat_a_rotation() {
+    let world = World::new(ControllerSettings::default());
+    world.put(MESH, "", "default", &[(ROTATION, &i64::MAX.to_string())], json!({}));
+    world.put(MESH_IDENTITY, "default", "main", &[], generated());
+    world.stage("main", None).await;
+    world.put(MESH, "", "default", &[(ROTATION, "7")], json!({}));
+    let with_both = world.stage("main", Some(TrustStage::Distributing)).await;
+    world.acknowledge(&with_both);
+    world.acknowledge(&*world.stage("main", Some(TrustStage::Issuing)).await);
+    let (removing, new) = (world.stage("main", Some(TrustStage::Removing)).await, world.issuer());
+    let finish = async || {
+        for stage in [TrustStage::Issuing, TrustStage::Removing] {
+            world.acknowledge(&*world.stage("main", Some(stage)).await);
+        }
+        let trust = world.stage("main", None).await;
+        assert_eq!((trust.label(ROTATION), &trust.spec, &world.issuer()), (Some("7"), &removing.spec, &new));
+    };
+    world.acknowledge(&Resource { spec: with_both.spec.clone(), ..Resource::clone(&removing) });
+    finish().await;
+    world.delete(MESH_TRUST, "main");
+    finish().await;
+}
+
+#[tokio::test]
 async fn a_zone_is_trusted_only_for_its_own_domains() {
     let world = World::new(ControllerSettings { global: true, ..ControllerSettings::default() });
     world.put(MESH, "", "default", &[(TRUST_ZONES, "enabled")], json!({}));

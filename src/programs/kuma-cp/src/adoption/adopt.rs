@@ -7,6 +7,7 @@ use model::kinds::config::{Config, IMPORTED_AT};
 use model::kinds::dataplane::{ImportedGrant, Registration};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity::{best_match, path_template};
+use model::kinds::mesh_trust::rollout::ROTATION;
 use model::kinds::references::{authority_secrets, has_own_authority};
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::{self, Site};
@@ -96,8 +97,9 @@ fn owner(state: &State, site: &Site, resource: &Resource) -> Option<Key> {
     if key.kind == DATAPLANE_INSIGHT {
         return Some(Key { kind: DATAPLANE, ..key.clone() });
     }
-    // Secrets that users write have labels.
-    let is_generated = key.kind == SECRET && resource.meta.labels.is_empty() && *site != Site::Global;
+    // Secrets that users write have other labels.
+    let is_generated =
+        key.kind == SECRET && resource.meta.labels.keys().all(|label| label == ROTATION) && *site != Site::Global;
     let mut identities = state.in_mesh(MESH_IDENTITY, &key.mesh);
     let identity =
         identities.find(|it| is_generated && has_own_authority(&it.spec) && authority_secrets(it).contains(key));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use api_types::{MeshRotationReport, MeshRotationStart, UnappliedList, UnreachablePeer};
 use model::UnappliedReason::{IdentityNotReady, MissingTrust, WaitingForTrust};
-use model::kinds::mesh_trust::rollout::TrustStage;
+use model::kinds::mesh_trust::rollout::{TrustStage, fulfills};
 
 use super::progress::{Progress, follow};
 use crate::cli::RotateFlags;
@@ -57,6 +57,16 @@ fn progress(
     let open = || report.zones.iter().filter(|(_, zone)| zone.outdated || zone.stage.is_some());
     let mut waiting_for: Vec<_> = open().filter_map(|(name, _)| describe(name)).collect();
     let stage = match open().filter(|(name, _)| unreachable(name).is_none()).map(|(_, zone)| zone.stage).min() {
+        None | Some(None) if !fulfills(report.rotation, requested.rotation) => {
+            return Progress::Failed("the Mesh was replaced during the rotation: run the command again".to_owned());
+        }
+        None if !report.still_trusted_by.is_empty() => {
+            return Progress::Failed(format!(
+                "an old CA IS STILL TRUSTED by these MeshTrusts: {}. Delete those that users have written (see `kumactl \
+                 history`), and run the command again without --resume",
+                report.still_trusted_by.join(", ")
+            ));
+        }
         None if waiting_for.is_empty() && requested.started => {
             return Progress::Done(format!(
                 "The CA of mesh {mesh:?} is replaced, and the old one is no longer trusted."
@@ -70,9 +80,6 @@ fn progress(
             return Progress::Done(format!("Complete, except in these zones, whose old CA IS STILL TRUSTED:\n{zones}"));
         }
         None => "Waiting for zones that cannot be reached",
-        Some(None) if report.rotation < requested.rotation => {
-            return Progress::Failed("the Mesh was applied during the rotation: run the command again".to_owned());
-        }
         Some(None | Some(TrustStage::Distributing)) => "[1/3] Distributing the new CA to all proxies",
         Some(Some(TrustStage::Issuing)) => "[2/3] Issuing certificates from the new CA",
         Some(Some(TrustStage::Removing)) => "[3/3] Removing the old CA from all proxies",
@@ -106,9 +113,19 @@ mod tests {
             (vec![zone("west", true, None)], true),
         ];
         let shown = cases.map(|(zones, skips)| {
-            let report = MeshRotationReport { rotation: 7, zones: zones.into_iter().collect(), obstacles: Vec::new() };
+            let report =
+                MeshRotationReport { rotation: 7, zones: zones.into_iter().collect(), ..MeshRotationReport::default() };
             format!("{:?}\n", progress("m", &MeshRotationStart { rotation: 7, started: true }, &report, &faults, skips))
         });
         crate::testing::check_text("rotate_mesh_ca", &shown.concat());
+    }
+
+    #[test]
+    fn a_rotation_fails_if_it_leaves_an_old_ca_or_loses_its_request() {
+        for (rotation, still_trusted_by) in [(7, vec!["copy".to_owned()]), (0, Vec::new())] {
+            let report = MeshRotationReport { rotation, still_trusted_by, ..MeshRotationReport::default() };
+            let resumed = MeshRotationStart { rotation: 7, started: false };
+            assert!(matches!(progress("m", &resumed, &report, &UnappliedList::default(), false), Progress::Failed(_)));
+        }
     }
 }
