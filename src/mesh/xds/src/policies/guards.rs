@@ -15,12 +15,10 @@ use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatch
 use envoy_types::pb::envoy::extensions::filters::network::connection_limit::v3::ConnectionLimit;
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use envoy_types::pb::google::protobuf::UInt64Value;
-use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
-use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
-use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher};
+use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 
 use super::mesh_circuit_breaker::lift_limits;
-use super::predicate::{all_of, any_of, extension, not, single, skip_filter_if};
+use super::predicate::{all_of, any_of, extension, not, regex_pattern, single, skip_filter_if};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
@@ -229,10 +227,7 @@ fn skip_odd_status() -> Option<Matcher> {
         extension("trailer", &HttpResponseTrailerMatchInput { header_name: name() }),
     ];
     let is_odd = |input: envoy_types::pb::xds::core::v3::TypedExtensionConfig| {
-        let matches = |regex: &str| {
-            let engine_type = Some(EngineType::GoogleRe2(GoogleRe2 {}));
-            single(input.clone(), MatchPattern::SafeRegex(RegexMatcher { regex: regex.to_owned(), engine_type }))
-        };
+        let matches = |regex| single(input.clone(), regex_pattern(regex));
         all_of(vec![matches(ANY_BYTES), not(matches(COUNTED_STATUS))])
     };
     any_of(inputs.map(is_odd).into()).map(skip_filter_if)

@@ -13,14 +13,18 @@ use envoy_types::pb::envoy::extensions::matching::input_matchers::ip::v3::Ip;
 use envoy_types::pb::google::protobuf::StringValue;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
-use envoy_types::pb::xds::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::FieldMatcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::predicate::{
     MatchType, PredicateList, SinglePredicate, single_predicate,
 };
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
+use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, GoogleRe2};
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
+use envoy_types::pb::xds::r#type::matcher::v3::{RegexMatcher, StringMatcher};
+
+/// The syntax of [`model::spiffe::SpiffeId`]. No segment of the path is empty, `.` or `..`.
+const SPIFFE_ID: &str = r"spiffe://[a-z0-9._-]+(/(\.?\.?[\w-]|\.{3})[\w.-]*)*";
 
 /// Converts a match; `None` when it is empty or has an unknown type.
 pub(super) fn from_match(matched: &Match) -> Option<Predicate> {
@@ -51,6 +55,17 @@ pub(super) fn everyone() -> Predicate {
     let named = uri_san(MatchPattern::Prefix("spiffe://".to_owned()));
     let nameless = not(named.clone());
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![named, nameless] })) }
+}
+
+/// Matches unless the URI SANs of the client, which Envoy joins with commas, are exactly one SPIFFE ID.
+pub(super) fn has_malformed_id() -> Predicate {
+    not(uri_san(regex_pattern(SPIFFE_ID)))
+}
+
+/// A regular expression that must match the whole input.
+pub(super) fn regex_pattern(regex: &str) -> MatchPattern {
+    let engine_type = Some(EngineType::GoogleRe2(GoogleRe2 {}));
+    MatchPattern::SafeRegex(RegexMatcher { regex: regex.to_owned(), engine_type })
 }
 
 /// Matches if any predicate does; `None` without predicates.

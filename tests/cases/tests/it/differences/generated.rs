@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{CONNECTION_MANAGER, Difference};
+use super::hardening::is_denial;
+use super::{CONNECTION_MANAGER, Difference, is_type, text};
 
 pub(super) const DIFFERENCES: &[Difference] = &[
     application_tls,
@@ -13,6 +14,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     escaped_operators,
     no_statistics_by_caller,
     prime_table_size,
+    malformed_ids,
     super::failover::ingress_connect_timeout,
 ];
 
@@ -31,6 +33,32 @@ fn silent_clients(_: &str, listener: &mut Value) {
 fn no_statistics_by_caller(_: &str, filter: &mut Value) {
     if filter["name"] == "envoy.filters.http.fault" {
         filter["typedConfig"]["disableDownstreamClusterStats"] = json!(true);
+    }
+}
+
+/// Unless only exact IDs are allowed, a malformed one could pass, and name another identity in `x-forwarded-client-cert`.
+fn malformed_ids(_: &str, rbac: &mut Value) {
+    let is_rbac = is_type(rbac, "RBAC");
+    let Some(Value::Array(rules)) = rbac.pointer_mut("/matcher/matcherList/matchers").filter(|_| is_rbac) else {
+        return;
+    };
+    let Some(mut rule) = rules.iter().find(|it| !is_denial(it) && !needs_exact_id(&it["predicate"])).cloned() else {
+        return;
+    };
+    let input = json!({"name": "envoy.matching.inputs.uri_san", "typedConfig": {
+        "@type": "type.googleapis.com/envoy.extensions.matching.common_inputs.ssl.v3.UriSanInput"}});
+    let id = json!({"safeRegex": {"googleRe2": {}, "regex": r"spiffe://[a-z0-9._-]+(/(\.?\.?[\w-]|\.{3})[\w.-]*)*"}});
+    rule["predicate"] = json!({"notMatcher": {"singlePredicate": {"input": input, "valueMatch": id}}});
+    let action = &mut rule["onMatch"]["action"]["typedConfig"];
+    (action["name"], action["action"]) = (json!("malformed-spiffe-id"), json!("DENY"));
+    rules.insert(0, rule);
+}
+
+fn needs_exact_id(predicate: &Value) -> bool {
+    match ["orMatcher", "andMatcher"].map(|kind| predicate[kind]["predicate"].as_array()) {
+        [Some(any), _] => any.iter().all(needs_exact_id),
+        [_, Some(all)] => all.iter().any(needs_exact_id),
+        _ => text(&predicate["singlePredicate"]["valueMatch"]["exact"]).starts_with("spiffe://"),
     }
 }
 

@@ -196,7 +196,7 @@ fn permitted_certificates(_: &str, chain: &mut Value) {
     validation["defaultValidationContext"]["matchTypedSubjectAltNames"] = matchers.collect();
 }
 
-fn is_denial(rule: &Value) -> bool {
+pub(super) fn is_denial(rule: &Value) -> bool {
     rule["onMatch"]["action"]["typedConfig"]["action"] == "DENY"
 }
 

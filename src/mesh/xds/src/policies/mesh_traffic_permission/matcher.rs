@@ -4,11 +4,11 @@
 
 use std::sync::Arc;
 
-use model::kinds::matches::Match;
+use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::sni::is_external;
 
-use crate::policies::predicate::{self, any_of, everyone, extension};
+use crate::policies::predicate::{self, any_of, everyone, extension, has_malformed_id};
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
@@ -65,7 +65,17 @@ impl Permissions {
                 Verdict::Allow,
             ))
         });
-        deny_by_default(denials.chain(grants).collect())
+        // Envoy copies URIs into `x-forwarded-client-cert` without quotes, so one with `;` or `,` could name another identity.
+        let malformed =
+            self.allow_unlisted_ids().then(|| on_match(has_malformed_id(), "malformed-spiffe-id", Verdict::Deny));
+        deny_by_default(malformed.into_iter().chain(denials).chain(grants).collect())
+    }
+
+    /// Whether any rule allows more than exact SPIFFE IDs.
+    fn allow_unlisted_ids(&self) -> bool {
+        let confs = self.0.iter().filter_map(|permission| permission.conf.as_ref());
+        let mut allowed = confs.flat_map(|conf| [&conf.allow, &conf.allow_with_shadow_deny]).flatten().flatten();
+        allowed.any(|matched| matched.spiffe_id.as_ref().is_none_or(|id| id.kind != SpiffeMatchType::Exact))
     }
 
     /// The matcher that only counts; `None` when no rule needs it.

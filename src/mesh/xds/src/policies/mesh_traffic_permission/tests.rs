@@ -1,9 +1,10 @@
 //! Tests of permissions: the shape of the filters, and a comparison of what they decide with a plain
 //! reading of the policies.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::kinds::matches::{Match, SniMatch, SniMatchType, SpiffeIdMatch, SpiffeMatchType};
+use model::spiffe::SpiffeId;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -56,7 +57,7 @@ fn denials_stand_before_permissions_and_name_their_policy() {
     let set = secured(World::new().policy(POLICY.kind, spec));
     let http = listener(&set, "self_inbound_dp_80");
     let rbac = &http["filterChains"][0]["filters"][0]["typedConfig"]["httpFilters"][0]["typedConfig"];
-    let matchers = rbac["matcher"]["matcherList"]["matchers"].as_array().expect("matchers");
+    let matchers = &rbac["matcher"]["matcherList"]["matchers"].as_array().expect("matchers")[1..];
     let action = |i: usize| matchers[i]["onMatch"]["action"]["typedConfig"].clone();
     assert_eq!((&action(0)["name"], &action(0)["action"]), (&json!("kri_mtp_m___a_"), &json!("DENY")));
     assert_eq!((&action(1)["name"], &action(1)["action"]), (&json!("kri_mtp_m___a_"), &Value::Null));
@@ -136,6 +137,11 @@ fn holds(predicate: &Predicate, spiffe_id: &str, sni: &str) -> bool {
             match value.match_pattern.as_ref().expect("a pattern") {
                 MatchPattern::Exact(text) => input == text,
                 MatchPattern::Prefix(text) => input.starts_with(text.as_str()),
+                MatchPattern::SafeRegex(matcher) => {
+                    // There is only one. As in RE2, `\w` is ASCII.
+                    static COMPILED: OnceLock<regex::Regex> = OnceLock::new();
+                    COMPILED.get_or_init(|| format!("(?-u)^{}$", matcher.regex).parse().unwrap()).is_match(input)
+                }
                 other => panic!("unknown pattern {other:?}"),
             }
         }
@@ -214,6 +220,19 @@ fn a_permission_for_an_external_service_opens_no_inbound() {
 }
 
 proptest! {
+    /// Explanations know only callers whose IDs the control plane has parsed.
+    #[test]
+    fn the_filter_accepts_the_ids_that_the_control_plane_does(
+        id in "spiffe://[a._A]{0,2}(/[.]{0,3}[aZ0_-]?){0,3}(||||[;,=%\"é\n]a|,spiffe://a)",
+    ) {
+        let by_name = Match { spiffe_id: None, sni: Some(SniMatch { kind: SniMatchType::Exact, value: "one".to_owned() }) };
+        for matched in [spiffe(SpiffeMatchType::Prefix, "spiffe://"), by_name] {
+            let conf = TrafficPermissionConf { allow: Some(vec![matched]), ..Default::default() };
+            let matcher = Permissions(vec![permission(conf)]).matcher();
+            prop_assert_eq!(allows(&matcher, &id, "one"), SpiffeId::parse(&id).is_ok());
+        }
+    }
+
     #[test]
     fn the_handshake_decides_as_the_policies_say(confs in prop::collection::vec(any_conf(), 0..4)) {
         let permissions = Permissions(confs.iter().cloned().map(permission).collect());
