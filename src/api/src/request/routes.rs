@@ -22,6 +22,7 @@ use crate::request::body::BodyKind;
 use crate::request::call::{Call, PathParams, Query};
 use crate::request::needs::Needs;
 use crate::response::errors::{Problem, Refusal};
+use crate::response::gzip;
 use crate::response::text::EVENT_STREAM;
 use crate::state::ApiState;
 use crate::state::queues::{Reach, run_read};
@@ -141,13 +142,13 @@ async fn serve(api: Arc<ApiState>, route: &Route, request: Request) -> Response 
     let matched = parts.extensions.get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let template = matched.unwrap_or_default();
     let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
+    let pool = api.queues.pool(parts.extensions.get().unwrap_or(&User::anonymous()), &client);
     let mut response = match receive(api, route, Arc::clone(&template), &client, &mut parts, body).await {
         Ok(call) => {
             let answer = if parts.method.is_safe() {
-                let pool = call.api.queues.pool(&call.user, &client);
                 let forwarding =
                     call.api.queues.forwarding(route.reach, call.is_consistent()).filter(|_| call.user.is_anonymous());
-                run_read(pool, forwarding, route.handler.handle(call)).await.map_err(Problem::from)
+                run_read(pool.clone(), forwarding, route.handler.handle(call)).await.map_err(Problem::from)
             } else {
                 let answer = AssertUnwindSafe(route.handler.handle(call)).catch_unwind().await;
                 answer.map_err(|_| Problem::internal("Could not answer", "the handler panicked"))
@@ -157,7 +158,8 @@ async fn serve(api: Arc<ApiState>, route: &Route, request: Request) -> Response 
         Err(refused) => refused,
     };
     response.extensions_mut().insert(server::measure::RouteTemplate(template));
-    server::http::count_response(&client, response).await
+    let response = server::http::count_response(&client, response).await;
+    gzip::compress(&parts.headers, &client, pool, response).await
 }
 
 /// Checks the request and the permission of its user, and then reads the body.

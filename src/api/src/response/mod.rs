@@ -1,6 +1,7 @@
 //! Response formats and errors.
 
 pub(crate) mod errors;
+pub(crate) mod gzip;
 pub(crate) mod joining;
 pub(crate) mod json;
 pub(crate) mod text;

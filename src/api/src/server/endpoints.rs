@@ -1,6 +1,6 @@
 //! All paths of the API with their permissions, handlers and descriptions.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use api_types::{
     CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenRequest, JoinTokenResponse, PropagationTotal,
@@ -23,6 +23,7 @@ use crate::request::routes::{Answer, Routes};
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::{by_kri, delete, list, put, read};
 use crate::response::errors::Problem;
+use crate::response::gzip::GzipCache;
 use crate::response::json;
 use crate::response::write_result::WriteResult;
 use crate::settings::Settings;
@@ -70,7 +71,10 @@ async fn openapi(_: Call) -> Answer {
     static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         document::generate(table(&Settings::default()).all.iter().map(|route| &route.operation)).to_string()
     });
-    Ok(json::response_of(DOCUMENT.as_str()))
+    static COMPRESSED: OnceLock<bytes::Bytes> = OnceLock::new();
+    let mut response = json::response_of(DOCUMENT.as_str());
+    response.extensions_mut().insert(GzipCache(&COMPRESSED));
+    Ok(response)
 }
 
 fn control_plane_routes(routes: &mut Routes) {

@@ -1,4 +1,4 @@
-//! The router and its layers: gzip, metrics, GUI, CORS, paths and authentication.
+//! The router and its layers: metrics, GUI, CORS, paths and authentication.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -11,8 +11,6 @@ use http::{HeaderValue, header};
 use identity::User;
 use server::limits::Client;
 use server::measure::{HttpMetrics, method_label};
-use tower_http::compression::predicate::{NotForContentType, Predicate};
-use tower_http::compression::{CompressionLayer, CompressionLevel, DefaultPredicate};
 use tracing::field::Empty;
 use tracing::{Instrument, Span};
 
@@ -21,6 +19,7 @@ use crate::request::auth;
 use crate::request::needs::Needs;
 use crate::request::routes::{Routes, base_path, template};
 use crate::response::errors::{Problem, Refusal};
+use crate::response::gzip;
 use crate::server::cors::Cors;
 use crate::server::kuma_paths;
 use crate::state::ApiState;
@@ -46,9 +45,7 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         .method_not_allowed_fallback(async || Response::from(Refusal::MethodNotAllowed))
         .layer(from_fn_with_state(Arc::clone(&api), authenticate))
         .with_state(Arc::clone(&api));
-    let except_backups = DefaultPredicate::new().and(NotForContentType::const_new("application/octet-stream"));
-    let gzip = CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(except_backups);
-    Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer)).layer(gzip)
+    Router::new().fallback_service(routes).layer(from_fn_with_state((api, cors), answer))
 }
 
 /// The answer for an unknown path. For a kind of Kuma 2.x it names the successor.
@@ -68,7 +65,9 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
         if auth::has_several_hosts(request.headers()) {
             Refusal::SeveralHosts.into()
         } else if let Some(page) = crate::web::files::serve(&api.settings, request.method(), request.uri()) {
-            page
+            let (parts, _) = request.into_parts();
+            let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();
+            gzip::compress(&parts.headers, &client, api.queues.pool(&User::anonymous(), &client), page).await
         } else {
             let span = tracing::info_span!("request", method, path = request.uri().path(), route = Empty, user = Empty);
             let response =

@@ -1,10 +1,16 @@
 //! Serves the built files of `src/web`. They need no credential.
 
+use std::collections::BTreeMap;
+use std::sync::{LazyLock, OnceLock};
+
+use axum::Extension;
 use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 
 use super::page;
 use crate::response::errors::Refusal;
+use crate::response::gzip::GzipCache;
 use crate::settings::Settings;
 
 #[derive(rust_embed::Embed)]
@@ -14,6 +20,11 @@ struct BuiltFiles;
 const INDEX: &str = "index.html";
 /// The names of the files in this directory contain a hash of their content.
 const HASHED: &str = "assets/";
+
+/// The compressed files by name. The page is not among them, because it depends on the request.
+static COMPRESSED: LazyLock<BTreeMap<String, OnceLock<Bytes>>> = LazyLock::new(|| {
+    BuiltFiles::iter().filter(|name| name != INDEX).map(|name| (name.into(), OnceLock::new())).collect()
+});
 
 /// The response, if the path belongs to the web interface.
 pub(crate) fn serve(settings: &Settings, method: &Method, uri: &Uri) -> Option<Response> {
@@ -54,7 +65,8 @@ fn file(settings: &Settings, path: &str) -> Option<Response> {
         }
     };
     let caching = if is_hashed { "public, max-age=31536000, immutable" } else { "no-cache" };
-    Some(([(header::CONTENT_TYPE, media_type(name)), (header::CACHE_CONTROL, caching)], body).into_response())
+    let cache = COMPRESSED.get(name).map(|cache| Extension(GzipCache(cache)));
+    Some((cache, [(header::CONTENT_TYPE, media_type(name)), (header::CACHE_CONTROL, caching)], body).into_response())
 }
 
 fn media_type(name: &str) -> &'static str {

@@ -4,6 +4,7 @@ use api::Connection;
 use axum::body::Body;
 use http::Request;
 use serde_json::json;
+use tower::ServiceExt;
 
 use crate::server::Server;
 
@@ -71,12 +72,21 @@ async fn only_json_is_taken_and_given() {
 #[tokio::test]
 async fn answers_are_compressed_for_those_who_ask() {
     let server = Server::new();
-    let get = async |encoding: &str| {
-        let request = Request::get("/_resources").header("accept-encoding", encoding).body(Body::empty()).unwrap();
-        server.headers_of(request).await
+    let get = async |path: &str, encoding: &str| {
+        let request = Request::get(path).header("accept-encoding", encoding).body(Body::empty()).unwrap();
+        let (parts, body) = server.router.clone().oneshot(request).await.unwrap().into_parts();
+        (parts.headers.contains_key("content-encoding"), axum::body::to_bytes(body, usize::MAX).await.unwrap())
     };
-    assert_eq!(get("gzip").await["content-encoding"], "gzip");
-    assert!(!get("identity").await.contains_key("content-encoding"));
+    let page = server.local("GET /gui/", None).await.text;
+    let style = page.split(['"', '/']).find(|name| name.contains(".css")).unwrap();
+    for (path, is_static) in [("/_resources", false), ("/openapi.json", true), (&format!("/gui/assets/{style}"), true)]
+    {
+        let [plain, first, second] =
+            [get(path, "br, gzip;q=0").await, get(path, "gzip").await, get(path, "br, gzip; q=0.5").await];
+        assert_eq!([plain.0, first.0, second.0], [false, true, true], "{path}");
+        assert!(std::io::read_to_string(flate2::read::GzDecoder::new(&*first.1)).unwrap() == plain.1, "{path}");
+        assert_eq!(first.1.as_ptr() == second.1.as_ptr(), is_static, "{path}");
+    }
 }
 
 #[tokio::test]
