@@ -3,10 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::response::Response;
 use controllers::mesh_defaults::lacks_signing_key;
-use http::StatusCode;
 use identity::Action;
 use identity::token::{
     Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, expiry, issue,
@@ -76,7 +73,7 @@ pub(crate) struct UserRequest {
 
 /// `POST /tokens/dataplane`.
 pub(crate) async fn dataplane(call: Call) -> Answer {
-    let Some(request) = read::<DataplaneRequest>(&call)? else { return Ok(unreadable()) };
+    let request = read::<DataplaneRequest>(&call)?;
     let mut faults = Violations::new();
     if request.mesh.is_empty() {
         faults.add("mesh", "cannot be empty");
@@ -141,7 +138,7 @@ pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Proble
 
 /// `POST /tokens/zone`.
 pub(crate) async fn zone(call: Call) -> Answer {
-    let Some(request) = read::<ZoneRequest>(&call)? else { return Ok(unreadable()) };
+    let request = read::<ZoneRequest>(&call)?;
     call.may(Action::GenerateZoneToken(&request.zone))?;
     let mut faults = Violations::new();
     let valid_for = validity(&request.valid_for, &mut faults);
@@ -155,7 +152,7 @@ pub(crate) async fn zone(call: Call) -> Answer {
 
 /// `POST /tokens/user`.
 pub(crate) async fn user(call: Call) -> Answer {
-    let Some(request) = read::<UserRequest>(&call)? else { return Ok(unreadable()) };
+    let request = read::<UserRequest>(&call)?;
     let mut faults = Violations::new();
     if request.name.is_empty() {
         faults.add("name", "cannot be empty");
@@ -176,21 +173,14 @@ const KEY_LIMIT: Duration = Duration::from_secs(5);
 
 const TEN_YEARS: SignedDuration = SignedDuration::from_hours(DEFAULT_VALIDITY_HOURS);
 
-fn read<T: DeserializeOwned + Default + serde::Serialize>(call: &Call) -> Result<Option<T>, Problem> {
-    let Ok(request) = serde_json::from_slice(&call.body) else { return Ok(None) };
+fn read<T: DeserializeOwned + Default + serde::Serialize>(call: &Call) -> Result<T, Problem> {
+    let request = call.json_body()?;
     // A misspelled restriction would give a token with more rights.
     let fields: BTreeMap<String, serde::de::IgnoredAny> = serde_json::from_slice(&call.body).unwrap_or_default();
     let given = fields.into_keys().take(model::VIOLATIONS_MAX).map(|name| (name, ())).collect();
     let unknown = unknown_keys(&given, &serde_json::json!(T::default()), Successors(&[]));
     unknown.into_result().map_err(|unknown| Problem::invalid(INVALID, unknown))?;
-    Ok(Some(request))
-}
-
-/// A body that is not JSON gets an empty response with status 400, as in Kuma.
-fn unreadable() -> Response {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::BAD_REQUEST;
-    response
+    Ok(request)
 }
 
 /// The validity in the text; `None` if it is empty or invalid.

@@ -31,7 +31,7 @@ pub(crate) async fn status(call: Call) -> Answer {
 /// `POST /control-plane-ca/advance` with `{"from": step, "force": false}`: goes to the next stage if the rotation is still in
 /// that step, and all have acknowledged it or `force` is set. Answers with the step afterwards.
 pub(crate) async fn advance(call: Call) -> Answer {
-    let CaAdvance { from, force } = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let CaAdvance { from, force } = call.json_body()?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
     if ca.step != from || !force && !list_unacknowledged(&call.api.status, &state, &ca).await.is_empty() {

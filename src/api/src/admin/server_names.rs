@@ -17,7 +17,7 @@ pub(crate) async fn list_names(call: Call) -> Answer {
 
 /// `POST /raft/names` with `{"add": [...], "remove": [...]}`: answers as `GET`.
 pub(crate) async fn change_names(call: Call) -> Answer {
-    let body: ServerNamesChange = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let body: ServerNamesChange = call.json_body()?;
     let edit = |ca: &mut ServerCa| {
         for text in &body.remove {
             if !ServerCa::name(text).is_some_and(|name| ca.names.remove(&name)) {

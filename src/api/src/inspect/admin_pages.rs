@@ -31,7 +31,10 @@ pub(crate) async fn ask(call: Call) -> Answer {
     let answer = call.api.inspector.read_admin_page(&state, &key, request).await.map_err(|error| match error {
         AdminPageError::NotServed => Problem::unavailable(error.to_string()),
         AdminPageError::Admin(EnvoyAdminError::Zone(why)) => Problem::malformed(why),
-        error => Problem::internal(TITLE, error),
+        AdminPageError::Admin(EnvoyAdminError::Unreachable(_)) | AdminPageError::Unreadable(_) => {
+            Problem::unavailable(error.to_string())
+        }
+        AdminPageError::Unknown(_) | AdminPageError::Ended(_) => Problem::internal(TITLE, error),
     })?;
     let is_json = json || matches!(request, AdminRequest::ConfigDump { .. });
     let mut response = Response::new(answer.into());

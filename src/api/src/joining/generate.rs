@@ -15,7 +15,7 @@ use crate::response::json;
 use crate::tokens::{ensure_own_key, state_with_key};
 
 pub(crate) async fn generate(call: Call) -> Answer {
-    let request: JoinTokenRequest = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let request: JoinTokenRequest = call.json_body()?;
     let grant = &request.grant;
     call.may(grant.zone().map_or(Action::GenerateDataplaneToken(grant.mesh()), Action::GenerateZoneToken))?;
     let state = call.acknowledged_state().await?;

@@ -16,7 +16,7 @@ use crate::settings::Settings;
 const ATTEMPTS_MAX: usize = 5;
 
 pub(crate) async fn revoke(call: Call) -> Answer {
-    let request: RevokeRequest = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let request: RevokeRequest = call.json_body()?;
     let (settings, mut attempts) = (call.settings(), 1..ATTEMPTS_MAX);
     loop {
         let state = call.api.store.consistent().await.map_err(|error| Problem::from_read(&error))?;

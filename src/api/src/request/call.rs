@@ -48,6 +48,14 @@ impl Call {
         &self.api.settings
     }
 
+    /// Decodes the body. An error names the field.
+    pub(crate) fn json_body<T: serde::de::DeserializeOwned>(&self) -> Result<T, Problem> {
+        let invalid = |why: String| Problem::bad_request(format_args!("invalid JSON body: {why}"));
+        let mut json = serde_json::Deserializer::from_slice(&self.body);
+        let body = serde_path_to_error::deserialize(&mut json).map_err(|error| invalid(error.to_string()))?;
+        json.end().map(|()| body).map_err(|error| invalid(error.to_string()))
+    }
+
     /// The newest state that this replica has applied. With `consistent=true` it includes every acknowledged
     /// write.
     pub(crate) async fn state(&self) -> Result<Snapshot, Problem> {

@@ -61,7 +61,7 @@ fn replace_by_import(mesh: &str, state: &State, mut checked: Checked) -> Checked
 /// A new key that signs the dataplane tokens of a mesh. Errors have this title.
 pub(crate) async fn generate_signing_key(call: &Call, mesh: &str, title: &str) -> Result<Put, Problem> {
     // Generating an RSA key takes several hundred milliseconds.
-    let key = call.compute(RsaPrivateKey::generate).await.map_err(|e| Problem::internal(title, e))?;
+    let key = call.compute(RsaPrivateKey::generate).await?;
     let key = key.map_err(|e| Problem::internal(title, e))?;
     build_signing_key(mesh, &key).map_err(|e| Problem::internal(title, e))
 }

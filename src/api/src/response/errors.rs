@@ -29,6 +29,8 @@ pub struct Problem {
 
 /// Detail of a response with invalid fields.
 const NOT_VALID: &str = "Resource is not valid";
+/// Detail of an internal error.
+const INTERNAL: &str = "Internal Server Error: the log of the control plane has the cause";
 
 impl Problem {
     fn new(status: StatusCode, title: impl Into<String>, detail: impl Into<String>) -> Self {
@@ -146,7 +148,7 @@ impl Problem {
     /// An error of this control plane. The cause is logged here.
     pub fn internal(title: &str, cause: impl std::fmt::Display) -> Self {
         tracing::error!(%cause, title, "request failed");
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, title, "Internal Server Error")
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, title, INTERNAL)
     }
 
     /// The outcome of a write is unknown. This is not a 503, which would mean that nothing was written.
@@ -338,6 +340,6 @@ mod tests {
     #[test]
     fn an_internal_cause_is_not_told_to_the_client() {
         let problem = Problem::internal("Failed to update a resource", "disk 7 is on fire");
-        assert_eq!((problem.status, &*problem.detail), (500, "Internal Server Error"));
+        assert_eq!((problem.status, &*problem.detail), (500, INTERNAL));
     }
 }

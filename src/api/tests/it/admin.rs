@@ -93,3 +93,11 @@ async fn a_proxy_cannot_choose_which_socket_is_asked() {
     let (status, _, body) = ask(&control_plane_with_socket("thief", &of_dp).await, "thief", "clusters").await;
     assert_eq!(status, 500, "the socket of another proxy: {body}");
 }
+
+#[tokio::test]
+async fn the_error_for_an_unreachable_proxy_has_a_remedy() {
+    let dir = tempfile::tempdir().unwrap();
+    let router = control_plane_with_socket("dp", &dir.path().join("kuma-envoy-admin.sock")).await;
+    let (status, _, body) = ask(&router, "dp", "stats").await;
+    assert!(status == 503 && body.contains("Check that kuma-dp runs"), "{body}");
+}

@@ -19,6 +19,9 @@ async fn unknown_fields_and_removed_kinds_are_refused_with_a_remedy() {
     for (request, body, status, remedy) in [
         ("PUT /meshes/a", json!({"type": "Mesh", "name": "a", "mtls": {}}), 400, "MeshIdentity"),
         ("POST /tokens/dataplane", json!({"mesh": "default", "validFor": "1h", "workLoad": "a"}), 400, "workload"),
+        ("POST /tokens/dataplane", json!({"tags": {"app": "web"}}), 400, "tags.app: invalid type"),
+        ("POST /tokens/user", json!({"validFor": 1}), 400, "validFor: invalid type"),
+        ("POST /tokens/join", json!({"uses": "1"}), 400, "uses: invalid type"),
         ("PUT /meshes/default/traffic-logs/a", json!({}), 404, "MeshAccessLog"),
     ] {
         let answer = server.local(request, Some(body)).await;

@@ -27,7 +27,7 @@ pub struct ConfigOptions {
 pub enum ProxyConfigError {
     #[error("Could not retrieve Dataplane: Not found")]
     UnknownDataplane,
-    #[error("Could not retrieve Dataplane: Internal Server Error")]
+    #[error("Could not retrieve Dataplane: its stored spec cannot be read")]
     UnreadableDataplane,
     /// The proxy has never connected, so its node metadata is unknown.
     #[error("Failed to fetch dataplane insight: Not found")]

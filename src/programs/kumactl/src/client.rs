@@ -263,6 +263,11 @@ impl Answer {
     pub(crate) fn error(&self) -> anyhow::Error {
         match serde_json::from_str::<ApiError>(&self.body) {
             Ok(error) if !error.title.is_empty() => error.into(),
+            _ if self.body.trim().is_empty() => {
+                let reason = self.status.canonical_reason().unwrap_or("Error");
+                let body = format!("{reason} for {}, without a message: see the log of the server", self.path);
+                UnexpectedResponse { status: self.status, body }.into()
+            }
             _ => UnexpectedResponse { status: self.status, body: self.body.clone() }.into(),
         }
     }

@@ -8,7 +8,9 @@ use status::AdminRequest;
 /// Why Envoy's admin API did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EnvoyAdminError {
-    #[error("could not reach the admin API of the proxy: {0}")]
+    #[error(
+        "could not reach the admin API of the proxy: {0}. Check that kuma-dp runs, and that the control plane can connect to it"
+    )]
     Unreachable(String),
     /// The zone of the proxy cannot be asked, or refuses. The text is shown to the client.
     #[error("{0}")]

@@ -83,11 +83,14 @@ impl IntoResponse for BootstrapError {
     fn into_response(self) -> Response {
         let text = self.to_string();
         match self {
-            Self::Malformed(_) => StatusCode::BAD_REQUEST.into_response(),
             Self::NoToken | Self::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
-            Self::WrongHost(_) | Self::NoAuthority => (StatusCode::BAD_REQUEST, text).into_response(),
+            Self::Malformed(_) | Self::WrongHost(_) | Self::NoAuthority => {
+                (StatusCode::BAD_REQUEST, text).into_response()
+            }
             Self::NotFound => StatusCode::NOT_FOUND.into_response(),
-            Self::ProxyType(_) | Self::UnreadableDataplane(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+            Self::ProxyType(_) | Self::UnreadableDataplane(_) => {
+                (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
+            }
         }
     }
 }
