@@ -100,7 +100,8 @@ fn is_in_progress(call: &Call, state: &State, rotation: i64) -> bool {
     let with = |label| published(state, call.param("mesh")).filter(move |trust| time_label(trust, label) == rotation);
     rotation > 0
         && with(ROTATION).next().is_none()
-        && with(ROTATING).any(|trust| zone_of(call, trust).is_none_or(is_online))
+        && with(ROTATING)
+            .any(|trust| TrustStage::from_trust(trust).is_some() && zone_of(call, trust).is_none_or(is_online))
 }
 
 fn obstacles(state: &State, mesh: &str) -> Vec<String> {

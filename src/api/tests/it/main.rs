@@ -6,6 +6,7 @@ mod access;
 mod admin;
 mod input;
 mod joining;
+mod mesh_ca;
 mod negotiation;
 mod preview;
 mod races;

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use identity::client_tls::{Trust, client_config};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use rustls::{ClientConfig, RootCertStore};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream};
 use serde_json::json;
@@ -43,6 +45,37 @@ async fn a_caller_names_no_other_identity_in_any_spelling() -> Result<()> {
     mesh.ask("GET", "/", &((0..64).map(header).collect::<String>() + "own_header: kept\r\n")).await?;
     let seen = application.last_request();
     assert!(seen.contains("/workload/client") && seen.contains("own_header") && !seen.contains("forged"), "{seen}");
+    assert_malformed_ids_are_denied(&mesh).await
+}
+
+/// Asserts that the first service answers only a certificate with exactly one well-formed ID, of a CA that signs anything.
+async fn assert_malformed_ids_are_denied(mesh: &Services) -> Result<()> {
+    const OWN: &str = "spiffe://default.default.mesh.local/workload/A_b-1.c";
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.distinguished_name.push(DnType::CommonName, "hostile");
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    let bundle = json!({"type": "Pem", "pem": {"value": ca.pem()}});
+    mesh.apply("MeshTrust", "hostile", json!({"trustDomain": "default.default.mesh.local", "caBundles": [bundle]}))
+        .await?;
+    let is_answered = async |suffixes: &[&str]| {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate()?);
+        for suffix in suffixes {
+            params.subject_alt_names.push(SanType::URI(format!("{OWN}{suffix}").try_into()?));
+        }
+        let (certificate, key) = (params.signed_by(&key, &ca)?.pem(), key.serialize_pem());
+        let tls = client_config(&Trust::InsecureSkipVerify, Some((&certificate, &key)))?;
+        let stream = TcpStream::connect(("127.0.0.1", mesh.proxies[0].inbound_port())).await?;
+        let mut stream = TlsConnector::from(Arc::new(tls)).connect("app".try_into()?, stream).await?;
+        let mut status = [0; 12];
+        let sent = stream.write_all(b"GET / HTTP/1.1\r\nhost: app\r\n\r\n").await;
+        let read = timeout(SOON, stream.read_exact(&mut status)).await?;
+        anyhow::Ok(sent.and(read).is_ok() && status.ends_with(b"200"))
+    };
+    test_support::until("a well-formed ID is allowed", async || is_answered(&[""]).await, |it| *it).await?;
+    for suffixes in [&[";URI=spiffe://east/a"][..], &[",By=a"], &["/../a"], &["/"], &["%2F"], &["\0"], &["", "2"]] {
+        assert!(!is_answered(suffixes).await?, "{suffixes:?}");
+    }
     Ok(())
 }
 
@@ -99,7 +132,7 @@ async fn only_permitted_clients_are_connected_to_a_tcp_workload() -> Result<()> 
         let received = async { feed.accept().await?.0.read_to_end(&mut Vec::new()).await };
         assert_eq!(timeout(SOON, received).await??, len);
     }
-    Ok(())
+    assert_malformed_ids_are_denied(&mesh).await
 }
 
 #[tokio::test]
