@@ -100,6 +100,7 @@ mod tests {
             expected: None,
             view: Arc::new(view()),
             with_host_names: Default::default(),
+            failing_names: Default::default(),
             rebuilt: None,
             number,
             revision: Revision(9),

@@ -66,6 +66,7 @@ impl AppliedState {
         let published = PublishedView {
             view: Arc::clone(&self.view),
             with_host_names: OrdMap::new(),
+            failing_names: Default::default(),
             rebuilt: None,
             number: position,
             revision,

@@ -16,6 +16,7 @@ use xds::view::ViewSettings;
 
 use super::addresses::{Found, ResolvedNames};
 use super::lookups::{FOUND_LEN_MAX, PendingLookups};
+use super::stored_addresses::StoredAddresses;
 use super::view;
 use crate::context::SharedContext;
 use crate::mesh::publisher::{MeshPublisher, PublishedView};
@@ -51,6 +52,9 @@ pub(crate) struct MeshActor {
     /// The last seen revision.
     revision: Revision,
     addresses: ResolvedNames,
+    stored_addresses: StoredAddresses,
+    /// Whether a write of the addresses, or the pause after it, is in progress.
+    is_saving: bool,
     lookups: PendingLookups,
     held: Option<Held>,
     names_ttl: Duration,
@@ -70,6 +74,7 @@ impl MeshActor {
         let publisher = shared.publisher(mesh);
         let (settings, mesh) = (view::settings(&shared.settings), Arc::clone(mesh));
         let (lookups, results) = PendingLookups::new(shared);
+        let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
         let actor = shared.arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
@@ -83,6 +88,8 @@ impl MeshActor {
                 identity_epoch: 0,
                 revision: Revision(0),
                 addresses: ResolvedNames::default(),
+                stored_addresses,
+                is_saving: false,
                 lookups,
                 held: None,
                 names_ttl,
@@ -100,6 +107,7 @@ impl MeshActor {
         let published = Arc::new(PublishedView {
             view: Arc::clone(view),
             with_host_names: self.addresses.named().clone(),
+            failing_names: self.addresses.failing().clone(),
             rebuilt,
             number: self.publisher.newest().map_or(0, |newest| newest.number + 1),
             revision: folded.changes.revision,
@@ -178,10 +186,25 @@ impl MeshActor {
         }
     }
 
-    /// Updates the view with resources whose host names have other addresses.
+    /// Stores the addresses of the host names if they have changed.
+    fn save_addresses(&mut self, ctx: &mut Context<Self>) {
+        if self.is_saving || self.held.is_some() || !self.stored_addresses.is_writer() {
+            return;
+        }
+        let Some(addresses) = self.addresses.find_unsaved() else { return };
+        self.is_saving = true;
+        ctx.spawn(self.stored_addresses.write(&addresses).into_actor(self).map(|(), actor, ctx| {
+            actor.is_saving = false;
+            actor.save_addresses(ctx);
+        }));
+    }
+
+    /// Publishes the resources whose host names have other addresses, and the names that fail.
     fn take_moved(&mut self, moved: &[Change]) {
-        let (Some(view), Some(first)) = (self.view.as_deref(), moved.first()) else { return };
-        let kind = first.key.kind.name;
+        let is_current = |newest: Arc<PublishedView>| newest.failing_names == *self.addresses.failing();
+        let has_changed = !moved.is_empty() || !self.publisher.newest().is_some_and(is_current);
+        let Some(view) = self.view.as_deref().filter(|_| has_changed) else { return };
+        let kind = moved.first().map_or("Mesh", |first| first.key.kind.name);
         let (view, touched) = view::fold(view, moved);
         self.view = Some(Arc::new(view));
         let mut folded = Folded::begin(self.revision, Timestamp::now(), Instant::now(), kind);
@@ -192,6 +215,12 @@ impl MeshActor {
     /// Updates the view with the events, and publishes it.
     fn take(&mut self, burst: Burst, ctx: &mut Context<Self>) {
         let began_at = Instant::now();
+        if let Some(stored) = self.stored_addresses.read(&burst.0) {
+            let moved = self.addresses.load(stored);
+            if !matches!(burst.0.first(), Some(Event::Snapshot(_))) {
+                self.take_moved(&moved);
+            }
+        }
         let mut folded: Option<Folded> = None;
         for event in burst.0 {
             match event {
@@ -221,6 +250,7 @@ impl MeshActor {
             self.publish(folded);
         }
         self.look_up_new(ctx);
+        self.save_addresses(ctx);
     }
 }
 
@@ -276,6 +306,7 @@ impl StreamHandler<Results> for MeshActor {
         let moved = self.addresses.learn(&found);
         if self.held.is_none() {
             self.take_moved(&moved);
+            self.save_addresses(ctx);
         } else if self.lookups.is_empty() {
             self.release(ctx);
         }

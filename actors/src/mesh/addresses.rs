@@ -2,18 +2,19 @@
 //! in endpoints.
 //!
 //! A resource whose host name was never resolved is left out of the view. If a later lookup fails, it
-//! keeps its last addresses. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and gets the first.
+//! keeps its last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and gets the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, registering_token};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::ZONE;
 use model::{Change, Key, Resource, Spec, registry};
 
+use super::stored_addresses::HostAddresses;
 use crate::dns_resolver::NameOrigin;
 
 /// A host name and its origin.
@@ -28,8 +29,14 @@ pub(super) type Found = (HostName, Vec<IpAddr>);
 
 #[derive(Debug, Default)]
 pub(super) struct ResolvedNames {
-    /// The last addresses of each host name.
-    known: BTreeMap<Arc<str>, Vec<IpAddr>>,
+    /// The last addresses that this replica has found.
+    known: HostAddresses,
+    /// The addresses in the store. They are used for the other names.
+    stored: HostAddresses,
+    /// Whether `stored` may be out of date.
+    needs_comparison: bool,
+    /// The names whose last lookup has failed.
+    failing: OrdSet<Arc<str>>,
     /// The host names in use, as of the last [`Self::take_new`].
     hosts: BTreeSet<HostName>,
     /// Stored resources that contain a host name.
@@ -49,6 +56,38 @@ impl ResolvedNames {
         &self.named
     }
 
+    /// The names whose last lookup has failed.
+    pub(super) fn failing(&self) -> &OrdSet<Arc<str>> {
+        &self.failing
+    }
+
+    fn addresses(&self, name: &str) -> Option<&Vec<IpAddr>> {
+        self.known.get(name).or_else(|| self.stored.get(name))
+    }
+
+    /// Takes the addresses in the store, and returns the resources whose addresses changed.
+    pub(super) fn load(&mut self, stored: HostAddresses) -> Vec<Change> {
+        let previous = std::mem::replace(&mut self.stored, stored);
+        self.needs_comparison = true;
+        // A restore removes the names that are newer than its backup.
+        for (name, ips) in previous.iter().filter(|(name, _)| !self.stored.contains_key(*name)) {
+            self.known.entry(Arc::clone(name)).or_insert_with(|| ips.clone());
+            self.has_changed = true;
+        }
+        self.changes(|name| !self.known.contains_key(name) && previous.get(name) != self.stored.get(name))
+    }
+
+    /// The addresses of all names in use, if the store has others.
+    pub(super) fn find_unsaved(&mut self) -> Option<HostAddresses> {
+        if !self.needs_comparison {
+            return None;
+        }
+        let entry = |HostName { name, .. }: &HostName| Some((Arc::clone(name), self.addresses(name)?.clone()));
+        let current = self.hosts.iter().filter_map(entry).collect();
+        self.needs_comparison = self.stored != current;
+        self.needs_comparison.then_some(current)
+    }
+
     /// Updates [`Self::hosts`], and returns those that were not in use before; `None` when no resource with a host name has
     /// changed.
     pub(super) fn take_new(&mut self) -> Option<Vec<HostName>> {
@@ -66,6 +105,8 @@ impl ResolvedNames {
         }
         let used: BTreeSet<_> = by_origin.values().flatten().copied().collect();
         self.known.retain(|name, _| used.contains(&**name));
+        self.failing = self.failing.iter().filter(|name| used.contains(&***name)).cloned().collect();
+        self.needs_comparison = true;
         let hosts = by_origin.into_iter().flat_map(|(origin, names)| {
             names.into_iter().map(move |name| HostName { origin: origin.clone(), name: name.into() })
         });
@@ -84,7 +125,7 @@ impl ResolvedNames {
     pub(super) fn resolved(&self, resource: &Arc<Resource>) -> Option<Arc<Resource>> {
         match name_of(resource) {
             None => Some(Arc::clone(resource)),
-            Some(name) => self.known.get(name).and_then(|ips| with_addresses(resource, ips)).map(Arc::new),
+            Some(name) => self.addresses(name).and_then(|ips| with_addresses(resource, ips)).map(Arc::new),
         }
     }
 
@@ -113,9 +154,12 @@ impl ResolvedNames {
         let mut moved = BTreeSet::new();
         for (HostName { name, .. }, ips) in found.iter().filter(|(host, _)| self.hosts.contains(host)) {
             if ips.is_empty() {
-                tracing::warn!(name = &**name, "could not resolve the host name of a dataplane or zone proxy");
+                if self.failing.insert(Arc::clone(name)).is_none() {
+                    tracing::warn!(name = &**name, "could not resolve the host name of a dataplane or zone proxy");
+                }
                 continue;
             }
+            self.failing.remove(name);
             if self.known.insert(Arc::clone(name), ips.clone()).as_ref() != Some(ips) {
                 moved.insert(&**name);
             }
@@ -123,7 +167,13 @@ impl ResolvedNames {
         if moved.is_empty() {
             return Vec::new();
         }
-        let moved = self.named.values().filter(|resource| name_of(resource).is_some_and(|name| moved.contains(name)));
+        self.needs_comparison = true;
+        self.changes(|name| moved.contains(name))
+    }
+
+    /// The current form of the resources with these names.
+    fn changes(&self, has_moved: impl Fn(&str) -> bool) -> Vec<Change> {
+        let moved = self.named.values().filter(|resource| name_of(resource).is_some_and(&has_moved));
         moved
             .map(|resource| Change { key: resource.key.clone(), before: None, after: self.resolved(resource) })
             .collect()

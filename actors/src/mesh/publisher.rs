@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::{Rejection, RevisionRange};
 use xds::{ExcludedPolicies, MeshView, Touched};
 
+use super::addresses::name_of;
 use super::registration_burst::RegistrationBurst;
 use crate::admission::{ConnectionSlot, TokenHash};
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
@@ -22,6 +23,8 @@ pub(crate) struct PublishedView {
     pub(crate) view: Arc<MeshView>,
     /// The stored form of the resources in which the view has replaced a host name by an IP address.
     pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
+    /// The host names whose last lookup has failed.
+    pub(crate) failing_names: OrdSet<Arc<str>>,
     /// The same view built from scratch, if views are verified.
     pub(crate) rebuilt: Option<Arc<MeshView>>,
     /// Number of the view in its mesh.
@@ -46,12 +49,20 @@ pub(crate) struct PublishedView {
 impl PublishedView {
     /// The resources of the mesh that are not in effect.
     pub(crate) fn unapplied(&self) -> &[Unapplied] {
-        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
         self.unapplied.get_or_init(|| {
-            let unresolved = self.with_host_names.keys().filter(|key| self.view.resource(key).is_none());
-            let unresolved = unresolved.map(|key| Unapplied::new(key, UnappliedReason::UnresolvedHostname, WHY));
+            let unresolved = self.with_host_names.values().filter_map(|resource| self.check_host_name(resource));
             unresolved.chain(self.view.unapplied()).collect()
         })
+    }
+
+    fn check_host_name(&self, resource: &Resource) -> Option<Unapplied> {
+        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
+        if self.view.resource(&resource.key).is_none() {
+            return Some(Unapplied::new(&resource.key, UnappliedReason::UnresolvedHostname, WHY));
+        }
+        let name = name_of(resource).filter(|name| self.failing_names.contains(*name))?;
+        let message = format!("the control plane cannot resolve {name}, and uses its last known addresses");
+        Some(Unapplied::new(&resource.key, UnappliedReason::DnsLookupFailed, message))
     }
 
     /// A resource of the view, as it is stored.

@@ -8,9 +8,9 @@ use std::time::Duration;
 use actors::{ActorSettings, ControlPlane, DnsResolver};
 use futures::future::{BoxFuture, FutureExt, pending, ready};
 use identity::token::DataplaneClaims;
-use model::Unapplied;
 use model::kinds::dataplane::Registration;
-use model::registry::{DATAPLANE, MESH_ZONE_ADDRESS};
+use model::registry::{CONFIG, DATAPLANE, MESH_ZONE_ADDRESS};
+use model::{Unapplied, UnappliedReason};
 use serde_json::json;
 use store::{Store, Txn};
 
@@ -41,6 +41,13 @@ fn address(control_plane: &ControlPlane, name: &str) -> Option<String> {
     Some(view.dataplane(name)?.spec.address().to_owned())
 }
 
+fn north_has(control_plane: &ControlPlane, ip: &str) -> bool {
+    let key = model::Key::new(MESH_ZONE_ADDRESS, "default", "north");
+    control_plane
+        .view("default")
+        .is_some_and(|(view, _)| view.resource(&key).is_some_and(|north| north.spec.json().contains(ip)))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_replaced_by_their_addresses_and_followed() {
     let resolver = FakeResolver::default();
@@ -59,6 +66,31 @@ async fn names_are_replaced_by_their_addresses_and_followed() {
     resolver.write("web.example", "10.0.0.8");
     world.until(|cp| address(cp, "db").as_deref() == Some("10.0.0.9")).await;
     world.until(|cp| address(cp, "web").as_deref() == Some("10.0.0.8")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_cannot_resolve_a_name_uses_the_stored_address_and_reports_that() {
+    let [working, broken] = [FakeResolver::default(), FakeResolver::default()];
+    working.write("north.example", "10.0.0.7");
+    let settings = |names: &FakeResolver| ActorSettings {
+        names: Arc::new(names.clone()),
+        names_ttl: Duration::ZERO,
+        ..settings()
+    };
+    let world = World::with(settings(&working)).await;
+    world.put(MESH_ZONE_ADDRESS, "north", json!({"address": "north.example", "port": 10001})).await;
+    world.until(|_| world.store.snapshot().list_kind(CONFIG).any(|it| it.spec.json().contains("10.0.0.7"))).await;
+
+    let replica = ControlPlane::start(Arc::clone(&world.store) as _, settings(&broken)).unwrap();
+    world.until(|_| replica.view("default").is_some()).await;
+    let warns = || replica.unapplied().iter().any(|it| it.reason == UnappliedReason::DnsLookupFailed);
+    assert!(north_has(&replica, "10.0.0.7") && warns());
+    working.write("north.example", "10.0.0.8");
+    world.until(|_| north_has(&replica, "10.0.0.8")).await;
+    broken.write("north.example", "10.0.0.8");
+    world.until(|_| !warns()).await;
+    broken.0.lock().unwrap().clear();
+    world.until(|_| warns()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,16 +126,11 @@ async fn silent_names_of_a_zone_keep_no_other_name_and_no_first_view_back() {
     }
     put("evil", "a", "north.example").await;
     put("north", "north", "north.example").await;
-    let has = |cp: &ControlPlane, ip: &str| {
-        let key = model::Key::new(MESH_ZONE_ADDRESS, "default", "north");
-        cp.view("default")
-            .is_some_and(|(view, _)| view.resource(&key).is_some_and(|north| north.spec.json().contains(ip)))
-    };
-    world.until(|cp| has(cp, "10.0.0.7")).await;
+    world.until(|cp| north_has(cp, "10.0.0.7")).await;
     resolver.write("north.example", "10.0.0.8");
-    world.until(|cp| has(cp, "10.0.0.8")).await;
+    world.until(|cp| north_has(cp, "10.0.0.8")).await;
     let restarted = ControlPlane::start(Arc::clone(&world.store) as _, settings()).unwrap();
-    world.until(|_| has(&restarted, "10.0.0.8")).await;
+    world.until(|_| north_has(&restarted, "10.0.0.8")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

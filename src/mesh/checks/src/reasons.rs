@@ -129,6 +129,9 @@ reasons! {
     HostnameSkipped:
         "a service lacks one of its hostnames",
         "rename the service, or fix the HostnameGenerator";
+    DnsLookupFailed:
+        "calls go to the last known addresses of a Dataplane or MeshZoneAddress, and fail if those change",
+        "fix the DNS record, or the resolver of the control plane";
     OfflineEndpoints:
         "offline instances still get calls, because too few others are online",
         "reconnect or replace them, or delete their Dataplanes",

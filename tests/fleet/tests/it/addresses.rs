@@ -130,3 +130,23 @@ fn a_sidecar_without_a_control_plane_forwards_dns_and_waits() {
     fleet.heal();
     within(seconds(25), "the proxy starts", || web.is_ready());
 }
+
+#[test]
+fn a_zone_that_restarts_while_dns_fails_keeps_the_ingress_of_another() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (global, east) = (fleet.zones(&["east", "west"]), fleet.machine("east"));
+    fleet.server("west", "server");
+    fleet.ingress("west", "ingress");
+    let caller = fleet.client("east", "caller", &[orders_in("west")]);
+    let (traffic, start) = (caller.traffic(CallKind::Post, 20001), Instant::now());
+    fleet.dns("ingress", &[]);
+    let warns = || global.run("kumactl check").text.contains("cannot resolve ingress.example");
+    until("check reports the lookup", warns);
+    east.kill("cp");
+    east.start_again("cp");
+    assert_change_arrives(&global, &caller, "777s");
+    assert!(east.run("kumactl check").text.contains("DnsLookupFailed"));
+    traffic.assert_lossless("across the restart", start, start.elapsed());
+    fleet.dns("ingress", &["ingress"]);
+    until("the warning ends", || !warns());
+}

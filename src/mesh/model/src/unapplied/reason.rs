@@ -102,6 +102,8 @@ reasons! {
     NoMatch,
     /// Warning: a service did not get one of its hostnames, but has another one.
     HostnameSkipped,
+    /// Warning: the host name of a Dataplane or zone ingress does not resolve, so its last known addresses are used.
+    DnsLookupFailed,
     /// Warning: instances of a service still get calls although they are offline, because too few others could take over.
     OfflineEndpoints,
     /// Warning: the services of another zone cannot be called from this one.
@@ -135,6 +137,7 @@ impl UnappliedReason {
                 | Self::WritesLost
                 | Self::CertificateNotShared
                 | Self::HostnameSkipped
+                | Self::DnsLookupFailed
                 | Self::WaitingForTrust
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints

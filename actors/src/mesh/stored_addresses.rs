@@ -1,0 +1,71 @@
+//! The last known addresses of the host names of a mesh. The leader stores them for replicas that start while DNS fails.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::kinds::config::Config;
+use model::registry::{CONFIG, MESH};
+use model::{Key, Labels, Spec};
+use store::{CommitError, Event, Store, Txn};
+
+/// The pause after a write, in which further changes are collected.
+const WRITE_PAUSE: Duration = Duration::from_secs(2);
+/// The pause after a failed write.
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+/// IP addresses by host name.
+pub(super) type HostAddresses = BTreeMap<Arc<str>, Vec<IpAddr>>;
+
+/// The Config with the addresses, as far as the actor of the mesh has seen it.
+pub(super) struct StoredAddresses {
+    store: Arc<dyn Store>,
+    mesh: Key,
+    key: Key,
+    version: Option<u64>,
+}
+
+impl StoredAddresses {
+    pub(super) fn new(store: Arc<dyn Store>, mesh: &str) -> Self {
+        let key = Key::global(CONFIG, &format!("kuma-host-addresses.{mesh}"));
+        Self { store, mesh: Key::global(MESH, mesh), key, version: None }
+    }
+
+    /// The content after these events; `None` if they do not change it.
+    pub(super) fn read(&mut self, events: &[Event]) -> Option<HostAddresses> {
+        let stored = events.iter().rev().find_map(|event| match event {
+            Event::Snapshot(state) => Some(state.get(&self.key)),
+            Event::Batch(batch) => batch.changes.iter().rfind(|it| it.key == self.key).map(|it| it.after.as_ref()),
+        })?;
+        self.version = stored.map(|stored| stored.meta.version);
+        Some(stored.and_then(|it| serde_json::from_str(&it.spec::<Config>()?.config).ok()).unwrap_or_default())
+    }
+
+    /// Replicas can get different answers from DNS, so only one writes.
+    pub(super) fn is_writer(&self) -> bool {
+        self.store.leadership().borrow().leads
+    }
+
+    /// Replaces the content that was read last. The future ends when the next write may start.
+    pub(super) fn write(&self, addresses: &HostAddresses) -> impl Future<Output = ()> + use<> {
+        let txn = match self.version {
+            Some(version) => Txn::new().require_version(self.key.clone(), version),
+            None => Txn::new().require_absent(self.key.clone()),
+        };
+        let spec = serde_json::to_string(addresses).and_then(|config| Spec::from_typed(Config { config }));
+        let txn =
+            txn.put_owned(self.key.clone(), Labels::new(), spec.expect("the keys are strings"), self.mesh.clone());
+        let store = Arc::clone(&self.store);
+        async move {
+            let pause = match store.commit(txn).await {
+                Ok(_) | Err(CommitError::Guard(_)) => WRITE_PAUSE,
+                Err(error) => {
+                    tracing::warn!(%error, "could not store the addresses of host names, will retry");
+                    RETRY_PAUSE
+                }
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+}
