@@ -64,8 +64,8 @@ pub(super) fn in_use(api: &ApiState, state: &State) -> Result<ServerCa, Problem>
     let why = match (supplied, read(state).map_err(|error| Problem::internal(TITLE, error))?) {
         (None, Some(ca)) => return Ok(ca),
         (Some((section, file)), _) => format!(
-            "it serves your own certificate ({section}.tlsCertFile: {file}). Add the new CA to the CA files of the clients, \
-             then replace the certificate and its key; all of these files are reloaded"
+            "it serves your own certificate ({section}.tlsCertFile: {file}). Follow \"Replace your own control plane CA\" in the \
+             manual: append the new CA to that file first, and replace the certificate when the clients have it"
         ),
         (None, None) => format!(
             "only raft and postgres keep a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",

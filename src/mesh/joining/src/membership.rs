@@ -21,7 +21,7 @@ const CONFLICT_TIMEOUT: Duration = Duration::from_secs(5);
 const RENEWALS_PER_LIFETIME: u32 = 30;
 /// Members ask at least this often, in seconds, so that they learn of new keys, CAs and replicas.
 const ASK_INTERVAL_MAX_S: u32 = 3600;
-/// Zones are few, so they poll for new replicas, at this interval in seconds. Proxies are told when to ask.
+/// Zones are few, so they poll for new replicas and CAs, at this interval in seconds. Proxies are told when to ask.
 const ZONE_ASK_INTERVAL_S: u32 = 20;
 /// A member with a new token asks again after this many seconds, which shows that it has stored it.
 const CONFIRM_AFTER_S: u32 = 10;
@@ -91,7 +91,7 @@ impl JoinService {
             tracing::info!(target: AUDIT_LOG, name = member.name, grant = %member.grant, "renewed");
             return self.build_credential(&member, sign(&member, &key)?, CONFIRM_AFTER_S, replica_hosts);
         }
-        let polls = member.follows_replicas && member.grant.zone().is_some();
+        let polls = member.grant.zone().is_some();
         let ask_within_s = if polls { ZONE_ASK_INTERVAL_S } else { ASK_INTERVAL_MAX_S };
         self.build_credential(&member, proof.token, ask_within_s, replica_hosts)
     }

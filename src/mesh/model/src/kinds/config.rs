@@ -16,7 +16,7 @@ pub const VIRTUAL_RANGES: &str = "kuma-virtual-ranges";
 pub const DEFAULT_POLICIES_VERSION: &str = "kuma-default-policies-version";
 
 /// Name of the Config that tells proxies when to fetch the CA and the addresses of the control plane again. It has the version
-/// of the CA, a space, and the hosts of the replicas separated by commas. The stored name is older than the hosts.
+/// of the CA, a space, and the hosts of the replicas separated by commas. With the operator's own certificate, it has 0 and a hash.
 pub const ANNOUNCEMENT_FOR_PROXIES: &str = "control-plane-ca-version";
 
 /// Name of the Config in which a global control plane sends the update of its CA to its zones.

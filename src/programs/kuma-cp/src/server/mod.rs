@@ -1,6 +1,7 @@
 //! The servers of this process, and what they share: certificates, limits and balancing.
 
 pub(crate) mod bind;
+pub(crate) mod ca_announcement;
 pub(crate) mod certificate_status;
 pub(crate) mod certificates;
 pub(crate) mod ciphers;

@@ -20,6 +20,7 @@ use crate::kubernetes::{AdmittedWrites, Cluster, events, mesh_defaults};
 use crate::readiness::{Part, Readiness};
 use crate::replica::gossip_payload;
 use crate::replica::store::OpenStore;
+use crate::server::ca_announcement;
 use crate::server::context::ServerContext;
 use crate::settings::Settings;
 use crate::zones::gone_instances::close_gone;
@@ -29,6 +30,7 @@ use crate::zones::zone_connection;
 pub(crate) struct TaskInputs {
     pub(crate) status: Arc<StatusService>,
     pub(crate) inspector: Arc<Inspector>,
+    pub(crate) joining: Arc<joining::JoinService>,
     /// `None` on a global control plane.
     pub(crate) proxies: Option<ControlPlane>,
     pub(crate) readiness: Arc<Readiness>,
@@ -121,6 +123,10 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
             "proxy balance",
             gossip_payload::run(replica, instance, inputs.proxies.clone(), connections, spreads),
         );
+    }
+    // Every 5 seconds.
+    if inputs.proxies.is_some() && (open.settings.dp_server.tls.is_some() || open.settings.general_tls.is_some()) {
+        tasks.always("CA announcement", ca_announcement::run(Arc::clone(&open.store), Arc::clone(&inputs.joining)));
     }
     // Every 3 seconds, and every 200 ms until it is ready.
     if SystemdState::is_watched() {
