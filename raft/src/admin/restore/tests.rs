@@ -195,3 +195,12 @@ fn a_restore_makes_no_revoked_token_and_no_replaced_key_valid_again() {
         ["deleted", "lost", "revocations", "rotated"].into()
     );
 }
+
+#[test]
+fn a_restore_keeps_the_request_for_a_ca_rotation() {
+    let mesh = Key::global(registry::MESH, "m");
+    let requested = Labels::from([(model::kinds::mesh_trust::rollout::ROTATION.to_owned(), "7".to_owned())]);
+    let [backup, current] =
+        [Labels::new(), requested.clone()].map(|labels| state(&[Txn::new().put(mesh.clone(), labels, spec(""))]));
+    assert_eq!(with_current_secrets(&backup, &backup, &current).get(&mesh).unwrap().meta.labels, requested);
+}

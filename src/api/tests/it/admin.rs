@@ -86,12 +86,12 @@ async fn a_proxy_cannot_choose_which_socket_is_asked() {
     let other = dir.path().join("other.sock");
     tokio::spawn(serve_socket(UnixListener::bind(&other).unwrap()));
     let (status, _, body) = ask(&control_plane_with_socket("dp", &other).await, "dp", "clusters").await;
-    assert_eq!(status, 500, "a socket of another name: {body}");
+    assert_eq!(status, 503, "a socket of another name: {body}");
 
     let of_dp = dir.path().join("kuma-envoy-admin.sock");
     tokio::spawn(serve_socket(UnixListener::bind(&of_dp).unwrap()));
     let (status, _, body) = ask(&control_plane_with_socket("thief", &of_dp).await, "thief", "clusters").await;
-    assert_eq!(status, 500, "the socket of another proxy: {body}");
+    assert_eq!(status, 503, "the socket of another proxy: {body}");
 }
 
 #[tokio::test]
