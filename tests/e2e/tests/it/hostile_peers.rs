@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use identity::client_tls::{Trust, client_config};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose, SanType};
 use rustls::{ClientConfig, RootCertStore};
 use sandbox::{ControlPlaneProcess, ControlPlaneSettings, Proxy, ProxySettings, Sandbox, Upstream};
 use serde_json::json;
@@ -60,6 +60,7 @@ async fn assert_malformed_ids_are_denied(mesh: &Services) -> Result<()> {
         .await?;
     let is_answered = async |suffixes: &[&str]| {
         let (mut params, key) = (CertificateParams::default(), KeyPair::generate()?);
+        params.key_usages.push(KeyUsagePurpose::DigitalSignature);
         for suffix in suffixes {
             params.subject_alt_names.push(SanType::URI(format!("{OWN}{suffix}").try_into()?));
         }
