@@ -84,12 +84,11 @@ impl IntoResponse for BootstrapError {
         let text = self.to_string();
         match self {
             Self::NoToken | Self::Invalid(_) => (StatusCode::UNPROCESSABLE_ENTITY, text).into_response(),
-            Self::Malformed(_) | Self::WrongHost(_) | Self::NoAuthority => {
-                (StatusCode::BAD_REQUEST, text).into_response()
-            }
+            Self::Malformed(_) => (StatusCode::BAD_REQUEST, model::shortened(text)).into_response(),
+            Self::WrongHost(_) | Self::NoAuthority => (StatusCode::BAD_REQUEST, text).into_response(),
             Self::NotFound => StatusCode::NOT_FOUND.into_response(),
             Self::ProxyType(_) | Self::UnreadableDataplane(_) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, text).into_response()
+                (StatusCode::INTERNAL_SERVER_ERROR, model::shortened(text)).into_response()
             }
         }
     }

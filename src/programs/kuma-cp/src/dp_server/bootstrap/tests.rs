@@ -113,11 +113,11 @@ async fn refusals_are_those_that_kuma_dp_understands() {
             400,
             "A data plane proxy is trying to connect to the control plane using \"evil.example\" address, but the certificate in the control plane has the following SANs [\"10.0.0.1\" \"localhost\"]",
         ),
-        ("localhost", with("proxyType", "ingress"), 500, ""),
+        ("localhost", with("proxyType", "ingress"), 500, "unknown proxy type"),
         ("localhost", with("dataplaneResource", not_ready), 422, "mesh: mesh \"nowhere\" does not exist"),
-        ("localhost", with("dataplaneResource", "type: Mesh\nname: x\n"), 500, ""),
+        ("localhost", with("dataplaneResource", "type: Mesh\nname: x\n"), 500, "the Dataplane cannot be read"),
         ("localhost", with("dataplaneResource", "#".repeat(300 << 10)), 422, "dataplaneResource: must not be longer"),
-        ("localhost", Value::from("no object"), 400, ""),
+        ("localhost", Value::from("no object"), 400, "the request is not a valid bootstrap request"),
     ] {
         let (got, answer) = ask(host, "application/json", &body).await;
         assert_eq!(got.as_u16(), status, "{body}: {answer}");
