@@ -20,9 +20,6 @@ pub(super) const TITLE: &str = "Could not change the certificates of the control
 /// Each replica writes the CA once in a stage. After more conflicts than that, the client gets the last one.
 const ATTEMPTS_MAX: usize = 10;
 
-/// A transaction has a limited size, so more acknowledgements are deleted in several.
-const DELETIONS_MAX: usize = 1000;
-
 /// `GET /control-plane-ca`.
 pub(crate) async fn status(call: Call) -> Answer {
     let state = call.acknowledged_state().await?;
@@ -34,7 +31,7 @@ pub(crate) async fn status(call: Call) -> Answer {
 /// `POST /control-plane-ca/advance` with `{"from": step, "force": false}`: goes to the next stage if the rotation is still in
 /// that step, and all have acknowledged it or `force` is set. Answers with the step afterwards.
 pub(crate) async fn advance(call: Call) -> Answer {
-    let CaAdvance { from, force } = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let CaAdvance { from, force } = call.json_body()?;
     let state = call.acknowledged_state().await?;
     let ca = in_use(&call.api, &state)?;
     if ca.step != from || !force && !list_unacknowledged(&call.api.status, &state, &ca).await.is_empty() {
@@ -48,8 +45,8 @@ pub(crate) async fn advance(call: Call) -> Answer {
     if step.stage == CaStage::Done {
         let keys = state.list_kind(CONFIG).map(|config| config.key.clone());
         let keys: Vec<_> = keys.filter(CaAcknowledgement::is_key).collect();
-        for keys in keys.chunks(DELETIONS_MAX) {
-            if let Err(error) = call.api.store.commit(keys.iter().cloned().fold(Txn::new(), Txn::delete)).await {
+        for txn in Txn::new().delete_in_chunks(&keys) {
+            if let Err(error) = call.api.store.commit(txn).await {
                 tracing::warn!(%error, "could not delete the acknowledgements of proxies, the next rotation will");
             }
         }
@@ -67,8 +64,8 @@ pub(super) fn in_use(api: &ApiState, state: &State) -> Result<ServerCa, Problem>
     let why = match (supplied, read(state).map_err(|error| Problem::internal(TITLE, error))?) {
         (None, Some(ca)) => return Ok(ca),
         (Some((section, file)), _) => format!(
-            "it serves your own certificate ({section}.tlsCertFile: {file}). Add the new CA to the CA files of the clients, \
-             then replace the certificate and its key; all of these files are reloaded"
+            "it serves your own certificate ({section}.tlsCertFile: {file}). Follow \"Replace your own control plane CA\" in the \
+             manual: append the new CA to that file first, and replace the certificate when the clients have it"
         ),
         (None, None) => format!(
             "only raft and postgres keep a CA for them, and store.type is {}. Supply a certificate in general.tlsCertFile",

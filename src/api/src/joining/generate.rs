@@ -15,12 +15,12 @@ use crate::response::json;
 use crate::tokens::{ensure_own_key, state_with_key};
 
 pub(crate) async fn generate(call: Call) -> Answer {
-    let request: JoinTokenRequest = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let request: JoinTokenRequest = call.json_body()?;
     let grant = &request.grant;
     call.may(grant.zone().map_or(Action::GenerateDataplaneToken(grant.mesh()), Action::GenerateZoneToken))?;
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request)?;
-    if call.settings().is_federated_zone() {
+    if call.settings().site.is_federated_zone() {
         ensure_own_key(&call, grant.mesh()).await?;
     }
     let state = state_with_key(&call, &joining::key_ring(grant)).await?;

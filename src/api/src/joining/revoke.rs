@@ -16,7 +16,7 @@ use crate::settings::Settings;
 const ATTEMPTS_MAX: usize = 5;
 
 pub(crate) async fn revoke(call: Call) -> Answer {
-    let request: RevokeRequest = serde_json::from_slice(&call.body).map_err(Problem::bad_request)?;
+    let request: RevokeRequest = call.json_body()?;
     let response = commit_revocation(&call, &request).await?;
     if let RevokeRequest::Joins { .. } = request {
         // Nobody can join any more, so this finds all who were faster than the first transaction.

@@ -16,4 +16,5 @@ mod manual;
 mod mesh_ca;
 mod new_replicas;
 mod restore;
+mod own_ca;
 mod zone_join;
