@@ -25,6 +25,7 @@ mod latency;
 mod membership;
 mod open;
 mod rpc;
+mod runtime;
 mod security;
 mod settings;
 #[cfg(test)]

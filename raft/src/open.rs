@@ -15,9 +15,10 @@ use crate::consensus::compaction::{Growth, compact_by_size};
 use crate::consensus::proposer::{self, Proposer};
 use crate::consensus::raft_network::Network;
 use crate::consensus::state_machine::StateMachine;
-use crate::election::election_timeout::{ElectionTimeouts, campaign_on_silence};
+use crate::election::election_timeout::campaign_on_silence;
 use crate::election::leadership::{self, Watches};
 use crate::election::reelection::{self, LastGrantedVote};
+use crate::election::timeouts::ElectionTimeouts;
 use crate::errors::OpenError;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::format::secret_encryption::Keyring;
@@ -75,10 +76,11 @@ impl RaftStore {
         let peers = certificates.as_ref().map(Certificates::peers);
         let (removed, growth) = (disk.machine.removed(), disk.machine.growth());
         let notifier = disk.log.notifier();
-        let network = Network { own: disk.id, peers: peers.clone(), notifier: notifier.clone() };
+        let network = Network { peers: peers.clone(), notifier: notifier.clone() };
         let raft = Raft::new(disk.id, config, network, disk.log, disk.machine).await.map_err(|e| start(&e))?;
         let ((stop, stopped), commit) = (watch::channel(false), Latency::new("raft_commit_seconds"));
-        let Watches { leadership, contact } = leadership::start(&raft, &settings, notifier);
+        let election_timeouts = ElectionTimeouts::from_settings(&settings);
+        let Watches { leadership, contact } = leadership::start(&raft, election_timeouts.clone(), notifier);
         let proposer = Proposer {
             raft: raft.clone(),
             timeout: settings.commit_timeout,
@@ -102,8 +104,7 @@ impl RaftStore {
             commit,
             fsync: disk.fsync,
             timeout: settings.commit_timeout,
-            leader_wait: settings.leader_wait(),
-            election_timeouts: ElectionTimeouts::from_settings(&settings),
+            election_timeouts,
             tls_timeout: settings.tls_timeout,
             removed,
             last_reports: LastReports::default(),
@@ -187,7 +188,7 @@ impl RaftStore {
 
     /// Starts the background tasks.
     fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
-        self.start_election_tasks(settings, stopped);
+        self.start_election_tasks(stopped);
         Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
         Self::spawn("Raft removed members", stopped, self.clone().remember_removed());
         Self::spawn("Raft own removal", stopped, self.clone().obey_removal());
@@ -200,16 +201,16 @@ impl RaftStore {
     }
 
     /// Starts the tasks that decide when an election begins, see [`crate::election`].
-    fn start_election_tasks(&self, settings: &RaftSettings, stopped: &watch::Receiver<bool>) {
+    fn start_election_tasks(&self, stopped: &watch::Receiver<bool>) {
         Self::spawn("Raft quorum check", stopped, self.clone().step_down_without_quorum());
         let store = self.clone();
         let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
-        let silence = campaign_on_silence(self.raft().clone(), self.inner().election_timeouts, ask);
+        let (granted, timeouts) = (self.inner().granted.clone(), self.inner().election_timeouts.clone());
+        let silence = campaign_on_silence(self.raft().clone(), timeouts.clone(), ask);
         Self::spawn("Raft election", stopped, async move { silence.await.unwrap_or_default() });
-        let (granted, lease) = (self.inner().granted.clone(), settings.election_timeout_max);
         let store = self.clone();
         let hands_over = move || store.proposal_lock().try_read().is_err();
-        let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, lease, hands_over);
+        let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, timeouts, hands_over);
         Self::spawn("Raft re-election", stopped, standing);
     }
 

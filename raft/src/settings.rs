@@ -49,12 +49,6 @@ impl fmt::Debug for StartCheck {
     }
 }
 
-/// A leader steps down after this many election timeouts without a majority.
-const QUORUM_LOSS_FACTOR: u32 = 3;
-
-/// An election takes less time, unless nobody can be elected.
-const LEADER_WAIT: Duration = Duration::from_secs(2);
-
 /// The settings of a replica. [`RaftSettings::new`] has defaults for all but the directory.
 #[derive(Clone, Debug)]
 pub struct RaftSettings {
@@ -87,7 +81,7 @@ pub struct RaftSettings {
     pub heartbeat: Duration,
     /// A follower starts an election after `election_timeout_max` without a heartbeat, plus a random time
     /// between min and max. In the first part, the lease, it rejects all candidates. So a disk may stall
-    /// for max + min before the leadership is lost.
+    /// for max + min before the leadership is lost. Both parts grow with the round-trip time between the voters.
     pub election_timeout_min: Duration,
     /// See `election_timeout_min`.
     pub election_timeout_max: Duration,
@@ -126,22 +120,6 @@ impl RaftSettings {
             snapshot_after_bytes: 256 << 20,
             entries_kept: defaults.get(keys::RAFT_ENTRIES_KEPT),
         }
-    }
-
-    /// The longest time after the last heartbeat until a follower asks for an election. From then on it has no leader.
-    pub(crate) fn election_max(&self) -> Duration {
-        self.election_timeout_max * 2
-    }
-
-    /// A leader without a majority steps down after this time. Usually the followers have elected another
-    /// one by then.
-    pub(crate) fn quorum_loss_timeout(&self) -> Duration {
-        self.election_timeout_max * QUORUM_LOSS_FACTOR
-    }
-
-    /// How long a write or a consistent read waits for a leader.
-    pub(crate) fn leader_wait(&self) -> Duration {
-        LEADER_WAIT.max(self.quorum_loss_timeout()).min(self.commit_timeout)
     }
 
     pub(crate) fn openraft(&self) -> Result<openraft::Config, OpenError> {

@@ -10,9 +10,9 @@ use store::{CommitError, Committed, Feed, KindFilter, Leadership, ReadError, Rev
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::consensus::proposer::{Proposal, ProposeError};
-use crate::election::election_timeout::ElectionTimeouts;
 use crate::election::leadership::Contact;
 use crate::election::reelection::LastGrantedVote;
+use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
 use crate::latency::Latency;
@@ -48,7 +48,6 @@ pub(crate) struct Inner {
     pub(crate) commit: Latency,
     pub(crate) fsync: Latency,
     pub(crate) timeout: Duration,
-    pub(crate) leader_wait: Duration,
     pub(crate) election_timeouts: ElectionTimeouts,
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,

@@ -18,8 +18,8 @@ use crate::rpc::message::{Reply, Request};
 use crate::security::trust::{CaStatus, GenerationsExhausted, Pki, generation_after};
 use crate::security::trust_state::{CaRotationStep, CaStepError};
 
-/// How long one replica may take for a step.
-const STEP_MAX: Duration = Duration::from_secs(2);
+/// How long one replica may take for a step, including a new connection from another continent.
+const STEP_MAX: Duration = Duration::from_secs(4);
 
 /// How long to wait for another change of the group to finish.
 const QUIET_WAIT: Duration = Duration::from_secs(1);

@@ -20,6 +20,9 @@ const VOTERS_MAX: usize = 5;
 /// How many entries a learner may lag behind when it becomes a voter.
 const PROMOTION_LAG_MAX: u64 = 100;
 
+/// The round trips of the longest change: a rotation of the CA, which replaces all connections three times.
+const ROUND_TRIPS_MAX: u32 = 30;
+
 /// Pause before a request is retried after the leader was lost.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
@@ -100,7 +103,7 @@ impl RaftStore {
     /// Sends a change to the leader.
     pub(crate) async fn change(&self, change: Change) -> Result<(), ChangeError> {
         let start = Instant::now();
-        let deadline = start + self.timeout();
+        let deadline = start + self.timeout() + self.inner().election_timeouts.round_trip() * ROUND_TRIPS_MAX;
         while Instant::now() < deadline && self.leader_known(deadline.into()).await {
             let reply = match self.leader() {
                 Some((id, _)) if id == self.id() => self.change_as_leader(change.clone()).await,

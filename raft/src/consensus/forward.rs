@@ -41,9 +41,13 @@ struct Search {
 }
 
 impl RaftStore {
+    fn leader_wait(&self) -> Duration {
+        self.inner().election_timeouts.leader_wait()
+    }
+
     fn search(&self) -> Search {
         let start = Instant::now();
-        let (reached, answered) = (start + self.inner().leader_wait, start + self.inner().timeout);
+        let (reached, answered) = (start + self.leader_wait(), start + self.inner().timeout);
         Search { start, reached, answered }
     }
 
@@ -62,7 +66,7 @@ impl RaftStore {
         let mut metrics = self.raft().metrics();
         let stops = async { drop(metrics.wait_for(|now| now.running_state.is_err()).await) };
         let mut contact = self.inner().contact.clone();
-        wait_for_leader(&mut contact, stops, self.inner().leader_wait, deadline).await
+        wait_for_leader(&mut contact, stops, self.leader_wait(), deadline).await
     }
 
     /// Resolves when this replica is not the leader any more.
@@ -115,11 +119,11 @@ impl RaftStore {
         let left = deadline.saturating_duration_since(Instant::now());
         let given_up = async {
             self.leader_lost(leader).await;
-            tokio::time::sleep(LAST_ANSWER_WAIT).await;
+            tokio::time::sleep(LAST_ANSWER_WAIT + self.inner().election_timeouts.round_trip()).await;
         };
         match run_until(self.call(address, &request, left), given_up).await {
             Some(Ok(Reply::Committed(revision))) => {
-                Some(Ok(wait_until_applied(&self.inner().feed, Revision(revision), self.inner().leader_wait).await))
+                Some(Ok(wait_until_applied(&self.inner().feed, Revision(revision), self.leader_wait()).await))
             }
             Some(Ok(Reply::NotLeader(_))) => None,
             Some(Ok(other)) => Some(Err(other.commit_error())),

@@ -138,34 +138,25 @@ pub(crate) struct Pipeline<W: FollowerLink> {
     link: W,
     target: ReplicaId,
     notifier: AppendNotifier,
-    /// openraft stops waiting after one heartbeat interval and sends the same again. It then gets the
-    /// answer to the first sending.
-    in_flight: Option<InFlight>,
     is_ready: bool,
     sent: Option<Instant>,
 }
 
 impl<W: FollowerLink> Pipeline<W> {
     pub(crate) fn new(link: W, target: ReplicaId, notifier: AppendNotifier) -> Self {
-        Self { link, target, notifier, in_flight: None, is_ready: false, sent: None }
+        Self { link, target, notifier, is_ready: false, sent: None }
     }
 
-    /// Sends entries, unless they were sent already. `None` if the answer takes longer than `timeout`.
-    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>, timeout: Duration) -> Option<Answer> {
+    /// Sends entries, unless they were sent already.
+    pub(crate) async fn send(&mut self, rpc: AppendEntriesRequest<TypeConfig>) -> Answer {
         let held = self.notifier.lock().held;
         if held.is_some_and(|pause| self.sent.is_some_and(|sent| sent.elapsed() < pause)) {
-            return Some(Err(Unreachable::new(&CutOff).into()));
+            return Err(Unreachable::new(&CutOff).into());
         }
         self.sent = Some(Instant::now());
         let asked = span(&rpc);
-        let known = self.in_flight.take().filter(|known| known.span == asked);
-        let known = known.or_else(|| self.notifier.take(self.target, &asked));
-        let in_flight = known.unwrap_or_else(|| InFlight { span: asked, answer: spawn(&self.link, rpc) });
-        // Stored here because openraft may drop this future before the answer arrives.
-        let in_flight = self.in_flight.insert(in_flight);
-        let answer = tokio::time::timeout(timeout, &mut in_flight.answer).await.ok()?;
-        self.in_flight = None;
-        let answer = match answer {
+        let early = self.notifier.take(self.target, &asked);
+        let answer = match early.map_or_else(|| spawn(&self.link, rpc), |early| early.answer).await {
             Ok(answer) => answer,
             Err(gone) => Err(NetworkError::new(&gone).into()),
         };
@@ -174,7 +165,7 @@ impl<W: FollowerLink> Pipeline<W> {
             (Ok(AppendEntriesResponse::Success), _) => {}
             _ => self.not_ready(),
         }
-        Some(answer)
+        answer
     }
 
     fn ready(&mut self, vote: Vote, last: LogId) {
@@ -216,7 +207,6 @@ mod tests {
     use crate::format::raft_types::{log_id, vote};
     use crate::format::record::{LogIdRecord, VoteRecord};
 
-    const TIMEOUT: Duration = Duration::from_secs(60);
     const TARGET: ReplicaId = 2;
 
     /// Accepts everything and reports what arrived.
@@ -252,7 +242,7 @@ mod tests {
         let (told, mut came) = unbounded_channel();
         let notifier = AppendNotifier::default();
         let mut pipeline = Pipeline::new(Agreeing(told), TARGET, notifier.clone());
-        pipeline.send(rpc(3, 0, vec![blank(3, 1)]), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 0, vec![blank(3, 1)])).await.unwrap();
         came.recv().await.unwrap();
         (notifier, pipeline, came)
     }
@@ -264,9 +254,9 @@ mod tests {
         // Sent by the log; openraft has not asked for it yet.
         assert_eq!(came.recv().await.unwrap(), (leader(3), Some(at(3, 1)), Some(at(3, 2))));
         // A heartbeat does not take the early answer.
-        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new())).await.unwrap();
         assert_eq!(came.recv().await.unwrap().2, None);
-        pipeline.send(rpc(3, 1, vec![blank(3, 2)]), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, vec![blank(3, 2)])).await.unwrap();
         assert!(came.try_recv().is_err(), "it is not sent again");
         notifier.appended(&[blank(3, 3)]);
         assert_eq!(came.recv().await.unwrap().1, Some(at(3, 2)));
@@ -290,13 +280,13 @@ mod tests {
         let pause = Duration::from_secs(2);
         notifier.hold(Some(pause));
         notifier.appended(&[blank(3, 2)]);
-        let refused = pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap();
+        let refused = pipeline.send(rpc(3, 1, Vec::new())).await;
         assert!(matches!(refused, Err(RPCError::Unreachable(_))), "{refused:?}");
         assert!(came.try_recv().is_err());
         tokio::time::advance(pause).await;
-        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new())).await.unwrap();
         notifier.hold(None);
-        pipeline.send(rpc(3, 1, Vec::new()), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, Vec::new())).await.unwrap();
         let heartbeat = (leader(3), Some(at(3, 1)), None);
         assert_eq!([came.try_recv().unwrap(), came.try_recv().unwrap()], [heartbeat, heartbeat]);
     }
@@ -306,7 +296,7 @@ mod tests {
         let (notifier, mut pipeline, mut came) = ready().await;
         notifier.appended(&[blank(3, 2)]);
         came.recv().await.unwrap();
-        pipeline.send(rpc(3, 1, vec![blank(3, 2), blank(3, 3)]), TIMEOUT).await.unwrap().unwrap();
+        pipeline.send(rpc(3, 1, vec![blank(3, 2), blank(3, 3)])).await.unwrap();
         assert_eq!(came.recv().await.unwrap().2, Some(at(3, 3)));
     }
 }

@@ -4,12 +4,10 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures::StreamExt;
-use openraft::error::{
-    Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Timeout, Unreachable,
-};
+use openraft::error::{Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{OptionalSend, RPCTypes, RaftNetwork, RaftNetworkFactory, Snapshot};
+use openraft::{OptionalSend, RaftNetwork, RaftNetworkFactory, Snapshot};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -19,6 +17,7 @@ use crate::format::raft_types::{Replica, ReplicaId, TypeConfig, Vote, log_id, vo
 use crate::format::snapshot_file::SnapshotFile;
 use crate::rpc::client::{CallError, Peers};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
+use crate::runtime::RPC_TIMEOUT;
 
 /// Bytes of a snapshot in one message.
 const CHUNK_BYTES: usize = 1024 * 1024;
@@ -29,7 +28,6 @@ const UNREACHABLE_WAIT: Duration = Duration::from_millis(200);
 /// Makes connections for openraft. A group of one replica has no peers.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
-    pub(crate) own: ReplicaId,
     pub(crate) peers: Option<Peers>,
     /// See [`crate::consensus::pipeline`].
     pub(crate) notifier: AppendNotifier,
@@ -37,7 +35,6 @@ pub(crate) struct Network {
 
 /// The connection to one replica.
 pub(crate) struct Connection {
-    own: ReplicaId,
     link: PeerLink,
     pipeline: Pipeline<PeerLink>,
 }
@@ -53,9 +50,6 @@ struct PeerLink {
 /// Pause after a lost call.
 const LOST_PAUSE: Duration = Duration::from_millis(20);
 
-/// How long a follower may take to answer before the entries count as lost.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
-
 type Rpc<T> = Result<T, RPCError<ReplicaId, Replica, RaftError<ReplicaId>>>;
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -64,7 +58,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     async fn new_client(&mut self, target: ReplicaId, replica: &Replica) -> Connection {
         let link = PeerLink { target, address: replica.address.clone(), peers: self.peers.clone() };
         let pipeline = Pipeline::new(link.clone(), target, self.notifier.clone());
-        Connection { own: self.own, link, pipeline }
+        Connection { link, pipeline }
     }
 }
 
@@ -73,8 +67,8 @@ impl PeerLink {
         self.peers.as_ref().ok_or_else(|| CallError::NotSent("this replica has no replica listener".to_owned()))
     }
 
-    async fn call(&self, request: &Request, timeout: Duration) -> Result<Reply, CallError> {
-        self.peers()?.call(Some(self.target), &self.address, request, timeout).await
+    async fn call(&self, request: &Request) -> Result<Reply, CallError> {
+        self.peers()?.call(Some(self.target), &self.address, request, RPC_TIMEOUT).await
     }
 }
 
@@ -82,7 +76,7 @@ impl FollowerLink for PeerLink {
     fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> impl Future<Output = Answer> + Send + 'static {
         let link = self.clone();
         async move {
-            let reply = link.call(&Request::append(&rpc), APPEND_TIMEOUT).await;
+            let reply = link.call(&Request::append(&rpc)).await;
             if matches!(reply, Err(CallError::Lost(_))) {
                 // openraft retries at once; without a pause it would spin when a replica answers with
                 // errors.
@@ -93,12 +87,6 @@ impl FollowerLink for PeerLink {
                 other => Err(unexpected(&other).into()),
             }
         }
-    }
-}
-
-impl Connection {
-    fn timeout(&self, action: RPCTypes, timeout: Duration) -> Timeout<ReplicaId> {
-        Timeout { action, id: self.own, target: self.link.target, timeout }
     }
 }
 
@@ -118,18 +106,13 @@ impl RaftNetwork<TypeConfig> for Connection {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<ReplicaId>> {
-        match self.pipeline.send(rpc, option.hard_ttl()).await {
-            Some(answer) => answer,
-            None => Err(self.timeout(RPCTypes::AppendEntries, option.hard_ttl()).into()),
-        }
+        self.pipeline.send(rpc).await
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<ReplicaId>, option: RPCOption) -> Rpc<VoteResponse<ReplicaId>> {
-        let (ttl, request) = (option.hard_ttl(), Request::vote(&rpc));
-        let reply = tokio::time::timeout(ttl, self.link.call(&request, ttl)).await;
-        match answered(reply.map_err(|_| self.timeout(RPCTypes::Vote, ttl))?)? {
+    async fn vote(&mut self, rpc: VoteRequest<ReplicaId>, _option: RPCOption) -> Rpc<VoteResponse<ReplicaId>> {
+        match answered(self.link.call(&Request::vote(&rpc)).await)? {
             Reply::Vote { vote: of, granted, last } => {
                 Ok(VoteResponse { vote: vote(of), vote_granted: granted, last_log_id: last.map(log_id) })
             }

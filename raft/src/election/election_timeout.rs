@@ -6,32 +6,11 @@
 use std::time::Duration;
 
 use openraft::ServerState;
-use rand::Rng;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::pre_vote::quorum_would_vote;
+use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{LogId, Raft, ReplicaId};
-use crate::settings::RaftSettings;
-
-/// The times of [`RaftSettings::election_timeout_min`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ElectionTimeouts {
-    min: Duration,
-    /// Also the longest timeout.
-    pub(crate) lease: Duration,
-}
-
-impl ElectionTimeouts {
-    pub(crate) fn from_settings(settings: &RaftSettings) -> Self {
-        Self { min: settings.election_timeout_min, lease: settings.election_timeout_max }
-    }
-
-    /// A timeout in whole milliseconds, so that the simulation can leave no choice.
-    fn random(self) -> Duration {
-        let spread = u32::try_from(self.lease.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
-        self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
-    }
-}
 
 /// Starts elections, and returns `None` when the replica has stopped. `ask` asks a voter whether it would vote for a replica with this last entry.
 pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
@@ -40,10 +19,11 @@ pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
     ask: impl Fn(ReplicaId, Option<LogId>) -> F,
 ) -> Option<()> {
     let mut changes = raft.server_metrics();
-    let (mut wait, mut retry_at) = (timeouts.random(), Instant::now());
+    let (mut pause, mut retry_at) = (timeouts.random(), Instant::now());
     loop {
         let own = changes.borrow_and_update().id;
-        let Some(due) = election_due(&raft, own, timeouts.lease, wait).await? else {
+        let (lease, wait) = (timeouts.lease(), pause + timeouts.vote_delay());
+        let Some(due) = election_due(&raft, own, lease, wait).await? else {
             changes.changed().await.ok()?;
             continue;
         };
@@ -58,10 +38,10 @@ pub(crate) async fn campaign_on_silence<F: Future<Output = bool>>(
         retry_at = Instant::now() + wait;
         let may_win = timeout(wait, quorum_would_vote(&raft, &ask)).await.unwrap_or(false);
         // It may have heard a leader, or voted for another candidate, while it asked.
-        if may_win && election_due(&raft, own, timeouts.lease, wait).await? == Some(due) {
+        if may_win && election_due(&raft, own, lease, wait).await? == Some(due) {
             raft.trigger().elect().await.ok()?;
         }
-        wait = timeouts.random();
+        pause = timeouts.random();
     }
 }
 

@@ -8,9 +8,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::silent_leader;
+use super::timeouts::ElectionTimeouts;
 use crate::consensus::pipeline::AppendNotifier;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
-use crate::settings::RaftSettings;
 
 /// Part of the quorum loss timeout that a leader gets to ask its followers again, in case this process
 /// itself was paused.
@@ -46,18 +46,22 @@ pub(crate) struct Watches {
 
 /// Publishes whether this replica leads. It says so only after everything from earlier terms is applied, so
 /// that a controller sees all acknowledged writes. It stops saying so while no majority answers.
-pub(crate) fn start(raft: &Raft, settings: &RaftSettings, notifier: AppendNotifier) -> Watches {
-    let (mut metrics, silence) = (raft.metrics(), settings.quorum_loss_timeout());
-    let mut silent = silent_leader::watch(raft.clone(), settings.election_max());
+pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNotifier) -> Watches {
+    let mut metrics = raft.metrics();
+    let mut silent = silent_leader::watch(raft.clone(), timeouts.clone());
     let (sender, leadership) = watch::channel(Leadership { term: 0, leads: false });
     let (contacts, contact) = watch::channel(Contact::none());
     tokio::spawn(background::named("Raft leadership", async move {
-        let mut tracker = Tracker::new(silence);
+        let mut tracker = Tracker::default();
         loop {
+            let silence = timeouts.quorum_loss();
             let (now, leader) = {
                 let metrics = metrics.borrow_and_update();
                 let is_heard = *silent.borrow_and_update() != Some(metrics.vote);
-                (tracker.observe(&Observation::from_metrics(&metrics)), metrics.current_leader.filter(|_| is_heard))
+                (
+                    tracker.observe(&Observation::from_metrics(&metrics), silence),
+                    metrics.current_leader.filter(|_| is_heard),
+                )
             };
             let lost_quorum = tracker.lost_quorum();
             notifier.hold(lost_quorum.then_some(silence * PROBE_FACTOR));
@@ -124,22 +128,18 @@ struct Term {
 }
 
 /// Decides from openraft's metrics whether this replica leads.
+#[derive(Default)]
 struct Tracker {
-    silence: Duration,
     elected: Option<Term>,
     lost_quorum: bool,
 }
 
 impl Tracker {
-    fn new(silence: Duration) -> Self {
-        Self { silence, elected: None, lost_quorum: false }
-    }
-
     fn lost_quorum(&self) -> bool {
         self.lost_quorum
     }
 
-    fn observe(&mut self, seen: &Observation) -> Leadership {
+    fn observe(&mut self, seen: &Observation, silence: Duration) -> Leadership {
         let began = Term { term: seen.term, target: seen.last, since: seen.at, silent_since: None };
         let known = self.elected.filter(|known| known.term == seen.term).unwrap_or(began);
         self.elected = seen.elected.then_some(known);
@@ -148,8 +148,8 @@ impl Tracker {
             return Leadership { term: seen.term, leads: false };
         };
         let silent_for = seen.answered.unwrap_or_else(|| seen.at - term.since);
-        term.silent_since = (silent_for >= self.silence).then(|| term.silent_since.unwrap_or(seen.at));
-        let grace = self.silence / GRACE_DIVISOR;
+        term.silent_since = (silent_for >= silence).then(|| term.silent_since.unwrap_or(seen.at));
+        let grace = silence / GRACE_DIVISOR;
         self.lost_quorum = term.silent_since.is_some_and(|since| seen.at - since >= grace);
         Leadership { term: seen.term, leads: seen.applied >= term.target && !self.lost_quorum }
     }
@@ -163,12 +163,15 @@ mod tests {
 
     #[test]
     fn a_new_leader_leads_after_applying_earlier_terms() {
-        let mut tracker = Tracker::new(SILENCE);
+        let mut tracker = Tracker::default();
         let at = Instant::now();
         let mut see = |term, elected, last, applied| {
             let answered = Some(Duration::ZERO);
             tracker
-                .observe(&Observation { at, term, elected, last: Some(last), applied: Some(applied), answered })
+                .observe(
+                    &Observation { at, term, elected, last: Some(last), applied: Some(applied), answered },
+                    SILENCE,
+                )
                 .leads
         };
         assert!(!see(1, false, 7, 5));
@@ -182,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_leader_without_quorum_does_not_lead() {
-        let mut tracker = Tracker::new(SILENCE);
+        let mut tracker = Tracker::default();
         let start = Instant::now();
         let mut see = |ms, answered: Option<u64>| {
             let seen = Observation {
@@ -193,7 +196,7 @@ mod tests {
                 applied: Some(1),
                 answered: answered.map(Duration::from_millis),
             };
-            let leads = tracker.observe(&seen).leads;
+            let leads = tracker.observe(&seen, SILENCE).leads;
             assert_ne!(leads, tracker.lost_quorum());
             leads
         };

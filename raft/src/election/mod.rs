@@ -6,4 +6,5 @@ pub(crate) mod pre_vote;
 pub(crate) mod reelection;
 mod silent_leader;
 pub(crate) mod step_down;
+pub(crate) mod timeouts;
 pub(crate) mod transfer;

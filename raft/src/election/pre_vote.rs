@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use openraft::raft::VoteResponse;
 
 use crate::RaftStore;
-use crate::format::raft_types::{LogId, Raft, ReplicaId, log_id_record};
+use crate::format::raft_types::{LogId, Raft, ReplicaId, Vote, log_id_record};
 use crate::rpc::message::{Reply, Request};
 
 /// Asks all other voters. Ends as soon as a quorum agrees: in both groups, while the membership changes.
@@ -32,13 +33,20 @@ pub(super) async fn quorum_would_vote<F: Future<Output = bool>>(
 
 /// Whether this replica would vote for one whose log ends with `last`. It does not while the lease of a leader runs.
 pub(crate) async fn would_vote(raft: &Raft, lease: Duration, last: Option<LogId>) -> bool {
-    let hears_leader = raft.with_raft_state(move |state| {
-        state.vote_ref().committed && state.vote_last_modified().is_some_and(|at| at.elapsed() <= lease)
-    });
-    let Ok(hears_leader) = hears_leader.await else { return false };
+    let hears_leader = leased_vote(raft, lease).await.is_some();
+    let is_running = raft.metrics().borrow().running_state.is_ok();
     let own = raft.data_metrics().borrow().clone();
     let leads_quorum = own.millis_since_quorum_ack.is_some_and(|ago| Duration::from_millis(ago) <= lease);
-    !hears_leader && !leads_quorum && last >= own.last_log
+    is_running && !hears_leader && !leads_quorum && last >= own.last_log
+}
+
+/// The vote for the leader, while its lease runs.
+async fn leased_vote(raft: &Raft, lease: Duration) -> Option<Vote> {
+    let vote = raft.with_raft_state(move |state| {
+        let is_recent = state.vote_last_modified().is_some_and(|at| at.elapsed() <= lease);
+        Some(*state.vote_ref()).filter(|vote| vote.committed && is_recent)
+    });
+    vote.await.ok().flatten()
 }
 
 impl RaftStore {
@@ -51,8 +59,17 @@ impl RaftStore {
         matches!(self.call_replica(id, &address, &request, self.timeout()).await, Ok(Reply::Done))
     }
 
+    /// The answer to all candidates while this follower hears its leader. The lease of openraft is fixed, and ends between two
+    /// heartbeats of a distant leader.
+    pub(crate) async fn reject_during_lease(&self) -> Option<Reply> {
+        let vote = leased_vote(self.raft(), self.inner().election_timeouts.lease()).await?;
+        let last_log_id = self.raft().data_metrics().borrow().last_log;
+        let rejection = VoteResponse { vote, vote_granted: false, last_log_id };
+        (vote.leader_id.node_id != self.id()).then(|| Reply::vote(&rejection))
+    }
+
     pub(crate) async fn answer_pre_vote(&self, last: Option<LogId>) -> Reply {
-        if would_vote(self.raft(), self.inner().election_timeouts.lease, last).await {
+        if would_vote(self.raft(), self.inner().election_timeouts.lease(), last).await {
             return Reply::Done;
         }
         Reply::Refused("it has a leader or a longer log".to_owned())

@@ -12,6 +12,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use tokio::time::Instant;
 
+use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::Raft;
 
 /// The last term in which this replica voted for another one. Clones share it.
@@ -29,12 +30,12 @@ impl LastGrantedVote {
 }
 
 /// Starts an election when this replica loses the leadership although a majority answered it within
-/// `lease`. It does not if it voted for another replica in that term, or while `hands_over` says that the
+/// its lease. It does not if it voted for another replica in that term, or while `hands_over` says that the
 /// leadership is being transferred. Runs until the replica stops.
 pub(crate) async fn campaign_when_deposed(
     raft: Raft,
     granted: LastGrantedVote,
-    lease: Duration,
+    timeouts: ElectionTimeouts,
     hands_over: impl Fn() -> bool,
 ) {
     let mut metrics = raft.metrics();
@@ -47,7 +48,7 @@ pub(crate) async fn campaign_when_deposed(
                 answered = ago.and_then(|ago| Instant::now().checked_sub(ago));
                 (false, now.current_term)
             } else {
-                let was_heard = answered.take().is_some_and(|at| at.elapsed() < lease);
+                let was_heard = answered.take().is_some_and(|at| at.elapsed() < timeouts.lease());
                 (was_heard && now.current_leader.is_none(), now.current_term)
             }
         };

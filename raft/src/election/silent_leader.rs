@@ -8,13 +8,14 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Raft, Vote};
 
 /// How often a replica looks whether its silent leader is back. openraft has no event for a heartbeat.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Publishes the vote for the leader while that has been silent for `silence`, until the replica stops.
-pub(super) fn watch(raft: Raft, silence: Duration) -> watch::Receiver<Option<Vote>> {
+/// Publishes the vote for the leader while that has been silent for too long, until the replica stops.
+pub(super) fn watch(raft: Raft, timeouts: ElectionTimeouts) -> watch::Receiver<Option<Vote>> {
     let (sender, receiver) = watch::channel(None);
     let own = raft.metrics().borrow().id;
     tokio::spawn(background::named("Raft leader timeout", async move {
@@ -23,7 +24,7 @@ pub(super) fn watch(raft: Raft, silence: Duration) -> watch::Receiver<Option<Vot
         {
             let now = Instant::now();
             let follows = vote.committed && vote.leader_id.node_id != own;
-            let silent_at = heard_at.filter(|_| follows).unwrap_or(now) + silence;
+            let silent_at = heard_at.filter(|_| follows).unwrap_or(now) + timeouts.leader_silence();
             let silent = (silent_at <= now).then_some(vote);
             sender.send_if_modified(|known| std::mem::replace(known, silent) != silent);
             tokio::select! {

@@ -9,7 +9,7 @@ use crate::RaftStore;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::message::{Reply, Request};
 
-/// How long an election usually takes at most, and how often this time is doubled on a slow machine.
+/// How long an election on a local network takes at most, and how often this time is doubled on a slow machine.
 const ELECTION_WAIT: Duration = Duration::from_millis(40);
 const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 
@@ -79,7 +79,8 @@ impl RaftStore {
         }
         let failures = self.failed_campaigns().fetch_add(1, Ordering::Relaxed).min(ELECTION_WAIT_DOUBLINGS);
         let won = metrics.wait_for(|now| now.state == ServerState::Leader);
-        match tokio::time::timeout(ELECTION_WAIT * 2u32.pow(failures), won).await {
+        let wait = ELECTION_WAIT * 2u32.pow(failures) + self.inner().election_timeouts.vote_delay();
+        match tokio::time::timeout(wait, won).await {
             Ok(Ok(_)) => {
                 self.failed_campaigns().store(0, Ordering::Relaxed);
                 Reply::Done

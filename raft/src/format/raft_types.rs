@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Timestamp;
 use openraft::{
-    CommittedLeaderId, EntryPayload, LogId as OpenLogId, Membership as OpenMembership, StoredMembership, TokioRuntime,
+    CommittedLeaderId, EntryPayload, LogId as OpenLogId, Membership as OpenMembership, StoredMembership,
     Vote as OpenVote,
 };
 use serde::{Deserialize, Serialize};
@@ -18,6 +18,7 @@ use crate::format::record::{
 };
 use crate::format::secret_encryption::Keyring;
 use crate::format::snapshot_file::SnapshotFile;
+use crate::runtime::RaftRuntime;
 
 /// The identity of a replica: a random number that is made with its data directory and never used again.
 pub type ReplicaId = u64;
@@ -30,7 +31,7 @@ openraft::declare_raft_types!(
         Node = Replica,
         Entry = openraft::Entry<TypeConfig>,
         SnapshotData = SnapshotFile,
-        AsyncRuntime = TokioRuntime,
+        AsyncRuntime = RaftRuntime,
 );
 
 pub(crate) type Entry = openraft::Entry<TypeConfig>;

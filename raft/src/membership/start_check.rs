@@ -1,18 +1,14 @@
 //! Lets the application refuse to run as a replica of a group, before the replica joins, votes or leads.
 
-use std::time::Duration;
-
 use model::kinds::config::Config;
 use model::{Key, registry};
 use store::Store;
 
 use crate::RaftStore;
 use crate::errors::OpenError;
+use crate::rpc::gossip::ANSWER_MAX;
 use crate::rpc::message::{Reply, Request};
 use crate::settings::StartCheck;
-
-/// How long a member waits for the others. It has a copy of its own, and they may all be down.
-const MEMBER_WAIT: Duration = Duration::from_secs(1);
 
 impl RaftStore {
     /// Checks the newest copy of the resource: it may have changed while this replica was down. That needs no leader.
@@ -20,7 +16,8 @@ impl RaftStore {
     pub(crate) async fn check_start(&self, check: &StartCheck, joined: Option<Vec<String>>) -> Result<(), OpenError> {
         let (addresses, timeout) = match joined {
             Some(addresses) => (addresses, self.timeout()),
-            None => (self.stored_addresses().await?, MEMBER_WAIT),
+            // A member has a copy of its own, and the others may all be down.
+            None => (self.stored_addresses().await?, ANSWER_MAX),
         };
         let request = Request::Config(check.config.to_owned());
         let others = addresses.iter().filter(|address| *address != self.address());

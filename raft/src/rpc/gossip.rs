@@ -23,8 +23,8 @@ use crate::status::Role;
 /// How often reports are exchanged.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// How long a replica may take to answer.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long a replica may take to answer. With a new connection that is three round trips.
+pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// The report of one replica about itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -110,7 +110,7 @@ impl RaftStore {
         }
     }
 
-    /// Calls every replica and returns their reports. A replica may take one second to answer.
+    /// Calls every replica and returns their reports. A replica may take two seconds to answer.
     pub async fn member_reports(&self) -> Vec<MemberReport> {
         let asked = self.members().into_iter().map(|(id, address)| async move {
             let report = if id == self.id() { Ok(self.report()) } else { self.exchange_reports(id, &address).await };
@@ -143,8 +143,10 @@ impl RaftStore {
     pub(crate) async fn exchange_reports(&self, id: ReplicaId, address: &str) -> Result<ReplicaReport, CallError> {
         let unreadable = |e: &dyn std::fmt::Display| CallError::Lost(format!("{address}: {e}"));
         let own = serde_json::to_vec(&self.report()).map_err(|e| unreadable(&e))?;
+        let sent = Instant::now();
         match self.call_replica(id, address, &Request::Report(own.into()), ANSWER_MAX).await? {
             Reply::Report(text) => {
+                self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.voters());
                 let report: ReplicaReport = serde_json::from_slice(&text).map_err(|e| unreadable(&e))?;
                 self.receive(report.clone());
                 Ok(report)

@@ -27,6 +27,9 @@ impl RaftStore {
                 Ok(Reply::Append(AppendReply::from_response(&response)))
             }
             Request::Vote { vote: of, last } => {
+                if let Some(rejection) = self.reject_during_lease().await {
+                    return Ok(rejection);
+                }
                 let rpc = VoteRequest { vote: vote(of), last_log_id: last.map(log_id) };
                 let response = self.raft().vote(rpc).await.map_err(|e| stopped(&e))?;
                 if response.vote_granted {

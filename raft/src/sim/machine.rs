@@ -17,10 +17,11 @@ use super::disk::{Disk, DiskHandle};
 use super::network::{Port, SimNetwork};
 use crate::consensus::proposer::{self, Clock, Proposal, Proposer};
 use crate::consensus::state_machine::StateMachine;
-use crate::election::election_timeout::{ElectionTimeouts, campaign_on_silence};
+use crate::election::election_timeout::campaign_on_silence;
 use crate::election::leadership::{self, Contact, Watches};
 use crate::election::pre_vote::would_vote;
 use crate::election::reelection;
+use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
 use crate::latency::Latency;
@@ -130,15 +131,18 @@ pub(crate) async fn open(
     let notifier = log.notifier();
     let port = Port { network: network.clone(), id, notifier: notifier.clone() };
     let raft = Raft::new(id, config, port, log, machine).await.map_err(|e| e.to_string())?;
-    let (granted, lease) = (network.granted(id), settings.election_timeout_max);
+    let timeouts = ElectionTimeouts::from_settings(&settings);
+    // Gossip, which measures this, is not simulated.
+    timeouts.record_round_trip(id, network.round_trip(), &[id].into());
+    let (granted, lease) = (network.granted(id), timeouts.lease());
     let ask = move |other, last| {
         let network = network.clone();
         let answer = move |raft| async move { would_vote(&raft, lease, last).await };
         async move { network.ask(id, other, answer).await.unwrap_or(false) }
     };
-    tokio::spawn(campaign_on_silence(raft.clone(), ElectionTimeouts::from_settings(&settings), ask));
-    tokio::spawn(reelection::campaign_when_deposed(raft.clone(), granted, lease, || false));
-    let watches = leadership::start(&raft, &settings, notifier);
+    tokio::spawn(campaign_on_silence(raft.clone(), timeouts.clone(), ask));
+    tokio::spawn(reelection::campaign_when_deposed(raft.clone(), granted, timeouts.clone(), || false));
+    let watches = leadership::start(&raft, timeouts, notifier);
     Ok((raft, feed, watches))
 }
 

@@ -31,6 +31,8 @@ struct Wires {
     /// Blocked connections, as (from, to).
     cut: BTreeSet<(ReplicaId, ReplicaId)>,
     lost_percent: u32,
+    /// Added to each call, with a jitter of up to a quarter.
+    round_trip: Duration,
     snapshots_sent: usize,
     /// The last term in which each replica voted for another one.
     granted: BTreeMap<ReplicaId, LastGrantedVote>,
@@ -51,6 +53,7 @@ impl SimNetwork {
             replicas: BTreeMap::new(),
             cut: BTreeSet::new(),
             lost_percent: 0,
+            round_trip: Duration::ZERO,
             snapshots_sent: 0,
             granted: BTreeMap::new(),
         };
@@ -105,6 +108,15 @@ impl SimNetwork {
         self.lock().lost_percent = percent;
     }
 
+    /// Sets the distance between all machines. Call it before they start.
+    pub(crate) fn set_round_trip(&self, round_trip: Duration) {
+        self.lock().round_trip = round_trip;
+    }
+
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.lock().round_trip
+    }
+
     pub(crate) fn heal(&self) {
         let mut wires = self.lock();
         wires.cut.clear();
@@ -116,7 +128,9 @@ impl SimNetwork {
     /// The delay of a message, or `None` if it is lost.
     fn passes(&self, from: ReplicaId, to: ReplicaId) -> Option<Duration> {
         let mut wires = self.lock();
-        let delay = Duration::from_micros(wires.rng.random_range(50..5000));
+        let micros: u32 = wires.rng.random_range(50..5000);
+        let one_way = wires.round_trip / 2;
+        let delay = Duration::from_micros(micros.into()) + one_way + one_way / 4 * micros / 5000;
         let is_lost = wires.rng.random_range(0..100) < wires.lost_percent;
         (!is_lost && !wires.cut.contains(&(from, to))).then_some(delay)
     }
@@ -214,19 +228,13 @@ impl FollowerLink for Way {
     }
 }
 
-/// Longer than it takes to notice a lost message.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
 impl RaftNetwork<TypeConfig> for Link {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<ReplicaId>> {
-        match self.pipeline.send(rpc, TIMEOUT).await {
-            Some(answer) => answer,
-            None => Err(NetworkError::new(&LostMessage(self.way.from, self.way.to)).into()),
-        }
+        self.pipeline.send(rpc).await
     }
 
     async fn vote(&mut self, rpc: VoteRequest<ReplicaId>, _option: RPCOption) -> Rpc<VoteResponse<ReplicaId>> {

@@ -24,7 +24,12 @@ fn simulated(test: impl Future<Output = ()>) {
 }
 
 async fn founded(seed: u64) -> Group {
+    founded_apart(seed, Duration::ZERO).await
+}
+
+async fn founded_apart(seed: u64, round_trip: Duration) -> Group {
     let group = Group::new(seed, None);
+    group.network.set_round_trip(round_trip);
     group.start_all(&mut StdRng::seed_from_u64(seed)).await;
     group.found().await;
     group
@@ -181,6 +186,27 @@ fn a_follower_that_does_not_hear_the_leader_does_not_depose_it() {
                 assert_eq!(*leader.watches.leadership.borrow(), before, "{cuts:?}, {writes} writes");
             });
         }
+    }
+}
+
+#[test]
+fn distant_replicas_elect_keep_and_replace_a_leader() {
+    for round_trip_ms in [100, 280, 400, 700] {
+        simulated(async {
+            let group = founded_apart(round_trip_ms, Duration::from_millis(round_trip_ms)).await;
+            let (leader, others) = led(&group).await;
+            let (before, follower) = (*leader.watches.leadership.borrow(), running(&group, others[0]));
+            let contact = *follower.watches.contact.borrow();
+            for _ in 0..5 {
+                assert!(write(&leader).await.expect("it leads").is_ok());
+                leader.raft.get_read_log_id().await.expect("a quorum confirms the read");
+                tokio::time::sleep(Duration::from_secs(2)).await;
+            }
+            assert_eq!((*leader.watches.leadership.borrow(), *follower.watches.contact.borrow()), (before, contact));
+            group.network.pause(id(&leader));
+            let (next, _) = led_by_another(&group, id(&leader)).await;
+            assert!(write(&next).await.expect("it leads").is_ok());
+        });
     }
 }
 

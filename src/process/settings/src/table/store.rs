@@ -33,7 +33,7 @@ settings! {
     RAFT_SPREAD_PROXIES: bool = true, "store.raft.spreadProxies", "STORE_RAFT_SPREAD_PROXIES";
     /// Interval of the leader's heartbeats.
     RAFT_HEARTBEAT: Duration = "80ms", "store.raft.heartbeat", "STORE_RAFT_HEARTBEAT";
-    /// Minimum time without a heartbeat before a follower starts an election. Raise it on slow networks or disks.
+    /// Minimum time without a heartbeat before a follower starts an election. It grows by itself with the round-trip time. Raise it on slow disks.
     RAFT_ELECTION_TIMEOUT: Duration = "250ms", "store.raft.electionTimeout", "STORE_RAFT_ELECTION_TIMEOUT";
     /// How long a write waits for a majority of the replicas.
     RAFT_COMMIT_TIMEOUT: Duration = "5s", "store.raft.commitTimeout", "STORE_RAFT_COMMIT_TIMEOUT";

@@ -1,0 +1,101 @@
+//! The timeouts of elections: the configured ones, plus multiples of the round-trip time to the farthest voter.
+//!
+//! So one default fits a rack and several continents. The multiples leave time for a TLS handshake, a retransmission, or
+//! the slow start of TCP before a large entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use rand::Rng;
+
+use crate::format::raft_types::ReplicaId;
+use crate::settings::RaftSettings;
+
+/// The shortest of so many samples counts, because a handshake or a busy machine is no distance.
+const SAMPLES: usize = 3;
+
+/// Limits how much an overloaded voter can delay a failover.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+
+/// On a local network an election takes less time, unless nobody can be elected.
+const LEADER_WAIT_MIN: Duration = Duration::from_secs(2);
+
+/// The timeouts of one replica. Clones share the samples.
+#[derive(Clone, Debug)]
+pub(crate) struct ElectionTimeouts {
+    min: Duration,
+    max: Duration,
+    commit: Duration,
+    round_trips: Arc<Mutex<BTreeMap<ReplicaId, [Duration; SAMPLES]>>>,
+}
+
+impl ElectionTimeouts {
+    pub(crate) fn from_settings(settings: &RaftSettings) -> Self {
+        let (min, max) = (settings.election_timeout_min, settings.election_timeout_max);
+        Self { min, max, commit: settings.commit_timeout, round_trips: Arc::default() }
+    }
+
+    /// Adds a sample, and forgets the replicas that are not among `voters`.
+    pub(crate) fn record_round_trip(&self, id: ReplicaId, sample: Duration, voters: &BTreeSet<ReplicaId>) {
+        let mut all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = all.entry(id).or_insert([sample; SAMPLES]);
+        samples.rotate_right(1);
+        samples[0] = sample;
+        all.retain(|id, _| voters.contains(id));
+    }
+
+    /// The round-trip time to the farthest voter; zero before the first answer.
+    pub(crate) fn round_trip(&self) -> Duration {
+        let all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let farthest = all.values().filter_map(|samples| samples.iter().min()).max();
+        farthest.copied().unwrap_or_default().min(ROUND_TRIP_MAX)
+    }
+
+    /// How long after a heartbeat a follower rejects all candidates.
+    pub(crate) fn lease(&self) -> Duration {
+        self.max + self.round_trip() * 6
+    }
+
+    /// The pause before an election, in whole milliseconds, so that the simulation can leave no choice.
+    pub(crate) fn random(&self) -> Duration {
+        let spread = u32::try_from(self.max.saturating_sub(self.min).as_millis()).unwrap_or(u32::MAX);
+        self.min + Duration::from_millis(rand::rng().random_range(0..spread.max(1)).into())
+    }
+
+    /// What an election gets in addition, so that its votes can arrive before the next one starts.
+    pub(crate) fn vote_delay(&self) -> Duration {
+        self.round_trip() * 2
+    }
+
+    /// The longest time after the last heartbeat until a follower asks for an election. From then on it has no leader.
+    pub(crate) fn leader_silence(&self) -> Duration {
+        self.lease() + self.max + self.vote_delay()
+    }
+
+    /// A leader without a majority steps down after this time. Usually the followers have elected another one by then.
+    pub(crate) fn quorum_loss(&self) -> Duration {
+        self.leader_silence() + self.max + self.vote_delay()
+    }
+
+    /// How long a write or a consistent read waits for a leader.
+    pub(crate) fn leader_wait(&self) -> Duration {
+        LEADER_WAIT_MIN.max(self.quorum_loss()).min(self.commit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_distance_of_a_voter_counts() {
+        let timeouts = ElectionTimeouts::from_settings(&RaftSettings::new(""));
+        for (id, sample_ms, expected_ms) in
+            [(1, 2, 2), (9, 400, 2), (1, 900, 2), (1, 400, 2), (1, 450, 400), (2, 1, 400)]
+        {
+            timeouts.record_round_trip(id, Duration::from_millis(sample_ms), &BTreeSet::from([1, 2]));
+            assert_eq!(timeouts.round_trip().as_millis(), expected_ms);
+        }
+    }
+}
