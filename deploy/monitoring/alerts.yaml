@@ -84,6 +84,24 @@ groups:
           summary: "The replica {{ $labels.instance }} cannot reach the leader of {{ $labels.zone }}."
           runbook: docs/operate/monitoring.md#kumareplicacutoff
 
+      - alert: KumaReplicaUnhealthy
+        expr: raft_healthy{job="kuma-control-plane"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The replica {{ $labels.instance }} of {{ $labels.zone }} lags, or its disk has stalled or failed."
+          runbook: docs/operate/monitoring.md#kumareplicaunhealthy
+
+      - alert: KumaDiskSpaceLow
+        expr: |
+          raft_disk_available_bytes{job="kuma-control-plane"}
+            < clamp_max(raft_disk_size_bytes{job="kuma-control-plane"} / 10, 2 * 1024 ^ 3)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of the replica {{ $labels.instance }} of {{ $labels.zone }} is almost full."
+          runbook: docs/operate/monitoring.md#kumadiskspacelow
+
       - alert: KumaStoreUnavailable
         expr: |
           max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"KubernetesUnavailable|DatabaseUnavailable"}) > 0

@@ -22,11 +22,12 @@ use crate::election::timeouts::ElectionTimeouts;
 use crate::errors::OpenError;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::format::secret_encryption::Keyring;
+use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::membership::bootstrap::{self, Decision};
 use crate::membership::join;
 use crate::rpc::certificate_renewal::Certificates;
-use crate::rpc::gossip::LastReports;
+use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::JoinAccepted;
 use crate::rpc::server::Listener;
 use crate::security::key_file::ClusterKeys;
@@ -53,6 +54,7 @@ pub(crate) struct OpenedDir {
     pub(crate) machine: StateMachine,
     pub(crate) feed: Arc<store::Feed>,
     fsync: Latency,
+    health: HealthTracker,
     pristine: bool,
 }
 
@@ -103,11 +105,12 @@ impl RaftStore {
             certificates,
             commit,
             fsync: disk.fsync,
+            health: disk.health,
             timeout: settings.commit_timeout,
             election_timeouts,
             tls_timeout: settings.tls_timeout,
             removed,
-            last_reports: LastReports::default(),
+            app_exchange: AppExchange::default(),
             expelled: watch::Sender::new(None),
             membership_lock: tokio::sync::Mutex::default(),
             proposal_lock: tokio::sync::RwLock::default(),
@@ -347,10 +350,10 @@ pub(crate) fn read_disk(
             id
         }
     };
-    let fsync = Latency::new("raft_fsync_seconds");
+    let (fsync, health) = (Latency::new("raft_fsync_seconds"), HealthTracker::default());
     let log_dir = dir.log();
     let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
-    let flusher = Flusher::start(Arc::clone(&backend), fsync.clone()).map_err(failed(&log_dir))?;
+    let flusher = Flusher::start(Arc::clone(&backend), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
     let log = LogStore::open(backend, flusher).map_err(failed(&log_dir))?;
     let snapshot_dir = dir.snapshots();
     let snapshots = SnapshotDir::open(snapshot_dir.clone()).map_err(failed(&snapshot_dir))?;
@@ -362,7 +365,7 @@ pub(crate) fn read_disk(
         return Err(OpenError::Corrupted { path, detail: "the snapshot before the log is missing".to_owned() });
     }
     let pristine = log.is_pristine().map_err(failed(&log_dir))?;
-    Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, pristine })
+    Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
 /// The sealing keys: from the group to join, from the key file, or new ones for a new directory. An

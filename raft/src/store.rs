@@ -15,11 +15,12 @@ use crate::election::reelection::LastGrantedVote;
 use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
+use crate::health::{HealthTracker, ReplicaProblem};
 use crate::latency::Latency;
 use crate::membership::removed::Removed;
 use crate::rpc::certificate_renewal::Certificates;
 use crate::rpc::client::{CallError, Peers};
-use crate::rpc::gossip::LastReports;
+use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::{Reply, Request};
 use crate::security::key_file::ClusterKeys;
 use crate::security::trust::Pki;
@@ -47,11 +48,12 @@ pub(crate) struct Inner {
     pub(crate) granted: LastGrantedVote,
     pub(crate) commit: Latency,
     pub(crate) fsync: Latency,
+    pub(crate) health: HealthTracker,
     pub(crate) timeout: Duration,
     pub(crate) election_timeouts: ElectionTimeouts,
     pub(crate) tls_timeout: Duration,
     pub(crate) removed: Removed,
-    pub(crate) last_reports: LastReports,
+    pub(crate) app_exchange: AppExchange,
     /// Why this replica must stop, for reasons that openraft does not know.
     pub(crate) expelled: watch::Sender<Option<String>>,
     /// Locked while this replica changes the group: openraft makes one change at a time.
@@ -91,6 +93,12 @@ impl RaftStore {
         )
     }
 
+    /// Why this replica cannot do its job; `None` if it is healthy, with or without a quorum.
+    pub fn problem(&self) -> Option<ReplicaProblem> {
+        let applied = self.inner.raft.metrics().borrow().last_applied;
+        self.inner.health.problem(applied.map_or(0, |id| id.index))
+    }
+
     /// The token with which another replica can join; `None` without a replica listener. It is a secret:
     /// whoever has it can become a replica and read everything.
     pub fn join_token(&self) -> Option<String> {
@@ -106,7 +114,7 @@ impl RaftStore {
     pub async fn shutdown(&self) {
         self.inner.stop.send_replace(true);
         // The handler may hold a clone of this store.
-        self.inner.last_reports.app_messages.set(None);
+        self.inner.app_exchange.app_messages.set(None);
         if let Err(error) = self.inner.raft.shutdown().await {
             tracing::error!(%error, "replica did not stop cleanly");
         }
@@ -168,8 +176,8 @@ impl RaftStore {
         &self.inner.removed
     }
 
-    pub(crate) fn last_reports(&self) -> &LastReports {
-        &self.inner.last_reports
+    pub(crate) fn app_exchange(&self) -> &AppExchange {
+        &self.inner.app_exchange
     }
 
     /// Becomes true when another replica reports that this one was removed; `None` without a replica

@@ -108,6 +108,26 @@ tests:
       - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaReplicaCutOff"}[1h])', exp_samples: []}
       - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaReplicaCutOff"})', exp_samples: [{labels: "{}", value: 1}]}
 
+  - name: KumaReplicaUnhealthy
+    interval: 1m
+    input_series:
+      - series: raft_healthy{job="kuma-control-plane", zone="east"}
+        values: 1x9 0 1x18 0x30
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaReplicaUnhealthy"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaReplicaUnhealthy"})', exp_samples: [{labels: "{}", value: 1}]}
+
+  - name: KumaDiskSpaceLow
+    interval: 1m
+    input_series:
+      - series: raft_disk_available_bytes{job="kuma-control-plane", zone="east"}
+        values: 3000000000x29 2000000000x30
+      - series: raft_disk_size_bytes{job="kuma-control-plane", zone="east"}
+        values: 100000000000x60
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count_over_time(ALERTS{alertstate="firing", alertname="KumaDiskSpaceLow"}[1h])', exp_samples: []}
+      - {eval_time: 55m, expr: 'count(ALERTS{alertstate="firing", alertname="KumaDiskSpaceLow"})', exp_samples: [{labels: "{}", value: 1}]}
+
   - name: KumaStoreUnavailable
     interval: 1m
     input_series:

@@ -20,6 +20,9 @@ const VOTERS_MAX: usize = 5;
 /// How many entries a learner may lag behind when it becomes a voter.
 const PROMOTION_LAG_MAX: u64 = 100;
 
+/// Pause after a promotion has failed.
+const PROMOTION_PAUSE: Duration = Duration::from_secs(2);
+
 /// The round trips of the longest change: a rotation of the CA, which replaces all connections three times.
 const ROUND_TRIPS_MAX: u32 = 30;
 
@@ -129,6 +132,9 @@ impl RaftStore {
 
     /// Makes a change; only the leader does.
     pub(crate) async fn change_as_leader(&self, change: Change) -> Reply {
+        if let Err(error) = self.check_change(&change).await {
+            return Reply::Refused(error.to_string());
+        }
         match change {
             Change::Admit { id, address } => {
                 let known = self.members().contains_key(&id);
@@ -228,6 +234,7 @@ impl RaftStore {
     /// Makes learners voters once they have caught up, while this replica leads.
     pub(crate) async fn promote_learners(self) {
         let mut metrics = self.raft().metrics();
+        let mut refused = None;
         while metrics.changed().await.is_ok() {
             let (leads, is_joint) = {
                 let now = metrics.borrow_and_update();
@@ -253,12 +260,20 @@ impl RaftStore {
                 let learner = group
                     .nodes()
                     .map(|(id, _)| *id)
-                    .find(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id));
+                    .filter(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id))
+                    // In turn, so that a dead learner does not hold up the others.
+                    .min_by_key(|id| Some(*id) <= refused);
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };
             if let Some(id) = ready {
-                let reply = self.change_as_leader(Change::Promote(id)).await;
-                tracing::info!(replica = id, ?reply, "learner has caught up and becomes a voter");
+                match self.change_as_leader(Change::Promote(id)).await {
+                    Reply::Done => tracing::info!(replica = id, "learner has caught up and is a voter"),
+                    reply => {
+                        tracing::warn!(replica = id, ?reply, "could not promote a learner, will retry");
+                        refused = Some(id);
+                        tokio::time::sleep(PROMOTION_PAUSE).await;
+                    }
+                }
             }
         }
     }

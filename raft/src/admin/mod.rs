@@ -5,5 +5,6 @@ mod backup;
 pub(crate) mod ca_rotation;
 pub(crate) mod membership_change;
 pub(crate) mod offline_recovery;
+mod quorum_check;
 pub(crate) mod restore;
 pub(crate) mod secret_rotation;

@@ -11,6 +11,7 @@ use super::silent_leader;
 use super::timeouts::ElectionTimeouts;
 use crate::consensus::pipeline::AppendNotifier;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
+use crate::health::STALLED_AFTER;
 
 /// Part of the quorum loss timeout that a leader gets to ask its followers again, in case this process
 /// itself was paused.
@@ -52,14 +53,14 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
     let (sender, leadership) = watch::channel(Leadership { term: 0, leads: false });
     let (contacts, contact) = watch::channel(Contact::none());
     tokio::spawn(background::named("Raft leadership", async move {
-        let mut tracker = Tracker::default();
+        let (mut tracker, mut stalled_for) = (Tracker::default(), Duration::ZERO);
         loop {
             let silence = timeouts.quorum_loss();
             let (now, leader) = {
                 let metrics = metrics.borrow_and_update();
                 let is_heard = *silent.borrow_and_update() != Some(metrics.vote);
                 (
-                    tracker.observe(&Observation::from_metrics(&metrics), silence),
+                    tracker.observe(&Observation::from_metrics(&metrics, stalled_for), silence),
                     metrics.current_leader.filter(|_| is_heard),
                 )
             };
@@ -78,10 +79,14 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
             if changed {
                 tracing::info!(term = now.term, leads = now.leads, lost_quorum, "leadership changed");
             }
-            let changed = tokio::select! {
+            // openraft updates its metrics with each heartbeat, unless it waits for the disk.
+            let timeout = if stalled_for.is_zero() { STALLED_AFTER.max(silence) } else { silence };
+            let changed;
+            (changed, stalled_for) = tokio::select! {
                 biased;
-                changed = metrics.changed() => changed,
-                Ok(()) = silent.changed() => Ok(()),
+                changed = metrics.changed() => (changed, Duration::ZERO),
+                Ok(()) = silent.changed() => (Ok(()), stalled_for),
+                () = tokio::time::sleep(timeout) => (Ok(()), stalled_for + timeout),
             };
             if changed.is_err() || sender.is_closed() {
                 let term = now.term;
@@ -104,14 +109,17 @@ struct Observation {
 }
 
 impl Observation {
-    fn from_metrics(metrics: &RaftMetrics<ReplicaId, Replica>) -> Self {
+    /// `age` is the time since openraft has published the metrics.
+    fn from_metrics(metrics: &RaftMetrics<ReplicaId, Replica>, age: Duration) -> Self {
+        // Nobody can replace the only voter.
+        let age = if metrics.membership_config.voter_ids().count() > 1 { age } else { Duration::ZERO };
         Self {
             at: Instant::now(),
             term: metrics.current_term,
             elected: metrics.state == ServerState::Leader && metrics.running_state.is_ok(),
             last: metrics.last_log_index,
             applied: metrics.last_applied.map(|id| id.index),
-            answered: metrics.millis_since_quorum_ack.map(Duration::from_millis),
+            answered: metrics.millis_since_quorum_ack.map(|millis| Duration::from_millis(millis) + age),
         }
     }
 }

@@ -89,7 +89,7 @@ impl RaftStore {
     /// work delays no heartbeat.
     pub fn respond(&self, respond: AppHandler) {
         let runtime = Handle::current();
-        self.last_reports().app_messages.set(Some(Arc::new(move |question| {
+        self.app_exchange().app_messages.set(Some(Arc::new(move |question| {
             let respond = Arc::clone(&respond);
             let answer = AbortOnDropHandle::new(runtime.spawn(async move { respond(question).await }));
             Box::pin(async move { answer.await.unwrap_or_default() })
@@ -119,7 +119,7 @@ impl RaftStore {
         what: &Value,
         timeout: Duration,
     ) -> Result<Value, AppMessageError> {
-        let _open = self.last_reports().app_messages.open.try_acquire().map_err(|_| AppMessageError::TooManyOpen)?;
+        let _open = self.app_exchange().app_messages.open.try_acquire().map_err(|_| AppMessageError::TooManyOpen)?;
         let request = Request::AppMessage(serde_json::to_vec(what)?.into());
         match self.call_replica(id, address, &request, timeout).await? {
             Reply::AppMessage(text) => off_thread(move || serde_json::from_slice(&text)).await,
@@ -129,7 +129,7 @@ impl RaftStore {
     }
 
     pub(crate) async fn answer_app_message(&self, question: &[u8]) -> Reply {
-        let Some(respond) = self.last_reports().app_messages.respond() else {
+        let Some(respond) = self.app_exchange().app_messages.respond() else {
             return Reply::Refused("this replica serves no proxies".to_owned());
         };
         let answer = match serde_json::from_slice(question) {

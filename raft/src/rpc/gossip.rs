@@ -3,7 +3,6 @@
 //! Every few seconds each replica calls all others, sends its report and receives theirs. Reports are JSON,
 //! so that versions may differ. The control plane adds a payload, which this crate does not read.
 
-use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -40,6 +39,8 @@ pub struct ReplicaReport {
     /// It was elected in this term, but no majority answers it.
     #[serde(rename = "isCutOff")]
     pub lost_quorum: bool,
+    /// The text of its [`RaftStore::problem`].
+    pub problem: Option<String>,
     /// The revision of its state.
     pub revision: u64,
     /// Index of the last applied log entry.
@@ -69,25 +70,17 @@ pub struct MemberReport {
     pub report: Result<ReplicaReport, CallError>,
 }
 
-/// The last report of every other replica.
+/// What the control plane exchanges through this replica.
 #[derive(Debug, Default)]
-pub(crate) struct LastReports {
-    others: Mutex<BTreeMap<ReplicaId, (Instant, ReplicaReport)>>,
+pub(crate) struct AppExchange {
     note: Mutex<serde_json::Value>,
     pub(crate) app_messages: AppMessages,
-}
-
-impl LastReports {
-    fn keep(&self, report: ReplicaReport) {
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
-        others.insert(report.id, (Instant::now(), report));
-    }
 }
 
 impl RaftStore {
     /// Sets the payload that this replica sends with its reports.
     pub fn set_note(&self, note: serde_json::Value) {
-        *self.last_reports().note.lock().unwrap_or_else(PoisonError::into_inner) = note;
+        *self.app_exchange().note.lock().unwrap_or_else(PoisonError::into_inner) = note;
     }
 
     /// The report of this replica.
@@ -99,6 +92,7 @@ impl RaftStore {
             term: status.term,
             leader: status.leader,
             lost_quorum: self.inner().contact.borrow().lost_quorum,
+            problem: self.problem().map(|problem| problem.to_string()),
             revision: status.revision.0,
             applied_index: status.applied_index,
             commit: status.commit,
@@ -106,17 +100,18 @@ impl RaftStore {
             join_secret: self.pki().map_or(0, |pki| pki.generation()),
             trust: self.pki().map(Pki::trust).unwrap_or_default(),
             removed: self.removed().all(),
-            note: self.last_reports().note.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            note: self.app_exchange().note.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         }
     }
 
     /// Calls every replica and returns their reports. A replica may take two seconds to answer.
     pub async fn member_reports(&self) -> Vec<MemberReport> {
-        let asked = self.members().into_iter().map(|(id, address)| async move {
-            let report = if id == self.id() { Ok(self.report()) } else { self.exchange_reports(id, &address).await };
-            MemberReport { id, address, report }
-        });
-        futures::future::join_all(asked).await
+        futures::future::join_all(self.members().into_iter().map(|(id, address)| self.member_report(id, address))).await
+    }
+
+    pub(crate) async fn member_report(&self, id: ReplicaId, address: String) -> MemberReport {
+        let report = if id == self.id() { Ok(self.report()) } else { self.exchange_reports(id, &address).await };
+        MemberReport { id, address, report }
     }
 
     /// Receives a report and answers with the own one.
@@ -125,7 +120,7 @@ impl RaftStore {
             return Reply::Refused(self.stop_reason());
         }
         match serde_json::from_slice::<ReplicaReport>(told) {
-            Ok(report) => self.receive(report),
+            Ok(report) => self.receive(&report),
             Err(error) => return Reply::Refused(error.to_string()),
         }
         match serde_json::to_vec(&self.report()) {
@@ -134,10 +129,12 @@ impl RaftStore {
         }
     }
 
-    fn receive(&self, report: ReplicaReport) {
+    fn receive(&self, report: &ReplicaReport) {
         self.removed().add(report.removed.iter().copied());
-        self.campaign_when_leader_steps_down(&report);
-        self.last_reports().keep(report);
+        self.campaign_when_leader_steps_down(report);
+        if report.leader.is_some() && self.members().contains_key(&report.id) {
+            self.inner().health.record_progress(report.applied_index);
+        }
     }
 
     pub(crate) async fn exchange_reports(&self, id: ReplicaId, address: &str) -> Result<ReplicaReport, CallError> {
@@ -148,7 +145,7 @@ impl RaftStore {
             Reply::Report(text) => {
                 self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.voters());
                 let report: ReplicaReport = serde_json::from_slice(&text).map_err(|e| unreadable(&e))?;
-                self.receive(report.clone());
+                self.receive(&report);
                 Ok(report)
             }
             other => Err(unreadable(&format!("{other:?}"))),
@@ -160,8 +157,15 @@ impl RaftStore {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut is_told, mut unreachable) = (false, UnreachableReplicas::default());
+        let mut was_healthy = true;
         loop {
             ticks.tick().await;
+            let problem = self.problem();
+            match (std::mem::replace(&mut was_healthy, problem.is_none()), problem) {
+                (true, Some(problem)) => tracing::error!(%problem, "this replica is unhealthy"),
+                (false, None) => tracing::info!("this replica is healthy again"),
+                (true, None) | (false, Some(_)) => {}
+            }
             let mut others = self.members();
             others.remove(&self.id());
             let asked = others.iter().map(|(id, address)| {

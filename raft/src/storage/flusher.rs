@@ -1,4 +1,4 @@
-//! Syncs the log. One sync covers all writes that are waiting for it.
+//! Syncs the log. One sync covers all writes that are waiting for it. While nobody writes, it probes the disk.
 
 use std::io;
 use std::sync::Arc;
@@ -9,12 +9,16 @@ use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
 
 use crate::format::raft_types::TypeConfig;
+use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::storage::log::LogBackend;
 
 /// How long after the last write the hints are synced. One of them says which entries are committed. Without it, a replica that
 /// restarts alone would serve an older state than before, in which a revoked token is valid.
 const QUIET: Duration = Duration::from_millis(500);
+
+/// How often an idle disk is probed.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Who waits for a sync.
 pub(crate) enum Job {
@@ -54,11 +58,11 @@ impl std::fmt::Debug for Flusher {
 
 impl Flusher {
     /// Starts the thread. It ends when the last clone is dropped.
-    pub(crate) fn start(backend: Arc<dyn LogBackend>, latency: Latency) -> io::Result<Self> {
+    pub(crate) fn start(backend: Arc<dyn LogBackend>, latency: Latency, health: HealthTracker) -> io::Result<Self> {
         let (jobs, queue): (Sender<Job>, _) = channel();
         std::thread::Builder::new()
             .name("raft-flusher".to_owned())
-            .spawn(move || flush(&*backend, &queue, &latency))?;
+            .spawn(move || flush(&*backend, &queue, &latency, &health))?;
         Ok(Self::to(move |job| jobs.send(job).map_err(|_| io::Error::other("flusher stopped"))))
     }
 
@@ -72,15 +76,22 @@ impl Flusher {
     }
 }
 
-fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency) {
+fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency, health: &HealthTracker) {
     let mut synced = Ok(());
-    let mut next = queue.recv().ok();
+    let probe_until_next_job = || loop {
+        match queue.recv_timeout(PROBE_INTERVAL) {
+            // A failed probe has lost no data, so the replica only reports it.
+            Err(RecvTimeoutError::Timeout) => drop(health.track_sync(|| backend.probe())),
+            job => return job.ok(),
+        }
+    };
+    let mut next = probe_until_next_job();
     while let Some(first) = next {
         let mut jobs = vec![first];
         jobs.extend(queue.try_iter());
         if synced.is_ok() {
             let start = Instant::now();
-            synced = backend.sync();
+            synced = health.track_sync(|| backend.sync());
             latency.record(start.elapsed());
         }
         if let Err(error) = &synced {
@@ -91,8 +102,8 @@ fn flush(backend: &dyn LogBackend, queue: &Receiver<Job>, latency: &Latency) {
         }
         next = match queue.recv_timeout(QUIET) {
             Err(RecvTimeoutError::Timeout) => {
-                synced = synced.and_then(|()| backend.sync_hints());
-                queue.recv().ok()
+                synced = synced.and_then(|()| health.track_sync(|| backend.sync_hints()));
+                probe_until_next_job()
             }
             job => job.ok(),
         };

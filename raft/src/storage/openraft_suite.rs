@@ -11,6 +11,7 @@ use crate::consensus::state_machine::StateMachine;
 use crate::format::raft_types::{Entry, LogId, StorageError, TypeConfig, log_id};
 use crate::format::record::LogIdRecord;
 use crate::format::secret_encryption::Keyring;
+use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::security::key_file::ClusterKeys;
 use crate::storage::flusher::Flusher;
@@ -24,7 +25,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
         let dir = tempfile::tempdir().unwrap();
         let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&dir.path().join("log")).unwrap());
-        let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test")).unwrap();
+        let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test"), HealthTracker::default()).unwrap();
         let log = LogStore::open(backend, flusher).unwrap();
         let keys = ClusterKeys::create(&dir.path().join("keys"), Keyring::generate()).unwrap();
         let snapshots = SnapshotDir::open(dir.path().join("snapshots")).unwrap();

@@ -4,6 +4,7 @@
 //! entries/00000000000000000001.log   see [`segment`]; named by their first entry
 //! db, conf, snap.*                   sled's: the vote, and marks
 //! reached                            how far the log was durable, see [`crate::storage::watermark`]
+//! probe                              one byte that is rewritten to test the disk
 //! ```
 //!
 //! An append takes one write and one sync, whatever the size of the log. A file is deleted when a snapshot covers
@@ -16,6 +17,7 @@ mod segment;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -37,6 +39,7 @@ pub(crate) struct Wal {
     hard: HardState,
     entries: RwLock<Entries>,
     unsynced: Mutex<Unsynced>,
+    probe: File,
     watermark: Watermark,
     /// The watermark when the log was opened.
     reached: DurableMark,
@@ -101,6 +104,7 @@ impl Wal {
             hard,
             entries: RwLock::default(),
             unsynced: Mutex::default(),
+            probe: File::options().write(true).create(true).truncate(false).open(dir.join("probe"))?,
             watermark,
             reached,
             segment_bytes,
@@ -255,6 +259,11 @@ impl LogBackend for Wal {
 
     fn sync_hints(&self) -> io::Result<()> {
         self.hard.sync_all()
+    }
+
+    fn probe(&self) -> io::Result<()> {
+        self.probe.write_all_at(&[0], 0)?;
+        self.probe.sync_data()
     }
 
     fn get(&self, name: &str) -> io::Result<Option<Vec<u8>>> {

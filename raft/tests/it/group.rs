@@ -194,6 +194,22 @@ async fn a_leader_cannot_be_removed_but_a_follower_can() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_change_that_would_stop_all_writes_is_refused() {
+    let group = Group::with_replicas(3).await;
+    let [leader, healthy, dead] = [0, 1, 2].map(|at| &group.replicas[at].0);
+    let dead_id = dead.status().id;
+    dead.shutdown().await;
+    for refused in [leader.remove(healthy.status().id).await, leader.transfer_leadership(dead_id).await] {
+        assert!(
+            matches!(&refused, Err(ChangeError::Refused(why)) if why.contains(&dead_id.to_string())),
+            "{refused:?}"
+        );
+    }
+    leader.remove(dead_id).await.unwrap();
+    commit(leader, put(config("c"), number(1))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_key_seals_on_every_replica() {
     let group = Group::with_replicas(3).await;
     commit(&group.replicas[0].0, put(secret("m", "old"), number(1))).await;

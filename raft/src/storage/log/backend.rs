@@ -31,6 +31,10 @@ pub(crate) trait LogBackend: Debug + Send + Sync + 'static {
     fn sync_hints(&self) -> io::Result<()> {
         Ok(())
     }
+    /// Writes and syncs something that does not change the log, to find out whether the disk works.
+    fn probe(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// How far the log was durable, as a separate file remembers it. If the log ends earlier, it has lost
     /// entries.
     fn reached(&self) -> DurableMark;

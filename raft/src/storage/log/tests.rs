@@ -5,6 +5,7 @@ use openraft::storage::RaftLogStorageExt;
 use tempfile::TempDir;
 
 use super::*;
+use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::storage::purge_gate::PurgeLimit;
 use crate::storage::wal::Wal;
@@ -67,7 +68,7 @@ fn at(index: u64) -> LogId {
 
 fn open(backend: impl LogBackend) -> io::Result<LogStore> {
     let backend: Arc<dyn LogBackend> = Arc::new(backend);
-    let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test"))?;
+    let flusher = Flusher::start(Arc::clone(&backend), Latency::new("test"), HealthTracker::default())?;
     LogStore::open(backend, flusher)
 }
 

@@ -34,8 +34,12 @@ codes! {
         "operate/incidents.md#writes-fail-with-503-or-504";
     REPLICA_UNREACHABLE = Error "ReplicaUnreachable":
         "a replica does not answer, so the state of its proxies is unknown",
-        "start it and check its network; if it is gone for good, remove it",
+        "start it, and check its log, its disk space and its network; if it is gone for good, remove it",
         "operate/incidents.md#one-replica-is-dead";
+    REPLICA_UNHEALTHY = Error "ReplicaUnhealthy":
+        "a replica runs, but cannot store changes or does not get them, so it is no redundancy",
+        "fix its disk or its network, or replace it; stop no other replica until then",
+        "operate/incidents.md#a-replica-is-unhealthy";
     ZONE_OFFLINE = Error "ZoneOffline":
         "a zone does not answer, so the state of its proxies is unknown",
         "run `kumactl check` in that zone; if it is gone for good, delete its Zone",
@@ -79,6 +83,10 @@ codes! {
         "the version of a `kuma-dp` is not supported by its control plane",
         "upgrade and restart the proxy",
         "operate/upgrade.md";
+    DISK_SPACE_LOW = Warning "DiskSpaceLow":
+        "the disk of a replica is almost full; the replica exits when it cannot store a write",
+        "free some space on the disk of `store.raft.dataDir`, or enlarge it",
+        "operate/sizing.md#disks-network-and-limits";
     TWO_VOTERS = Warning "TwoVoters":
         "the Raft group has two voters, so writes stop if either fails",
         "add a third replica",

@@ -53,6 +53,9 @@ pub(crate) fn router(diagnostics: Diagnostics, api: Arc<ApiState>) -> Router {
 }
 
 async fn ready(State(diagnostics): State<Diagnostics>) -> impl IntoResponse {
+    if let Some(problem) = diagnostics.readiness.replica_problem() {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("this replica is unhealthy: {problem}\n"));
+    }
     let missing = diagnostics.readiness.missing();
     if missing.is_empty() {
         return (StatusCode::OK, String::new());

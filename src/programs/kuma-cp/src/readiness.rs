@@ -4,14 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use logging::SystemdState;
+use raft::{RaftStore, ReplicaProblem};
 use store::Store;
 
 use crate::server::quorum::is_available;
 
-/// Parts register themselves and report when they serve. The control plane is ready when all parts serve.
+/// Parts register themselves and report when they serve. The control plane is ready when all parts serve, and its
+/// replica is healthy.
 #[derive(Debug, Default)]
 pub(crate) struct Readiness {
     parts: Vec<(&'static str, Arc<AtomicBool>)>,
+    replica: Option<RaftStore>,
 }
 
 /// Reports the state of one part.
@@ -25,6 +28,14 @@ impl Part {
 }
 
 impl Readiness {
+    pub(crate) fn new(replica: Option<RaftStore>) -> Self {
+        Self { parts: Vec::new(), replica }
+    }
+
+    pub(crate) fn replica_problem(&self) -> Option<ReplicaProblem> {
+        self.replica.as_ref()?.problem()
+    }
+
     /// Registers a part that does not serve yet.
     pub(crate) fn register(&mut self, name: &'static str) -> Part {
         let flag = Arc::new(AtomicBool::new(false));
@@ -37,12 +48,14 @@ impl Readiness {
         self.parts.iter().filter(|(_, flag)| !flag.load(Ordering::Relaxed)).map(|(name, _)| *name).collect()
     }
 
-    /// Keeps the status in systemd current, forever. As for `/ready`, a replica that serves its last state is ready.
+    /// Keeps the status in systemd current, forever. For systemd, a replica is ready once it has started.
     pub(crate) async fn report_to_systemd(self: Arc<Self>, store: Arc<dyn Store>) {
         loop {
             let missing = self.missing();
             let (state, text) = if !missing.is_empty() {
                 (SystemdState::Waiting, format!("Waiting for: {}", missing.join(", ")))
+            } else if let Some(problem) = self.replica_problem() {
+                (SystemdState::Ready, format!("Unhealthy: {problem}"))
             } else if is_available(&*store).await {
                 (SystemdState::Ready, "Ready".to_owned())
             } else {

@@ -14,4 +14,5 @@ mod machines;
 mod manual;
 mod mesh_ca;
 mod new_replicas;
+mod unhealthy_replicas;
 mod zone_join;

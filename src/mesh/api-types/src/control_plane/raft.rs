@@ -41,6 +41,9 @@ pub struct GroupStatus {
     /// The id of the leader, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
+    /// Why it cannot do its job: its disk has stalled or failed, or it lags. Absent if it is healthy, with or without a leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
     /// The revision that it has applied.
     pub revision: u64,
     /// Index of the last log entry that it has applied.
@@ -114,6 +117,9 @@ impl ReplicaVitals {
 #[serde(rename_all = "camelCase")]
 pub struct VitalsAnswer {
     pub version: String,
+    /// Why it does not count as redundancy; absent if it works.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
     /// Its current term.
     pub term: u64,
     /// The revision that it has applied.

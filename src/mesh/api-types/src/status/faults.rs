@@ -73,6 +73,29 @@ pub struct ReplicaHealth {
     pub peer: Option<(u64, String)>,
     /// Release 0.1.0 does not report them.
     pub credentials: Option<Vec<CredentialGroup>>,
+    /// See [`crate::GroupStatus::problem`].
+    pub problem: Option<String>,
+    /// `None` with stores other than Raft.
+    pub disk: Option<DiskSpace>,
+}
+
+impl ReplicaHealth {
+    /// Why a healthy replica of a Raft group does not count.
+    pub const NO_LEADER: &str = "it knows no leader";
+
+    /// Why it does not count as redundancy; `None` if it works.
+    pub fn describe_problem(&self) -> Option<&str> {
+        self.problem.as_deref().or((self.voters > 0 && !self.knows_leader).then_some(Self::NO_LEADER))
+    }
+}
+
+/// The file system of a data directory.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DiskSpace {
+    /// Without what is reserved for root.
+    pub available_bytes: u64,
+    pub size_bytes: u64,
 }
 
 /// Something that is not in effect: an item of `GET /faults`.

@@ -1,9 +1,9 @@
-//! Checks of replicas and zones: answers, leaders, clocks and versions.
+//! Checks of replicas and zones: answers, health, disk space, leaders, clocks and versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use api_types::{CheckItem, ReplicaHealth, UnreachablePeer};
+use api_types::{CheckItem, DiskSpace, ReplicaHealth, UnreachablePeer};
 use checks::codes;
 use model::Timestamp;
 use model::registry::ZONE;
@@ -13,6 +13,9 @@ use super::item::Report;
 
 /// A larger difference is a warning. Synchronized clocks differ far less, and joining fails at a minute.
 const CLOCK_SKEW_MAX_S: i64 = 10;
+
+/// Space is low below a tenth of the disk, unless this much is left. The alert `KumaDiskSpaceLow` has the same limits.
+const DISK_ENOUGH_BYTES: u64 = 2 << 30;
 
 /// All replicas have read their clocks during `asked`, so a slow answer does not look like a wrong clock.
 pub(super) fn check_replicas(report: &mut Report, replicas: &[ReplicaHealth], asked: &Range<Timestamp>) {
@@ -28,13 +31,27 @@ pub(super) fn check_replicas(report: &mut Report, replicas: &[ReplicaHealth], as
                 format!("the clock of replica {instance} is {skew} s {direction} that of the replica that you asked");
             report.add(codes::CLOCK_SKEW, CheckItem::new(zone, message));
         }
+        if let Some(DiskSpace { available_bytes, size_bytes }) = replica.disk
+            && available_bytes < DISK_ENOUGH_BYTES.min(size_bytes / 10)
+        {
+            let (available, size) = (available_bytes >> 20, size_bytes >> 20);
+            let message = format!("replica {instance} has {available} MiB of free disk space, of {size} MiB");
+            report.add(codes::DISK_SPACE_LOW, CheckItem::new(zone, message));
+        }
         if release != RELEASE {
             let message = format!("replica {instance} has release {release}, the replica that you asked {RELEASE}");
             report.add(codes::VERSION_MISMATCH, CheckItem::new(zone, message));
         }
     }
     for (zone, replicas) in by_zone {
-        if !replicas.iter().any(|replica| replica.knows_leader) {
+        let has_leader = replicas.iter().any(|replica| replica.knows_leader);
+        for replica in replicas.iter().filter(|replica| has_leader || replica.problem.is_some()) {
+            if let Some(problem) = replica.describe_problem() {
+                let message = format!("replica {}: {problem}", replica.instance);
+                report.add(codes::REPLICA_UNHEALTHY, CheckItem::new(zone, message));
+            }
+        }
+        if !has_leader {
             report.add(codes::NO_LEADER, CheckItem::new(zone, codes::NO_LEADER.meaning));
         }
         if replicas.iter().all(|replica| replica.voters == 2) {

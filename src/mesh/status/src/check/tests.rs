@@ -1,6 +1,6 @@
 //! Which answers of replicas and zones give which codes.
 
-use api_types::{Impact, ReplicaHealth, UnappliedStatus};
+use api_types::{DiskSpace, Impact, ReplicaHealth, UnappliedStatus};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::DATAPLANE_INSIGHT;
 use model::{Key, Labels, Spec, Timestamp};
@@ -24,6 +24,9 @@ fn replicas_are_compared_with_the_one_that_asks() {
     let healthy =
         || ReplicaHealth { release: release.to_owned(), unix_time: 100, knows_leader: true, ..Default::default() };
     let east = || ReplicaHealth { zone: "east".to_owned(), ..healthy() };
+    let disk = |available_mib: u64, size_mib: u64| {
+        Some(DiskSpace { available_bytes: available_mib << 20, size_bytes: size_mib << 20 })
+    };
     let asked = Timestamp::constant(100, 0)..Timestamp::constant(130, 0);
     for (other, expected) in [
         (ReplicaHealth { unix_time: 140, knows_leader: false, ..healthy() }, ""),
@@ -31,6 +34,11 @@ fn replicas_are_compared_with_the_one_that_asks() {
         (ReplicaHealth { unix_time: i64::MIN, ..east() }, "ClockSkew"),
         (ReplicaHealth { release: "0.0.1".to_owned(), ..east() }, "VersionMismatch"),
         (ReplicaHealth { knows_leader: false, voters: 2, ..east() }, "NoLeader TwoVoters"),
+        (ReplicaHealth { knows_leader: false, voters: 3, ..healthy() }, "ReplicaUnhealthy"),
+        (ReplicaHealth { problem: Some("it lags".to_owned()), ..east() }, "ReplicaUnhealthy"),
+        (ReplicaHealth { disk: disk(99, 1000), ..east() }, "DiskSpaceLow"),
+        (ReplicaHealth { disk: disk(100, 1000), ..east() }, ""),
+        (ReplicaHealth { disk: disk(2048, 1_000_000), ..east() }, ""),
     ] {
         assert_eq!(codes(|report| check_replicas(report, &[healthy(), other], &asked)), expected);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use api_types::{GroupStatus, ReplicaVitals, RestoreSummary};
+use api_types::{DiskSpace, GroupStatus, ReplicaVitals, RestoreSummary};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
@@ -10,6 +10,11 @@ use futures::future::BoxFuture;
 pub trait Group: Send + Sync + 'static {
     /// The state of this replica, and what it knows about the others.
     fn status(&self) -> GroupStatus;
+
+    /// The space for the data directory; `None` if it is unknown.
+    fn disk_space(&self) -> Option<DiskSpace> {
+        None
+    }
 
     /// The token with which another replica joins; `None` if this one does not listen for replicas.
     fn join_token(&self) -> Option<String>;

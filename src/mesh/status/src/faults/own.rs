@@ -1,6 +1,6 @@
 //! Collects what is not in effect from the components of this replica.
 
-use api_types::{ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
+use api_types::{GroupStatus, ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
 use model::{Expiry, Key, Scope, Unapplied, UnappliedReason, registry};
 use store::State;
@@ -10,7 +10,7 @@ use crate::components::reports;
 use crate::service::StatusService;
 
 impl StatusService {
-    /// What this replica knows: about stored resources, its proxies and its zones. It reads only memory.
+    /// What this replica knows: about stored resources, its proxies and its zones. It does not wait for the store.
     pub fn own_faults(&self) -> UnappliedList {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
@@ -44,7 +44,9 @@ impl StatusService {
             knows_leader: group
                 .as_ref()
                 .map_or_else(|| self.store.leadership().borrow().leads, |it| it.leader.is_some()),
-            voters: group.map_or(0, |group| group.voters()),
+            voters: group.as_ref().map_or(0, GroupStatus::voters),
+            problem: group.and_then(|group| group.problem),
+            disk: self.group.as_ref().and_then(|group| group.disk_space()),
             peer: None,
             credentials: Some(credentials::merge(expiries.iter().map(|expiry| credentials::describe(expiry, now)))),
         }

@@ -38,7 +38,7 @@ fn summarize(list: &UnappliedList, group: Option<&GroupStatus>) -> Vec<ReplicaSu
             role: if health.knows_leader { ReplicaRole::Leader } else { ReplicaRole::Follower },
             release: health.release.clone(),
             current: health.peer.is_none(),
-            problem: (group.is_some() && !health.knows_leader).then(|| "it knows no leader".to_owned()),
+            problem: health.describe_problem().map(str::to_owned),
         };
         by_id.insert(id, summary);
     }
@@ -89,6 +89,9 @@ fn judge_raft(replicas: &[ReplicaSummary], site: &Site) -> Verdict {
     let spare = (0..machines.len()).rfind(|lost| remaining(*lost) >= majority);
     let count = format!("{working} of {total} voters work, and writes need {majority}");
     let (summary, advice) = match spare {
+        None if voters().all(|voter| !voter.instance.is_empty()) => {
+            (format!("No: {count}."), "Proxies keep their configuration. Fix the problems of the listed replicas.")
+        }
         None => (
             "No. This replica has no majority, and cannot write.".to_owned(),
             "Proxies keep their configuration. Start the missing replicas, or repair the network between them. If they \
@@ -105,7 +108,7 @@ fn judge_raft(replicas: &[ReplicaSummary], site: &Site) -> Verdict {
         }
         Some(0) if working < total => (
             format!("No: {count}."),
-            "Start the missing replica before you stop another. If it is lost for good, run `kumactl raft remove`, and \
+            "Start or fix the failed replica before you stop another. If it is lost for good, run `kumactl raft remove`, and \
              add a new one.",
         ),
         Some(0) if working == majority => (format!("No: {count}."), "Add a third replica with `kumactl raft add`."),

@@ -15,7 +15,7 @@ use store::State;
 
 use crate::defaults::CLUSTER_ID;
 
-/// Adds the state of this replica. It reads only memory, so it also works while the store is unavailable.
+/// Adds the state of this replica. It also works while the store is unavailable.
 pub(crate) fn add(scrape: &mut MetricScrape, status: &StatusService) {
     let (state, instance_id) = (status.store.snapshot(), status.instance_id.as_str());
     let cluster_id = state.spec::<Config>(&Key::global(CONFIG, CLUSTER_ID)).map_or("", |id| id.config.as_str());
@@ -72,6 +72,11 @@ fn add_group(scrape: &mut MetricScrape, status: &StatusService) {
     let Some(group) = status.group.as_ref().map(|group| group.status()) else { return };
     let role = if group.role.is_voter() { "voter" } else { "learner" };
     scrape.sample("raft_has_leader", &[role], group.leader.is_some().into());
+    scrape.sample("raft_healthy", &[], group.problem.is_none().into());
+    if let Some(disk) = status.group.as_ref().and_then(|group| group.disk_space()) {
+        scrape.sample("raft_disk_available_bytes", &[], disk.available_bytes as f64);
+        scrape.sample("raft_disk_size_bytes", &[], disk.size_bytes as f64);
+    }
     scrape.sample("raft_term", &[], group.term as f64);
     scrape.sample("raft_voters", &[], group.voters() as f64);
     for replica in group.replicas.iter().filter(|replica| group.leader == Some(group.id) && replica.id != group.id) {

@@ -68,7 +68,8 @@ pub(crate) async fn run(
         let id = replica.report().id;
         let members = replica.member_reports().await;
         let answers = members.iter().filter(|member| member.id != id).filter_map(|member| member.report.as_ref().ok());
-        let others: Vec<_> = answers.filter_map(|report| GossipPayload::read(&report.note).proxies).collect();
+        let healthy = answers.filter(|report| report.problem.is_none());
+        let others: Vec<_> = healthy.filter_map(|report| GossipPayload::read(&report.note).proxies).collect();
         let closed = connections.close_streaming(balancer.step(own, &others));
         if closed > 0 {
             tracing::info!(closed, own, ?others, "disconnected proxies, so that they move to replicas with fewer");

@@ -5,14 +5,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::{GroupStatus, Latency, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary, VitalsAnswer};
+use api_types::{
+    DiskSpace, GroupStatus, Latency, ReplicaHealth, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary,
+    VitalsAnswer,
+};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use model::labels::Site;
 use model::{Key, Resource, registry};
 use raft::{
-    AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
+    AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, ReplicaProblem, RestoreError,
+    Role, Status,
 };
 use serde_json::Value;
 use status::{Group, GroupChange, GroupError, NoAnswer, PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
@@ -59,7 +63,18 @@ impl ReplicaPeers for RaftGroup {
 impl Group for RaftGroup {
     fn status(&self) -> GroupStatus {
         let settings = GroupSettings::read(&self.replica.snapshot()).unwrap_or_default().0;
-        GroupStatus { settings, ..to_group_status(&self.replica.status()) }
+        let problem = self.replica.problem().map(|problem| problem.to_string());
+        GroupStatus { settings, problem, ..to_group_status(&self.replica.status()) }
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        // A local file system answers from memory, but a remote one would block.
+        if matches!(self.replica.problem(), Some(ReplicaProblem::DiskStalled { .. })) {
+            return None;
+        }
+        let disk = nix::sys::statvfs::statvfs(&self.data_dir).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
+        Some(DiskSpace { available_bytes: bytes(disk.blocks_available()), size_bytes: bytes(disk.blocks()) })
     }
 
     fn join_token(&self) -> Option<String> {
@@ -238,6 +253,9 @@ fn to_vitals(member: MemberReport, status: &GroupStatus) -> ReplicaVitals {
             let payload = GossipPayload::read(&report.note);
             let answer = VitalsAnswer {
                 version: payload.version,
+                problem: report
+                    .problem
+                    .or_else(|| report.leader.is_none().then(|| ReplicaHealth::NO_LEADER.to_owned())),
                 term: report.term,
                 revision: report.revision,
                 applied_index: report.applied_index,
@@ -275,6 +293,7 @@ fn to_group_status(status: &Status) -> GroupStatus {
         },
         term: status.term,
         leader: status.leader,
+        problem: None,
         revision: status.revision.0,
         applied_index: status.applied_index,
         last_log_index: status.last_log_index,

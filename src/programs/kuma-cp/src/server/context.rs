@@ -55,10 +55,10 @@ pub(crate) struct ServerContext {
 impl ServerContext {
     pub(crate) fn new(instance_id: String, limits: SharedLimits, replica: Option<RaftStore>) -> Self {
         Self {
+            readiness: Readiness::new(replica.clone()),
             instances: Arc::new(Instances { replica, own: instance_id.clone() }),
             instance_id,
             limits,
-            readiness: Readiness::default(),
             drain: CancellationToken::new(),
             servers: Vec::new(),
             certificate_files: Vec::new(),

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use api_types::{GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ServerNames, ServerNamesChange};
+use api_types::{
+    GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ReplicaVitals, ReplicaVitalsList, ServerNames,
+    ServerNamesChange,
+};
 use serde::Deserialize;
 
 use crate::cli::{Format, RaftCommand};
@@ -51,7 +54,11 @@ struct KdsAuthSettings {
 /// If the control plane refuses.
 pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     match command {
-        RaftCommand::Status { output } => print!("{}", replica_table(&client.fetch("/raft").await?, *output)),
+        RaftCommand::Status { output } => {
+            let (raft, vitals): (_, ReplicaVitalsList) =
+                (client.fetch("/raft").await?, client.fetch("/raft/vitals").await?);
+            print!("{}", replica_table(&raft, &vitals.items, *output));
+        }
         RaftCommand::Settings => print!("{}", settings_table(&client.fetch::<RaftStatus>("/raft").await?.group)),
         RaftCommand::Set { settings, .. } => set(client, settings).await?,
         RaftCommand::Names { add, remove } => names(client, add, remove).await?,
@@ -173,19 +180,32 @@ async fn change(client: &Client, what: &str, id: Option<u64>) -> Result<()> {
     client.post(&format!("/raft/{what}"), &body).await.map(drop)
 }
 
-fn replica_table(RaftStatus { group, ingress_replicas }: &RaftStatus, format: Format) -> String {
+fn replica_table(
+    RaftStatus { group, ingress_replicas }: &RaftStatus,
+    vitals: &[ReplicaVitals],
+    format: Format,
+) -> String {
     let headers = ["ANSWERS", "ID", "ADDRESS", "ROLE", "REPLICATED"].map(|header| (header, Fit::Always));
+    let headers = [&headers[..], &[("PROBLEM", Fit::Below)]].concat();
     let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
     let rows = group.replicas.iter().map(|it| {
         let mark = if it.id == group.id { "*" } else { "" };
-        row![mark, it.id, or_dash(it.address.clone()), it.role, or_dash(optional(it.replicated_index))]
+        let problem = vitals.iter().find(|vitals| vitals.id == it.id).map(status::describe_problem);
+        row![
+            mark,
+            it.id,
+            or_dash(it.address.clone()),
+            it.role,
+            or_dash(optional(it.replicated_index)),
+            optional(problem)
+        ]
     });
     table(format, &headers, rows) + &status::ingress_table(ingress_replicas, format)
 }
 
 #[cfg(test)]
 mod tests {
-    use api_types::{ReplicaRole, ReplicaStatus};
+    use api_types::{ReplicaRole, ReplicaStatus, VitalsAnswer};
 
     use super::*;
     use crate::testing::{ADDRESS, check_tables, check_text};
@@ -209,7 +229,11 @@ mod tests {
     #[test]
     fn replicas_are_rows_and_the_one_that_answers_is_marked() {
         let raft = RaftStatus { group: group(), ingress_replicas: Vec::new() };
-        check_tables("raft", |format| format!("{}\n{}", replica_table(&raft, format), settings_table(&raft.group)));
+        let answer = VitalsAnswer { problem: Some("its disk has stalled for 9 s".to_owned()), ..Default::default() };
+        let vitals = [ReplicaVitals { id: 3, answer: Some(answer), ..Default::default() }];
+        check_tables("raft", |format| {
+            format!("{}\n{}", replica_table(&raft, &vitals, format), settings_table(&raft.group))
+        });
     }
 
     #[test]

@@ -49,8 +49,8 @@
             </td>
             <td>
               {#if replica.problem}
-                <Badge tone="bad" label={replica.instance ? "No leader" : "Unreachable"} />
-                {#if !replica.instance}<p class="muted">{replica.problem}</p>{/if}
+                <Badge tone="bad" label={replica.instance ? "Unhealthy" : "Unreachable"} />
+                <p class="muted">{replica.problem}</p>
               {:else}
                 <Badge tone="ok" label="Working" />
               {/if}

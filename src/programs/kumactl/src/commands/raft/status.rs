@@ -96,7 +96,7 @@ fn format_latency(Latency { p50_us, p99_us }: Latency) -> String {
     if (p50_us, p99_us) == (0, 0) { "-".to_owned() } else { format!("{}/{}", millis(p50_us), millis(p99_us)) }
 }
 
-/// One row per replica. If a replica does not answer, the last column says why.
+/// One row per replica. If a replica does not work, the last column says why.
 fn vitals_table(replicas: &[ReplicaVitals], format: Format) -> String {
     let headers = [
         ("ID", Always),
@@ -116,16 +116,21 @@ fn vitals_table(replicas: &[ReplicaVitals], format: Format) -> String {
                 let [commit, fsync, propagation] = [it.commit, it.fsync, it.propagation].map(format_latency);
                 // The version is that of Kuma, with our release after a plus sign.
                 let release = it.version.rsplit('+').next();
-                row![it.revision, optional(it.proxies), optional(release), commit, fsync, propagation, ""]
+                row![it.revision, optional(it.proxies), optional(release), commit, fsync, propagation]
             }
-            None => {
-                let why = replica.unreachable.as_deref().unwrap_or("its report is not understood");
-                row!["", "", "", "", "", "", format!("unreachable: {why}")]
-            }
+            None => row!["", "", "", "", "", ""],
         };
-        [row![replica.id, replica.address, replica.role], vitals].concat()
+        [row![replica.id, replica.address, replica.role], vitals, row![describe_problem(replica)]].concat()
     });
     table(format, &headers, rows)
+}
+
+/// Why a replica does not count; empty if it works.
+pub(super) fn describe_problem(replica: &ReplicaVitals) -> String {
+    match replica.report() {
+        Some(report) => report.problem.clone().unwrap_or_default(),
+        None => format!("unreachable: {}", replica.unreachable.as_deref().unwrap_or("its report is not understood")),
+    }
 }
 
 /// One row per fact.

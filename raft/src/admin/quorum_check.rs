@@ -1,0 +1,45 @@
+//! Refuses changes of the group after which it could not write.
+
+use std::collections::BTreeSet;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+
+use crate::RaftStore;
+use crate::format::raft_types::ReplicaId;
+use crate::rpc::message::Change;
+
+/// Why a change would stop all writes.
+#[derive(Debug, thiserror::Error)]
+#[error("writes would stop after this change ({}): first fix or remove the named replicas", .0.join("; "))]
+pub(super) struct UnsafeChange(Vec<String>);
+
+impl RaftStore {
+    /// Asks the replicas on which the group would depend: its new leader, or a majority of its new voters.
+    pub(super) async fn check_change(&self, change: &Change) -> Result<(), UnsafeChange> {
+        let mut voters = self.voters();
+        match *change {
+            Change::Remove(id) if id != self.id() && voters.contains(&id) => voters.retain(|voter| *voter != id),
+            Change::Promote(id) => voters.extend([id]),
+            Change::TransferLeadership(id) => voters = BTreeSet::from([id]),
+            _ => return Ok(()),
+        }
+        self.check_majority(&voters).await
+    }
+
+    /// Ends as soon as a majority is healthy, so a dead replica does not delay it. IDs of non-members are ignored.
+    async fn check_majority(&self, voters: &BTreeSet<ReplicaId>) -> Result<(), UnsafeChange> {
+        let members = self.members().into_iter().filter(|(id, _)| voters.contains(id));
+        let mut answers: FuturesUnordered<_> = members.map(|(id, address)| self.member_report(id, address)).collect();
+        let (mut missing, mut problems) = (answers.len() / 2 + 1, Vec::new());
+        while missing > 0
+            && let Some(member) = answers.next().await
+        {
+            match member.report.map_or_else(|error| Some(error.to_string()), |report| report.problem) {
+                Some(problem) => problems.push(format!("replica {}: {problem}", member.id)),
+                None => missing -= 1,
+            }
+        }
+        if missing == 0 || problems.is_empty() { Ok(()) } else { Err(UnsafeChange(problems)) }
+    }
+}

@@ -1,0 +1,111 @@
+//! Whether a replica can do its job. Readiness, checks, redundancy and changes of the voters all use this definition.
+//!
+//! A replica that only lacks a quorum is healthy: it has the newest state that it can get, and serves it.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A disk has stalled if a sync takes this long. By default, a write has timed out by then.
+pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
+
+/// A replica lags if it lacks an entry that another one had applied this long ago. A time, because the number of missing
+/// entries depends on the load.
+const LAG_MAX: Duration = Duration::from_secs(10);
+
+/// Why a running replica does not count as redundancy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReplicaProblem {
+    #[error("its disk has stalled for {seconds} s")]
+    DiskStalled { seconds: u64 },
+    /// With the error of the operating system.
+    #[error("its disk cannot be written: {0}")]
+    DiskFailed(String),
+    #[error("it lags more than {} s behind the other replicas", LAG_MAX.as_secs())]
+    Lagging,
+}
+
+/// What a replica has seen of its disk and of the others. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HealthTracker(Arc<Mutex<Observations>>);
+
+#[derive(Debug, Default)]
+struct Observations {
+    syncing_since: Option<Instant>,
+    last_sync: Duration,
+    disk_error: Option<String>,
+    /// The applied indexes of other replicas, each with the time of its report.
+    others: Vec<(Instant, u64)>,
+}
+
+impl HealthTracker {
+    /// Runs a blocking write to the disk, and records its duration and its result.
+    pub(crate) fn track_sync(&self, sync: impl FnOnce() -> std::io::Result<()>) -> std::io::Result<()> {
+        let start = Instant::now();
+        self.lock().syncing_since = Some(start);
+        let result = sync();
+        let mut seen = self.lock();
+        (seen.syncing_since, seen.last_sync) = (None, start.elapsed());
+        seen.disk_error = result.as_ref().err().map(ToString::to_string);
+        result
+    }
+
+    /// Records the applied index of another replica that has a leader.
+    pub(crate) fn record_progress(&self, applied_index: u64) {
+        self.lock().others.push((Instant::now(), applied_index));
+    }
+
+    /// The problem of this replica, which has applied the log up to this index.
+    pub(crate) fn problem(&self, applied_index: u64) -> Option<ReplicaProblem> {
+        let mut seen = self.lock();
+        // When the others are gone, nobody has a newer state to serve.
+        seen.others.retain(|(at, _)| at.elapsed() < LAG_MAX * 2);
+        let sync = seen.syncing_since.map(|since| since.elapsed()).unwrap_or_default().max(seen.last_sync);
+        if sync >= STALLED_AFTER {
+            return Some(ReplicaProblem::DiskStalled { seconds: sync.as_secs() });
+        }
+        let lags = seen.others.iter().any(|(at, index)| *index > applied_index && at.elapsed() >= LAG_MAX);
+        seen.disk_error.clone().map(ReplicaProblem::DiskFailed).or(lags.then_some(ReplicaProblem::Lagging))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Observations> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn lag_is_a_matter_of_time_and_ends_when_the_others_are_gone() {
+        let health = HealthTracker::default();
+        health.record_progress(1000);
+        assert_eq!(health.problem(0), None);
+        advance(LAG_MAX).await;
+        health.record_progress(2000);
+        assert_eq!((health.problem(999), health.problem(1000)), (Some(ReplicaProblem::Lagging), None));
+        advance(LAG_MAX * 2).await;
+        assert_eq!(health.problem(0), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_disk_is_a_problem_until_a_sync_succeeds_in_time() {
+        let (health, stalled) = (HealthTracker::default(), Some(ReplicaProblem::DiskStalled { seconds: 5 }));
+        let slow_sync = || {
+            advance(STALLED_AFTER).now_or_never();
+            assert_eq!(health.problem(0), stalled);
+            Ok(())
+        };
+        health.track_sync(slow_sync).unwrap();
+        assert_eq!(health.problem(0), stalled);
+        health.track_sync(|| Err(std::io::Error::other("read-only"))).unwrap_err();
+        assert_eq!(health.problem(0), Some(ReplicaProblem::DiskFailed("read-only".to_owned())));
+        health.track_sync(|| Ok(())).unwrap();
+        assert_eq!(health.problem(0), None);
+    }
+}
