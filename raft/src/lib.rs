@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `consensus` | the steps of a write: forward to the leader, propose, replicate, apply |
 //! | `election` | when a follower stands for election, and when a leader steps down |
-//! | `membership` | how a group is created, and how replicas join and leave |
+//! | `membership` | how a group is created, and how replicas join, move and leave |
 //! | `admin` | commands of the operator: change members, rotate secrets and the certificate authority, back up and restore |
 //! | `rpc` | calls between replicas: messages, client, server, gossip |
 //! | `security` | certificate authority, join token, sealing keys |

@@ -72,7 +72,7 @@ impl RaftStore {
         let (key_file, listens) = (settings.key_file.clone(), settings.listen.is_some());
         let taken = entry.clone();
         let disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
-        let (listener, address) = bind(&settings, disk.pki.is_some()).await?;
+        let (listener, address) = bind(&settings, disk.pki.is_some())?;
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
         let certificates = certificates.transpose().map_err(|e| start(&e))?;
         let peers = certificates.as_ref().map(Certificates::peers);
@@ -195,6 +195,7 @@ impl RaftStore {
         Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
         Self::spawn("Raft removed members", stopped, self.clone().remember_removed());
         Self::spawn("Raft own removal", stopped, self.clone().obey_removal());
+        Self::spawn("Raft discovery", stopped, self.clone().discover_members(settings.seeds()));
         Self::spawn("Raft gossip", stopped, self.clone().gossip());
         Self::spawn(
             "Raft compaction",
@@ -259,10 +260,10 @@ pub(crate) async fn blocking<T: Send + 'static>(
 
 /// Binds the replica listener. Also returns the address that other replicas use; both are empty without
 /// `listen`.
-async fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, String), OpenError> {
+fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, String), OpenError> {
     let Some(listen) = settings.listen.filter(|_| has_ca) else { return Ok((None, String::new())) };
     let failed = |e: std::io::Error| OpenError::Settings(format!("replica listener {listen}: {e}"));
-    let listener = Listener::bind(listen, Gate::new("replicas", settings.limits)).await.map_err(failed)?;
+    let listener = Listener::bind(listen, Gate::new("replicas", settings.limits)).map_err(failed)?;
     let address = match &settings.advertise {
         Some(address) => address.clone(),
         None => listener.address().map_err(failed)?.to_string(),

@@ -65,13 +65,13 @@ pub struct RaftSettings {
     pub limits: GateLimits,
     /// How long a client may take for its TLS handshake.
     pub tls_timeout: Duration,
-    /// The group to join. Without it, a new data directory starts a new group. Ignored by members of a
-    /// group.
+    /// The group to join. Without it, a new data directory starts a new group. A member uses only its
+    /// addresses, to find replicas that have moved.
     pub join: Option<Join>,
     /// Join as a replica that is never promoted automatically.
     pub non_voting: bool,
-    /// Create a group with these replicas, or join them if they are in a group. Ignored by members of a
-    /// group.
+    /// Create a group with these replicas, or join them if they are in a group. A member uses only their
+    /// addresses, as with `join`.
     pub peers: Option<Peers>,
     /// What must hold before this replica takes part in its group.
     pub start_check: Option<StartCheck>,
@@ -120,6 +120,12 @@ impl RaftSettings {
             snapshot_after_bytes: 256 << 20,
             entries_kept: defaults.get(keys::RAFT_ENTRIES_KEPT),
         }
+    }
+
+    /// The configured addresses of replicas, at which a member without a leader looks for the others.
+    pub(crate) fn seeds(&self) -> Vec<String> {
+        let peers = self.peers.as_ref().map(|peers| &peers.addresses);
+        peers.or(self.join.as_ref().map(|join| &join.addresses)).cloned().unwrap_or_default()
     }
 
     pub(crate) fn openraft(&self) -> Result<openraft::Config, OpenError> {

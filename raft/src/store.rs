@@ -240,7 +240,7 @@ impl RaftStore {
         self.peers()?.call(Some(id), address, request, timeout).await
     }
 
-    fn peers(&self) -> Result<&Peers, CallError> {
+    pub(crate) fn peers(&self) -> Result<&Peers, CallError> {
         let none = || CallError::NotSent("this replica has no replica listener".to_owned());
         self.inner.peers.as_ref().ok_or_else(none)
     }

@@ -29,10 +29,6 @@ const ROUND_TRIPS_MAX: u32 = 30;
 /// Pause before a request is retried after the leader was lost.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// How long one replica may take to accept a new address, and the pause between rounds.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
-const ANNOUNCE_PAUSE: Duration = Duration::from_millis(200);
-
 /// Why a change of the group failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ChangeError {
@@ -275,34 +271,6 @@ impl RaftStore {
                     }
                 }
             }
-        }
-    }
-
-    /// Announces the new address of this replica, if it has changed. It asks every replica, because
-    /// the leader cannot reach it at the old address.
-    pub(crate) async fn announce_address(self, address: String) {
-        let id = self.id();
-        loop {
-            let members = self.members();
-            match members.get(&id) {
-                Some(known) if *known == address => return,
-                // Not a member yet, or just added with the right address.
-                _ => {}
-            }
-            let change = Change::Admit { id, address: address.clone() };
-            let is_known = members.contains_key(&id);
-            for (_, other) in members.into_iter().filter(|(replica, _)| is_known && *replica != id) {
-                let reply = self.call(&other, &Request::Change(change.clone()), ANNOUNCE_TIMEOUT).await;
-                if matches!(reply, Ok(Reply::Done)) {
-                    tracing::info!(address, "the group knows the new address of this replica");
-                    return;
-                }
-            }
-            // This replica is last: after a restart it may wrongly believe that it leads.
-            if is_known && self.change_as_leader(change).await == Reply::Done {
-                return;
-            }
-            tokio::time::sleep(ANNOUNCE_PAUSE).await;
         }
     }
 }

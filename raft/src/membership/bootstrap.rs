@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use server::limits::{Gate, LimitedListener, ReceiveBuffers};
 use sha2::{Digest, Sha256};
-use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::{Grpc, UnaryService};
@@ -90,7 +89,7 @@ pub(crate) async fn wait_for_peers(
     let is_first = peers.addresses.first() == Some(&peers.own);
     let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
     let server = match settings.listen {
-        Some(address) => WaitingServer::open(address, Waiting(waiting_id(&peers.own)), pki, settings).await?,
+        Some(address) => WaitingServer::open(address, Waiting(waiting_id(&peers.own)), pki, settings)?,
         None => return Err(OpenError::Settings("peers need a replica listener".to_owned())),
     };
     let tls = pki.client_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
@@ -168,14 +167,9 @@ struct WaitingServer {
 }
 
 impl WaitingServer {
-    async fn open(
-        address: SocketAddr,
-        service: Waiting,
-        pki: &Pki,
-        settings: &RaftSettings,
-    ) -> Result<Self, OpenError> {
+    fn open(address: SocketAddr, service: Waiting, pki: &Pki, settings: &RaftSettings) -> Result<Self, OpenError> {
         let start = |error: &dyn std::fmt::Display| OpenError::Start(error.to_string());
-        let bound = TcpListener::bind(address).await;
+        let bound = server::http::listen(address);
         let listener = bound.map_err(|e| OpenError::Settings(format!("replica listener {address}: {e}")))?;
         let acceptor = pki.server_tls(NOBODY, settings.certificate_renewal).map_err(|e| start(&e))?;
         let gate = Gate::new("replicas", settings.limits);
@@ -258,6 +252,8 @@ impl UnaryService<Frame> for Waiting {
 
 #[cfg(test)]
 mod tests {
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[test]
@@ -297,7 +293,7 @@ mod tests {
         for (is_asked_one, expected) in [(true, Ok(Presence::Waiting)), (false, Err(ProbeError::NoAnswer))] {
             let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
             let own = if is_asked_one { address.to_string() } else { "other:5684".to_owned() };
-            let server = WaitingServer::open(address, Waiting(waiting_id(&own)), &pki, &settings).await.unwrap();
+            let server = WaitingServer::open(address, Waiting(waiting_id(&own)), &pki, &settings).unwrap();
             assert_eq!(presence(&connections, &client, &address.to_string()).await, expected);
             server.close().await;
         }
@@ -308,7 +304,7 @@ mod tests {
         let (generated, derived) = (Pki::generate().unwrap(), Pki::from_shared_secret("secret").unwrap());
         let settings = RaftSettings::new("unused");
         let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).await.unwrap();
+        let _server = WaitingServer::open(address, Waiting(0), &generated, &settings).unwrap();
         let connections = client::Peers::new(derived.client_tls(NOBODY, settings.certificate_renewal).unwrap());
         let client = JoinClient::with(&derived.token()).unwrap();
         assert_eq!(presence(&connections, &client, &address.to_string()).await, Err(ProbeError::OtherCa));

@@ -1,6 +1,7 @@
 //! Calls to other replicas.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -52,13 +53,19 @@ const TARGET: &str = "kuma-target";
 #[derive(Clone, Debug)]
 pub(crate) struct Peers {
     connections: Connections,
+    /// The current addresses of replicas, by their ID and their address in the log.
+    redirects: Arc<Mutex<BTreeMap<(ReplicaId, String), String>>>,
     /// Becomes true when a replica reports that this one was removed.
     removed: Arc<watch::Sender<bool>>,
 }
 
 impl Peers {
     pub(crate) fn new(tls: ClientTls) -> Self {
-        Self { connections: Connections::new(tls), removed: Arc::new(watch::Sender::new(false)) }
+        Self {
+            connections: Connections::new(tls),
+            redirects: Arc::default(),
+            removed: Arc::new(watch::Sender::new(false)),
+        }
     }
 
     /// Uses another certificate from now on, also for existing connections.
@@ -69,6 +76,16 @@ impl Peers {
     /// Becomes true when a replica reports that this one was removed.
     pub(crate) fn removed(&self) -> watch::Receiver<bool> {
         self.removed.subscribe()
+    }
+
+    /// Calls a replica at `current` whenever it is addressed with `stored`.
+    pub(crate) fn redirect(&self, id: ReplicaId, stored: String, current: String) {
+        self.redirects.lock().unwrap_or_else(PoisonError::into_inner).insert((id, stored), current);
+    }
+
+    fn current_address(&self, target: Option<ReplicaId>, stored: &str) -> String {
+        let redirects = self.redirects.lock().unwrap_or_else(PoisonError::into_inner);
+        target.and_then(|id| redirects.get(&(id, stored.to_owned())).cloned()).unwrap_or_else(|| stored.to_owned())
     }
 
     /// Calls the replica at an address; with a target, only that replica answers.
@@ -82,6 +99,7 @@ impl Peers {
         request: &Request,
         timeout: Duration,
     ) -> Result<Reply, CallError> {
+        let address = &self.current_address(target, address);
         let body = codec::encode(request).map_err(|e| CallError::NotSent(e.to_string()))?;
         let body = bytes::Bytes::from(body);
         let call = async {
@@ -113,6 +131,7 @@ impl Peers {
         address: &str,
         frames: impl futures::Stream<Item = Frame> + Send + 'static,
     ) -> Result<Reply, CallError> {
+        let address = &self.current_address(Some(target), address);
         let (number, mut client) = self.client(address).await?;
         let reply = client
             .client_streaming(

@@ -20,7 +20,7 @@ use crate::security::trust::{CaStatus, Pki};
 use crate::status::Role;
 
 /// How often reports are exchanged.
-const INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a replica may take to answer. With a new connection that is three round trips.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -30,6 +30,8 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);
 #[serde(default, rename_all = "camelCase")]
 pub struct ReplicaReport {
     pub id: ReplicaId,
+    /// The `host:port` that it advertises; empty from release 0.1.0.
+    pub address: String,
     /// The newest record format that it reads.
     pub reads_format: u8,
     /// The current term, as far as it knows.
@@ -88,6 +90,7 @@ impl RaftStore {
         let status = self.status();
         ReplicaReport {
             id: status.id,
+            address: self.address().to_owned(),
             reads_format: FORMAT,
             term: status.term,
             leader: status.leader,
@@ -131,6 +134,7 @@ impl RaftStore {
 
     fn receive(&self, report: &ReplicaReport) {
         self.removed().add(report.removed.iter().copied());
+        self.follow_address(report);
         self.campaign_when_leader_steps_down(report);
         if report.leader.is_some() && self.members().contains_key(&report.id) {
             self.inner().health.record_progress(report.applied_index);
@@ -138,12 +142,22 @@ impl RaftStore {
     }
 
     pub(crate) async fn exchange_reports(&self, id: ReplicaId, address: &str) -> Result<ReplicaReport, CallError> {
+        let sent = Instant::now();
+        let report = self.exchange_reports_at(Some(id), address).await?;
+        self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.voters());
+        Ok(report)
+    }
+
+    /// Without a target, any replica at the address answers.
+    pub(crate) async fn exchange_reports_at(
+        &self,
+        target: Option<ReplicaId>,
+        address: &str,
+    ) -> Result<ReplicaReport, CallError> {
         let unreadable = |e: &dyn std::fmt::Display| CallError::Lost(format!("{address}: {e}"));
         let own = serde_json::to_vec(&self.report()).map_err(|e| unreadable(&e))?;
-        let sent = Instant::now();
-        match self.call_replica(id, address, &Request::Report(own.into()), ANSWER_MAX).await? {
+        match self.peers()?.call(target, address, &Request::Report(own.into()), ANSWER_MAX).await? {
             Reply::Report(text) => {
-                self.inner().election_timeouts.record_round_trip(id, sent.elapsed(), &self.voters());
                 let report: ReplicaReport = serde_json::from_slice(&text).map_err(|e| unreadable(&e))?;
                 self.receive(&report);
                 Ok(report)

@@ -11,8 +11,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use openraft::Snapshot;
+use server::interfaces::host_addresses;
 use server::limits::{Gate, LimitedListener, ReceiveBuffers};
-use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_rustls::TlsAcceptor;
@@ -69,12 +69,15 @@ struct Server {
 
 impl Listener {
     /// Binds the address; connections pass the gate.
-    pub(crate) async fn bind(address: SocketAddr, gate: Gate) -> std::io::Result<Self> {
-        LimitedListener::new(TcpListener::bind(address).await?, gate, ReceiveBuffers::Large).map(Self)
+    pub(crate) fn bind(address: SocketAddr, gate: Gate) -> std::io::Result<Self> {
+        LimitedListener::new(server::http::listen(address)?, gate, ReceiveBuffers::Large).map(Self)
     }
 
+    /// The address for other replicas. If it listens on all interfaces, that of the first one, preferably with IPv4.
     pub(crate) fn address(&self) -> std::io::Result<SocketAddr> {
-        self.0.local_addr()
+        let bound = self.0.local_addr()?;
+        let first = host_addresses().into_iter().min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()));
+        Ok(first.filter(|_| bound.ip().is_unspecified()).map_or(bound, |ip| (ip, bound.port()).into()))
     }
 
     /// Accepts connections until `stop` becomes true or its sender is dropped.

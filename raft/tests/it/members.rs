@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use raft::{OpenError, Peers, RaftSettings, RaftStore};
+use raft::{Join, OpenError, Peers, RaftSettings, RaftStore};
 use store_conformance::fixture::{commit, config, number, number_in, put, stored};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
@@ -15,6 +15,23 @@ use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until
 
 pub(crate) async fn soon<T>(event: impl Future<Output = T>) -> T {
     tokio::time::timeout(TIMEOUT, event).await.expect("it happens")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_replicas_return_with_new_addresses_and_find_each_other() {
+    let group = Group::with(3, electing).await;
+    let (written, token) = (surely(group.leader().await, put(config("c"), number(1))).await, group.invitation().token);
+    let addresses = free_addresses(3);
+    let join = Join { addresses: addresses.iter().map(ToString::to_string).collect(), token };
+    futures::future::join_all(group.replicas.iter().map(|(store, _)| store.shutdown())).await;
+    let mut moved = Group { replicas: Vec::new(), settings: electing };
+    for ((store, dir), listen) in group.replicas.into_iter().zip(addresses) {
+        drop(store);
+        let settings = RaftSettings { listen: Some(listen), join: Some(join.clone()), ..electing(dir.path()) };
+        moved.replicas.push((RaftStore::open(settings).await.unwrap(), dir));
+    }
+    moved.until(|status| status.members.iter().all(|it| it.voter && join.addresses.contains(&it.address))).await;
+    moved.until(|status| status.revision >= written.revision).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

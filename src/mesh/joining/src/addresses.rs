@@ -30,7 +30,8 @@ pub(crate) struct TokenAddresses {
 
 /// The addresses of the replicas; empty if other machines cannot use their hosts. All are expected on the same port.
 pub(crate) fn list_replicas(server: &dyn JoinServer, replica_hosts: Vec<String>) -> Vec<String> {
-    let hosts: BTreeSet<_> = replica_hosts.into_iter().filter(|host| !is_loopback(host)).collect();
+    let hosts: BTreeSet<_> =
+        replica_hosts.into_iter().filter(|host| !is_loopback(host) && !is_unspecified(host)).collect();
     hosts.iter().map(|host| with_port(host, server.port())).collect()
 }
 

@@ -66,7 +66,7 @@ impl JoinToken {
     }
 
     /// The pinned certificates of a PEM text; `None` if it has none.
-    pub(crate) fn pinned(&self, pem: &str) -> Option<String> {
+    pub fn pinned(&self, pem: &str) -> Option<String> {
         let mut pinned = certificates(pem);
         pinned.retain(|certificate| self.pins.contains(&short_hash(certificate.contents())));
         (!pinned.is_empty()).then(|| TrustAnchors(pinned).to_pem())

@@ -14,5 +14,5 @@ mod machines;
 mod manual;
 mod mesh_ca;
 mod new_replicas;
-mod unhealthy_replicas;
+mod replicas;
 mod zone_join;

@@ -10,7 +10,11 @@ use tokio::net::{TcpListener, TcpSocket};
 /// Connections that wait to be accepted. The kernel lowers it to `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 
-pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+/// Listens on an address. `0.0.0.0` and `::` both mean all interfaces, with IPv6 if the machine has it.
+///
+/// # Errors
+/// If the address is in use, or not one of this machine.
+pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let (ip, port) = (address.ip(), address.port());
     let socket = match bind(if ip.is_unspecified() { Ipv6Addr::UNSPECIFIED.into() } else { ip }, port) {
         Err(error) if ip.is_unspecified() && is_family_missing(&error) => bind(Ipv4Addr::UNSPECIFIED.into(), port)?,

@@ -15,11 +15,11 @@ settings! {
     RAFT_DATA_DIR: str = "", "store.raft.dataDir", "STORE_RAFT_DATA_DIR";
     /// File with the keys that encrypt secrets on disk and in backups. If empty, it is in the data directory.
     RAFT_KEY_FILE: str = "", "store.raft.keyFile", "STORE_RAFT_KEY_FILE";
-    /// Address on which this replica listens for the others, such as `0.0.0.0:5684`. If empty, no replica can join it.
+    /// Address on which this replica listens for the others, such as `0.0.0.0:5684`, which includes IPv6. If empty, no replica can join it.
     RAFT_LISTEN: str = "", "store.raft.listen", "STORE_RAFT_LISTEN";
-    /// The `host:port` at which the other replicas reach this one, if it differs from `listen`.
+    /// The `host:port` at which the other replicas reach this one. If empty, it is `listen`, with the first address of the machine for `0.0.0.0`.
     RAFT_ADVERTISE: str = "", "store.raft.advertise", "STORE_RAFT_ADVERTISE";
-    /// The `host:port` of replicas of the group that a new replica joins.
+    /// The `host:port` of replicas of the group that a new replica joins. A member without a leader also looks for the others there.
     RAFT_JOIN: Strings = &[], "store.raft.join", "STORE_RAFT_JOIN";
     /// File with the token from `kumactl raft join-token`.
     RAFT_JOIN_TOKEN_FILE: str = "", "store.raft.joinTokenFile", "STORE_RAFT_JOIN_TOKEN_FILE";

@@ -7,15 +7,13 @@ use api::ApiState;
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use joining::JoinServer;
+use server::interfaces::host_addresses;
 use server::limits::BlockingPool;
 use server::tls_files::ServedCertificate;
 use settings::keys;
 
 use crate::dp_server::{ServerNames, read_limited};
 use crate::settings::{Listener, Mode, Settings};
-
-/// Interfaces of local containers and virtual machines. Other machines have the same addresses on theirs.
-const LOCAL_BRIDGES: [&str; 6] = ["docker", "br-", "virbr", "cni", "podman", "lxcbr"];
 
 /// Tells the API about this server, and returns the routes to add to it.
 pub(super) fn router(
@@ -53,12 +51,12 @@ impl JoinServer for MemberPort {
             return Vec::new();
         }
         let names = ServerNames::from_pem(&self.certificate.pem());
-        let mut ips = if self.interface.is_unspecified() { interface_addresses() } else { vec![self.interface] };
+        let mut ips = if self.interface.is_unspecified() { host_addresses() } else { vec![self.interface] };
         ips.retain(|ip| (ip.is_ipv4() || self.interface.is_ipv6()) && names.hold_for(&ip.to_string()));
         let mut hosts: Vec<_> = ips.iter().map(IpAddr::to_string).collect();
         if ips.iter().all(IpAddr::is_loopback) {
             // The host name of a machine that others cannot reach would hide that.
-            let is_reachable = !self.interface.is_loopback() && !interface_addresses().iter().all(IpAddr::is_loopback);
+            let is_reachable = !self.interface.is_loopback() && !host_addresses().iter().all(IpAddr::is_loopback);
             let is_usable = |name: &String| name == "localhost" || is_reachable && !name.starts_with('*');
             hosts.extend(names.names.into_iter().filter(is_usable));
         }
@@ -79,15 +77,4 @@ impl JoinServer for MemberPort {
         };
         needed.into_iter().find(|key| !self.settings.tree.get(*key)).map(|key| format!("{key}: true"))
     }
-}
-
-/// The addresses of this machine that are not link-local, and not those of local bridges.
-fn interface_addresses() -> Vec<IpAddr> {
-    let is_link_local = |ip: &IpAddr| match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    };
-    let is_bridge = |interface: &str| LOCAL_BRIDGES.iter().any(|bridge| interface.starts_with(bridge));
-    let all = server::interfaces::interface_addresses();
-    all.filter(|(interface, ip)| !is_bridge(interface) && !is_link_local(ip)).map(|(_, ip)| ip).collect()
 }

@@ -114,8 +114,13 @@ fn socket_address(tree: &SettingsTree, key: Setting<str>) -> Result<Option<Socke
     if text.is_empty() {
         return Ok(None);
     }
-    let parsed = text.parse().map_err(|_| {
-        SettingsError::Invalid(format!("{key}: expected an IP address and a port as 0.0.0.0:5684, got {text:?}"))
+    // Brackets are optional, so that `$(POD_IP):5684` also works with IPv6.
+    let without_brackets = || text.rsplit_once(':').and_then(|(ip, port)| format!("[{ip}]:{port}").parse().ok());
+    let parsed = text.parse().ok().or_else(without_brackets).ok_or_else(|| {
+        SettingsError::Invalid(format!(
+            "{key}: expected an IP address and a port as 0.0.0.0:5684, got {text:?}; a host name belongs in {}",
+            keys::RAFT_ADVERTISE
+        ))
     });
     parsed.map(Some)
 }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::http::Uri;
+use model::names::{is_unspecified, split_host_port};
 use settings::{Setting, SettingsTree, Structs, keys};
 
 use super::{TlsSection, client_limits};
@@ -231,6 +232,13 @@ fn store(tree: &SettingsTree) -> Messages {
         &mut errors,
         has_token || !joins,
         "Raft validation failed: JoinTokenFile cannot be empty if Join has been set",
+    );
+    let advertise = tree.get(keys::RAFT_ADVERTISE);
+    let is_address = matches!(split_host_port(advertise), Some((host, Some(_))) if !is_unspecified(&host));
+    check(
+        &mut errors,
+        advertise.is_empty() || is_address && advertise.parse::<Uri>().is_ok(),
+        "Raft validation failed: Advertise must be a HOST:PORT that others can reach, with an IPv6 address in brackets",
     );
     let has_peers = !tree.get(keys::RAFT_PEERS).is_empty();
     let has_secret = !tree.get(keys::RAFT_SECRET_FILE).is_empty();

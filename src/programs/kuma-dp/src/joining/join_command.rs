@@ -100,13 +100,16 @@ fn read_token(flags: &JoinFlags) -> Result<JoinToken> {
 /// The stored membership if it came from this token, else a new one. Also returns whether it is new.
 async fn obtain_membership(state: &StateDir, token: &JoinToken, proxy: &JoinedProxy) -> Result<(Membership, bool)> {
     WorkDir::open(&state.work_dir().to_string_lossy()).context("--state-dir")?;
+    let mut expected_zone = None;
     if let Some(stored) = state.membership()? {
         let is_same_token = stored.join_token_id == token.id();
         let is_same_zone = is_same_token || token.addresses.iter().any(|address| stored.addresses.contains(address));
+        // All replicas may have new addresses. Zones can share a CA, so the name of the zone is compared afterwards.
+        expected_zone = token.pinned(&stored.ca_pem).filter(|_| !is_same_zone).map(|_| stored.zone.clone());
         let is_same_role =
             (stored.grant.mesh(), stored.grant.workload()) == (token.grant.mesh(), token.grant.workload());
         ensure!(
-            is_same_zone && is_same_role && stored.name == proxy.name,
+            (is_same_zone || expected_zone.is_some()) && is_same_role && stored.name == proxy.name,
             "this machine has already joined zone {:?} as {:?} of workload {:?}: run `kuma-dp leave` first, or add \
              another proxy with its own --state-dir and --name",
             stored.zone,
@@ -121,7 +124,11 @@ async fn obtain_membership(state: &StateDir, token: &JoinToken, proxy: &JoinedPr
             };
         }
     }
-    Ok((join::join_machine(token, &proxy.name, &state.secret()?).await?, true))
+    let joined = join::join_machine(token, &proxy.name, &state.secret()?).await?;
+    if let Some(zone) = expected_zone {
+        ensure!(zone == joined.zone, "this machine has already joined zone {zone:?}: run `kuma-dp leave` first");
+    }
+    Ok((joined, true))
 }
 
 async fn wait_for_other_process(

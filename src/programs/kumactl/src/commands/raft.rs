@@ -10,6 +10,7 @@ use api_types::{
     GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ReplicaVitals, ReplicaVitalsList, ServerNames,
     ServerNamesChange,
 };
+use model::names::{is_unspecified, split_host_port};
 use serde::Deserialize;
 
 use crate::cli::{Format, RaftCommand};
@@ -144,10 +145,14 @@ fn join_instructions(
     non_voting: bool,
     kds: &KdsSettings,
 ) -> Result<String> {
-    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    let port = port.with_context(|| format!("expected HOST:PORT, got {address:?}"))?;
+    let port = split_host_port(address).filter(|(host, _)| !is_unspecified(host)).and_then(|(_, port)| port);
+    let port =
+        port.with_context(|| format!("expected HOST:PORT of the new machine, or [IPV6]:PORT, got {address:?}"))?;
     let addresses = group.replicas.iter().map(|replica| &replica.address);
-    let joins: Vec<_> = addresses.filter(|known| !known.is_empty()).map(|known| format!("--join {known}")).collect();
+    // To a shell, the brackets of an IPv6 address are a pattern.
+    let join =
+        |known: &String| if known.contains('[') { format!("--join '{known}'") } else { format!("--join {known}") };
+    let joins: Vec<_> = addresses.filter(|known| !known.is_empty()).map(join).collect();
     if joins.is_empty() {
         bail!("the control plane does not listen for other replicas (store.raft.listen)");
     }
@@ -220,7 +225,7 @@ mod tests {
         let replicas = vec![
             replica(1, ADDRESS, ReplicaRole::Leader, None),
             replica(2, "", ReplicaRole::Learner, Some(12)),
-            replica(3, "c:1", ReplicaRole::NonVoting, Some(12)),
+            replica(3, "[fd00::3]:1", ReplicaRole::NonVoting, Some(12)),
         ];
         let settings = [("mode".to_owned(), "zone".into()), ("multizone.zone.globalAddress".to_owned(), "".into())];
         GroupStatus { id: 2, replicas, settings: settings.into(), ..GroupStatus::default() }
@@ -238,10 +243,12 @@ mod tests {
 
     #[test]
     fn the_command_for_a_new_replica_names_all_that_are_known() {
-        let shown = [(group(), "d:5684"), (group(), "d"), (GroupStatus::default(), "d:1")].map(|(group, address)| {
-            let text = join_instructions(&group, address, Path::new("token"), false, &KdsSettings::default());
-            text.unwrap_or_else(|error| format!("Error: {error}\n"))
-        });
+        let shown = [(group(), "d:5684"), (group(), "fd00::4:5684"), (GroupStatus::default(), "d:1")].map(
+            |(group, address)| {
+                let text = join_instructions(&group, address, Path::new("token"), false, &KdsSettings::default());
+                text.unwrap_or_else(|error| format!("Error: {error}\n"))
+            },
+        );
         check_text("raft_add", &shown.join("\n"));
     }
 }
