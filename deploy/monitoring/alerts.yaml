@@ -89,7 +89,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The replica {{ $labels.instance }} of {{ $labels.zone }} lags, or its disk has stalled or failed."
+          summary: "The replica {{ $labels.instance }} of {{ $labels.zone }} lags, or cannot write to its disk."
           runbook: docs/operate/monitoring.md#kumareplicaunhealthy
 
       - alert: KumaDiskSpaceLow

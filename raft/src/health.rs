@@ -14,6 +14,9 @@ pub(crate) const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// entries depends on the load.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
+/// A disk with less free space is full.
+pub(crate) const DISK_FREE_BYTES_MIN: u64 = 1 << 20;
+
 /// Why a running replica does not count as redundancy.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaProblem {
@@ -22,6 +25,9 @@ pub enum ReplicaProblem {
     /// With the error of the operating system.
     #[error("its disk cannot be written: {0}")]
     DiskFailed(String),
+    /// It still has the current state, but may exit at any write.
+    #[error("its disk is full")]
+    DiskFull,
     #[error("it lags more than {} s behind the other replicas", LAG_MAX.as_secs())]
     Lagging,
 }

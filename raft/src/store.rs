@@ -15,7 +15,7 @@ use crate::election::reelection::LastGrantedVote;
 use crate::election::timeouts::ElectionTimeouts;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
-use crate::health::{HealthTracker, ReplicaProblem};
+use crate::health::{DISK_FREE_BYTES_MIN, HealthTracker, ReplicaProblem};
 use crate::latency::Latency;
 use crate::membership::removed::Removed;
 use crate::rpc::certificate_renewal::Certificates;
@@ -96,7 +96,19 @@ impl RaftStore {
     /// Why this replica cannot do its job; `None` if it is healthy, with or without a quorum.
     pub fn problem(&self) -> Option<ReplicaProblem> {
         let applied = self.inner.raft.metrics().borrow().last_applied;
-        self.inner.health.problem(applied.map_or(0, |id| id.index))
+        let is_full = || self.disk_space().is_some_and(|(available, _)| available < DISK_FREE_BYTES_MIN);
+        self.inner
+            .health
+            .problem(applied.map_or(0, |id| id.index))
+            .or_else(|| is_full().then_some(ReplicaProblem::DiskFull))
+    }
+
+    /// The available bytes and the size of the file system of the data directory; `None` if it does not report them. A local file
+    /// system answers from memory, also while its disk stalls.
+    pub fn disk_space(&self) -> Option<(u64, u64)> {
+        let disk = nix::sys::statvfs::statvfs(self.dir().path()).ok().filter(|disk| disk.blocks() > 0)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
+        Some((bytes(disk.blocks_available()), bytes(disk.blocks())))
     }
 
     /// The token with which another replica can join; `None` without a replica listener. It is a secret:

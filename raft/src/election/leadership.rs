@@ -58,7 +58,8 @@ pub(crate) fn start(raft: &Raft, timeouts: ElectionTimeouts, notifier: AppendNot
             let silence = timeouts.quorum_loss();
             let (now, leader) = {
                 let metrics = metrics.borrow_and_update();
-                let is_heard = *silent.borrow_and_update() != Some(metrics.vote);
+                let is_stalled_follower = !stalled_for.is_zero() && metrics.state != ServerState::Leader;
+                let is_heard = *silent.borrow_and_update() != Some(metrics.vote) && !is_stalled_follower;
                 (
                     tracker.observe(&Observation::from_metrics(&metrics, stalled_for), silence),
                     metrics.current_leader.filter(|_| is_heard),

@@ -13,7 +13,7 @@ use crate::rpc::message::{Reply, Request};
 const ELECTION_WAIT: Duration = Duration::from_millis(40);
 const ELECTION_WAIT_DOUBLINGS: u32 = 5;
 
-/// How long the target may take to catch up before the transfer.
+/// How long the target may take to catch up before the transfer, on a local network.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 impl RaftStore {
@@ -31,8 +31,9 @@ impl RaftStore {
         if target == self.id() {
             return Reply::Done;
         }
+        let catch_up_max = CATCH_UP_MAX + self.inner().election_timeouts.round_trip() * 4;
         let quiet = async { (self.membership_lock().lock().await, self.proposal_lock().write().await) };
-        let Ok(_quiet) = tokio::time::timeout(CATCH_UP_MAX, quiet).await else {
+        let Ok(_quiet) = tokio::time::timeout(catch_up_max, quiet).await else {
             return Reply::Refused("other writes or membership changes did not finish in time, try again".to_owned());
         };
         let mut metrics = self.raft().metrics();
@@ -40,7 +41,7 @@ impl RaftStore {
             let matched = m.replication.as_ref().and_then(|r| r.get(&target).copied().flatten());
             m.state != ServerState::Leader || matched.map(|id| id.index) == m.last_log_index
         });
-        match tokio::time::timeout(CATCH_UP_MAX, caught_up).await {
+        match tokio::time::timeout(catch_up_max, caught_up).await {
             Ok(Ok(now)) if now.state == ServerState::Leader => {}
             Ok(_) => return Reply::NotLeader(None),
             Err(_) => return Reply::Refused(format!("replica {target} did not catch up in time")),
@@ -49,7 +50,7 @@ impl RaftStore {
         let others = voters.iter().filter(|id| **id != target && **id != self.id()).take(helpers);
         for other in others.filter_map(|id| members.get(id)) {
             // The target can win without this one.
-            drop(self.call(other, &Request::Elect, CATCH_UP_MAX).await);
+            drop(self.call(other, &Request::Elect, catch_up_max).await);
         }
         let start = Instant::now();
         while start.elapsed() < self.timeout() {

@@ -32,8 +32,9 @@ impl Readiness {
         Self { parts: Vec::new(), replica }
     }
 
+    /// Why clients should use another replica. A full disk is no reason: the state is current for as long as the replica runs.
     pub(crate) fn replica_problem(&self) -> Option<ReplicaProblem> {
-        self.replica.as_ref()?.problem()
+        self.replica.as_ref()?.problem().filter(|problem| *problem != ReplicaProblem::DiskFull)
     }
 
     /// Registers a part that does not serve yet.

@@ -15,8 +15,7 @@ use futures::future::BoxFuture;
 use model::labels::Site;
 use model::{Key, Resource, registry};
 use raft::{
-    AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, ReplicaProblem, RestoreError,
-    Role, Status,
+    AppReply, BackupError, ChangeError, MemberReport, OpenError, Percentiles, RaftStore, RestoreError, Role, Status,
 };
 use serde_json::Value;
 use status::{Group, GroupChange, GroupError, NoAnswer, PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
@@ -68,13 +67,7 @@ impl Group for RaftGroup {
     }
 
     fn disk_space(&self) -> Option<DiskSpace> {
-        // A local file system answers from memory, but a remote one would block.
-        if matches!(self.replica.problem(), Some(ReplicaProblem::DiskStalled { .. })) {
-            return None;
-        }
-        let disk = nix::sys::statvfs::statvfs(&self.data_dir).ok()?;
-        let bytes = |blocks: u64| blocks.saturating_mul(disk.fragment_size());
-        Some(DiskSpace { available_bytes: bytes(disk.blocks_available()), size_bytes: bytes(disk.blocks()) })
+        self.replica.disk_space().map(|(available_bytes, size_bytes)| DiskSpace { available_bytes, size_bytes })
     }
 
     fn join_token(&self) -> Option<String> {

@@ -83,4 +83,7 @@ fn the_global_control_plane_warns_of_low_disk_space_in_a_zone() {
     fleet.machine("east").sh("fallocate -l $(($(df --output=avail -k .kuma | tail -1) - 9000))K .kuma/other");
     let check = global.sh("kumactl check");
     assert!(check.contains("DiskSpaceLow") && check.contains("replica east"), "{check}");
+    fleet.machine("east").sh("head -c 8200K /dev/zero >>.kuma/other");
+    let check = global.run("kumactl check");
+    assert!(check.code == 1 && check.text.contains("disk is full"), "{check:?}");
 }
