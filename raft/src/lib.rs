@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `consensus` | the steps of a write: forward to the leader, propose, replicate, apply |
 //! | `election` | when a follower stands for election, and when a leader steps down |
-//! | `membership` | how a group is created, and how replicas join and leave |
+//! | `membership` | how a group is created, and how replicas join, move and leave |
 //! | `admin` | commands of the operator: change members, rotate secrets and the certificate authority, back up and restore |
 //! | `rpc` | calls between replicas: messages, client, server, gossip |
 //! | `security` | certificate authority, join token, sealing keys |
@@ -21,10 +21,12 @@ mod consensus;
 mod election;
 mod errors;
 mod format;
+mod health;
 mod latency;
 mod membership;
 mod open;
 mod rpc;
+mod runtime;
 mod security;
 mod settings;
 #[cfg(test)]
@@ -39,6 +41,7 @@ pub use admin::offline_recovery::{import, recover_alone, restore};
 pub use admin::restore::{RestoreError, Restored};
 pub use errors::{BackupError, OpenError};
 pub use format::raft_types::ReplicaId;
+pub use health::ReplicaProblem;
 pub use latency::Percentiles;
 pub use rpc::app_message::{AppHandler, AppMessageError, AppReply};
 pub use rpc::client::CallError;

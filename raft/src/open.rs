@@ -15,17 +15,19 @@ use crate::consensus::compaction::{Growth, compact_by_size};
 use crate::consensus::proposer::{self, Proposer};
 use crate::consensus::raft_network::Network;
 use crate::consensus::state_machine::StateMachine;
-use crate::election::election_timeout::{ElectionTimeouts, campaign_on_silence};
+use crate::election::election_timeout::campaign_on_silence;
 use crate::election::leadership::{self, Watches};
 use crate::election::reelection::{self, LastGrantedVote};
+use crate::election::timeouts::ElectionTimeouts;
 use crate::errors::OpenError;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::format::secret_encryption::Keyring;
+use crate::health::HealthTracker;
 use crate::latency::Latency;
 use crate::membership::bootstrap::{self, Decision};
 use crate::membership::join;
 use crate::rpc::certificate_renewal::Certificates;
-use crate::rpc::gossip::LastReports;
+use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::JoinAccepted;
 use crate::rpc::server::Listener;
 use crate::security::key_file::ClusterKeys;
@@ -52,6 +54,7 @@ pub(crate) struct OpenedDir {
     pub(crate) machine: StateMachine,
     pub(crate) feed: Arc<store::Feed>,
     fsync: Latency,
+    health: HealthTracker,
     pristine: bool,
 }
 
@@ -69,16 +72,17 @@ impl RaftStore {
         let (key_file, listens) = (settings.key_file.clone(), settings.listen.is_some());
         let taken = entry.clone();
         let disk = blocking(move || read_disk(dir, key_file.as_deref(), &taken, listens, None)).await?;
-        let (listener, address) = bind(&settings, disk.pki.is_some()).await?;
+        let (listener, address) = bind(&settings, disk.pki.is_some())?;
         let certificates = disk.pki.clone().map(|pki| Certificates::new(pki, disk.id, settings.certificate_renewal));
         let certificates = certificates.transpose().map_err(|e| start(&e))?;
         let peers = certificates.as_ref().map(Certificates::peers);
         let (removed, growth) = (disk.machine.removed(), disk.machine.growth());
         let notifier = disk.log.notifier();
-        let network = Network { own: disk.id, peers: peers.clone(), notifier: notifier.clone() };
+        let network = Network { peers: peers.clone(), notifier: notifier.clone() };
         let raft = Raft::new(disk.id, config, network, disk.log, disk.machine).await.map_err(|e| start(&e))?;
         let ((stop, stopped), commit) = (watch::channel(false), Latency::new("raft_commit_seconds"));
-        let Watches { leadership, contact } = leadership::start(&raft, &settings, notifier);
+        let election_timeouts = ElectionTimeouts::from_settings(&settings);
+        let Watches { leadership, contact } = leadership::start(&raft, election_timeouts.clone(), notifier);
         let proposer = Proposer {
             raft: raft.clone(),
             timeout: settings.commit_timeout,
@@ -101,12 +105,12 @@ impl RaftStore {
             certificates,
             commit,
             fsync: disk.fsync,
+            health: disk.health,
             timeout: settings.commit_timeout,
-            leader_wait: settings.leader_wait(),
-            election_timeouts: ElectionTimeouts::from_settings(&settings),
+            election_timeouts,
             tls_timeout: settings.tls_timeout,
             removed,
-            last_reports: LastReports::default(),
+            app_exchange: AppExchange::default(),
             expelled: watch::Sender::new(None),
             membership_lock: tokio::sync::Mutex::default(),
             proposal_lock: tokio::sync::RwLock::default(),
@@ -187,10 +191,11 @@ impl RaftStore {
 
     /// Starts the background tasks.
     fn start_tasks(&self, settings: &RaftSettings, growth: watch::Receiver<Growth>, stopped: &watch::Receiver<bool>) {
-        self.start_election_tasks(settings, stopped);
+        self.start_election_tasks(stopped);
         Self::spawn("Raft learner promotion", stopped, self.clone().promote_learners());
         Self::spawn("Raft removed members", stopped, self.clone().remember_removed());
         Self::spawn("Raft own removal", stopped, self.clone().obey_removal());
+        Self::spawn("Raft discovery", stopped, self.clone().discover_members(settings.seeds()));
         Self::spawn("Raft gossip", stopped, self.clone().gossip());
         Self::spawn(
             "Raft compaction",
@@ -200,16 +205,16 @@ impl RaftStore {
     }
 
     /// Starts the tasks that decide when an election begins, see [`crate::election`].
-    fn start_election_tasks(&self, settings: &RaftSettings, stopped: &watch::Receiver<bool>) {
+    fn start_election_tasks(&self, stopped: &watch::Receiver<bool>) {
         Self::spawn("Raft quorum check", stopped, self.clone().step_down_without_quorum());
         let store = self.clone();
         let ask = move |id, last| store.clone().ask_for_pre_vote(id, last);
-        let silence = campaign_on_silence(self.raft().clone(), self.inner().election_timeouts, ask);
+        let (granted, timeouts) = (self.inner().granted.clone(), self.inner().election_timeouts.clone());
+        let silence = campaign_on_silence(self.raft().clone(), timeouts.clone(), ask);
         Self::spawn("Raft election", stopped, async move { silence.await.unwrap_or_default() });
-        let (granted, lease) = (self.inner().granted.clone(), settings.election_timeout_max);
         let store = self.clone();
         let hands_over = move || store.proposal_lock().try_read().is_err();
-        let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, lease, hands_over);
+        let standing = reelection::campaign_when_deposed(self.raft().clone(), granted, timeouts, hands_over);
         Self::spawn("Raft re-election", stopped, standing);
     }
 
@@ -255,10 +260,10 @@ pub(crate) async fn blocking<T: Send + 'static>(
 
 /// Binds the replica listener. Also returns the address that other replicas use; both are empty without
 /// `listen`.
-async fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, String), OpenError> {
+fn bind(settings: &RaftSettings, has_ca: bool) -> Result<(Option<Listener>, String), OpenError> {
     let Some(listen) = settings.listen.filter(|_| has_ca) else { return Ok((None, String::new())) };
     let failed = |e: std::io::Error| OpenError::Settings(format!("replica listener {listen}: {e}"));
-    let listener = Listener::bind(listen, Gate::new("replicas", settings.limits)).await.map_err(failed)?;
+    let listener = Listener::bind(listen, Gate::new("replicas", settings.limits)).map_err(failed)?;
     let address = match &settings.advertise {
         Some(address) => address.clone(),
         None => listener.address().map_err(failed)?.to_string(),
@@ -346,10 +351,10 @@ pub(crate) fn read_disk(
             id
         }
     };
-    let fsync = Latency::new("raft_fsync_seconds");
+    let (fsync, health) = (Latency::new("raft_fsync_seconds"), HealthTracker::default());
     let log_dir = dir.log();
     let backend: Arc<dyn LogBackend> = Arc::new(Wal::open(&log_dir).map_err(failed(&log_dir))?);
-    let flusher = Flusher::start(Arc::clone(&backend), fsync.clone()).map_err(failed(&log_dir))?;
+    let flusher = Flusher::start(Arc::clone(&backend), fsync.clone(), health.clone()).map_err(failed(&log_dir))?;
     let log = LogStore::open(backend, flusher).map_err(failed(&log_dir))?;
     let snapshot_dir = dir.snapshots();
     let snapshots = SnapshotDir::open(snapshot_dir.clone()).map_err(failed(&snapshot_dir))?;
@@ -361,7 +366,7 @@ pub(crate) fn read_disk(
         return Err(OpenError::Corrupted { path, detail: "the snapshot before the log is missing".to_owned() });
     }
     let pristine = log.is_pristine().map_err(failed(&log_dir))?;
-    Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, pristine })
+    Ok(OpenedDir { dir, id, keys, pki, snapshots, log, machine, feed, fsync, health, pristine })
 }
 
 /// The sealing keys: from the group to join, from the key file, or new ones for a new directory. An

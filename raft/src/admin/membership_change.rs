@@ -20,12 +20,14 @@ const VOTERS_MAX: usize = 5;
 /// How many entries a learner may lag behind when it becomes a voter.
 const PROMOTION_LAG_MAX: u64 = 100;
 
+/// Pause after a promotion has failed.
+const PROMOTION_PAUSE: Duration = Duration::from_secs(2);
+
+/// The round trips of the longest change: a rotation of the CA, which replaces all connections three times.
+const ROUND_TRIPS_MAX: u32 = 30;
+
 /// Pause before a request is retried after the leader was lost.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// How long one replica may take to accept a new address, and the pause between rounds.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
-const ANNOUNCE_PAUSE: Duration = Duration::from_millis(200);
 
 /// Why a change of the group failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -100,7 +102,7 @@ impl RaftStore {
     /// Sends a change to the leader.
     pub(crate) async fn change(&self, change: Change) -> Result<(), ChangeError> {
         let start = Instant::now();
-        let deadline = start + self.timeout();
+        let deadline = start + self.timeout() + self.inner().election_timeouts.round_trip() * ROUND_TRIPS_MAX;
         while Instant::now() < deadline && self.leader_known(deadline.into()).await {
             let reply = match self.leader() {
                 Some((id, _)) if id == self.id() => self.change_as_leader(change.clone()).await,
@@ -126,6 +128,9 @@ impl RaftStore {
 
     /// Makes a change; only the leader does.
     pub(crate) async fn change_as_leader(&self, change: Change) -> Reply {
+        if let Err(error) = self.check_change(&change).await {
+            return Reply::Refused(error.to_string());
+        }
         match change {
             Change::Admit { id, address } => {
                 let known = self.members().contains_key(&id);
@@ -225,6 +230,7 @@ impl RaftStore {
     /// Makes learners voters once they have caught up, while this replica leads.
     pub(crate) async fn promote_learners(self) {
         let mut metrics = self.raft().metrics();
+        let mut refused = None;
         while metrics.changed().await.is_ok() {
             let (leads, is_joint) = {
                 let now = metrics.borrow_and_update();
@@ -250,41 +256,21 @@ impl RaftStore {
                 let learner = group
                     .nodes()
                     .map(|(id, _)| *id)
-                    .find(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id));
+                    .filter(|id| id & NON_VOTING == 0 && !voters.contains(id) && is_close(id))
+                    // In turn, so that a dead learner does not hold up the others.
+                    .min_by_key(|id| Some(*id) <= refused);
                 learner.filter(|_| voters.len() < VOTERS_MAX)
             };
             if let Some(id) = ready {
-                let reply = self.change_as_leader(Change::Promote(id)).await;
-                tracing::info!(replica = id, ?reply, "learner has caught up and becomes a voter");
-            }
-        }
-    }
-
-    /// Announces the new address of this replica, if it has changed. It asks every replica, because
-    /// the leader cannot reach it at the old address.
-    pub(crate) async fn announce_address(self, address: String) {
-        let id = self.id();
-        loop {
-            let members = self.members();
-            match members.get(&id) {
-                Some(known) if *known == address => return,
-                // Not a member yet, or just added with the right address.
-                _ => {}
-            }
-            let change = Change::Admit { id, address: address.clone() };
-            let is_known = members.contains_key(&id);
-            for (_, other) in members.into_iter().filter(|(replica, _)| is_known && *replica != id) {
-                let reply = self.call(&other, &Request::Change(change.clone()), ANNOUNCE_TIMEOUT).await;
-                if matches!(reply, Ok(Reply::Done)) {
-                    tracing::info!(address, "the group knows the new address of this replica");
-                    return;
+                match self.change_as_leader(Change::Promote(id)).await {
+                    Reply::Done => tracing::info!(replica = id, "learner has caught up and is a voter"),
+                    reply => {
+                        tracing::warn!(replica = id, ?reply, "could not promote a learner, will retry");
+                        refused = Some(id);
+                        tokio::time::sleep(PROMOTION_PAUSE).await;
+                    }
                 }
             }
-            // This replica is last: after a restart it may wrongly believe that it leads.
-            if is_known && self.change_as_leader(change).await == Reply::Done {
-                return;
-            }
-            tokio::time::sleep(ANNOUNCE_PAUSE).await;
         }
     }
 }

@@ -43,7 +43,9 @@ async fn a_backup_restores_everything_into_a_new_group() {
     let written = commit(&restored, put(config("new"), number(1))).await.revision;
     let second = tempfile::tempdir().unwrap();
     fs::copy(dir.path().join("cluster.keys"), second.path().join("cluster.keys")).unwrap();
-    assert!(saved < written && written < raft::restore(&alone(second.path()), &file, |_| store::Txn::new()).await.unwrap());
+    assert!(
+        saved < written && written < raft::restore(&alone(second.path()), &file, |_| store::Txn::new()).await.unwrap()
+    );
     restored.shutdown().await;
     drop(restored);
     let error = raft::restore(&settings, &file, |_| store::Txn::new()).await.unwrap_err();

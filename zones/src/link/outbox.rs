@@ -133,8 +133,21 @@ impl Outbox {
         let is_paused = ReconnectPeriod::find(&state).is_some();
         let verification = if from.is_some() { Verification::Digest(state) } else { Verification::after_interval() };
         let (ready, full, sent, resync_requests, resyncs) = Default::default();
-        Self { store, store_id, receiver, watch, is_paused, ready, full, told, sent, verification, resync_requests, resyncs }
-            .with_sent_revisions(watch::Sender::default())
+        Self {
+            store,
+            store_id,
+            receiver,
+            watch,
+            is_paused,
+            ready,
+            full,
+            told,
+            sent,
+            verification,
+            resync_requests,
+            resyncs,
+        }
+        .with_sent_revisions(watch::Sender::default())
     }
 
     /// Whether a new outbox goes on at the position of its receiver.

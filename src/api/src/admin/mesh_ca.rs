@@ -8,7 +8,8 @@ use controllers::identities::rotation::{check_rotatable, published};
 use controllers::identities::rotation_request::{choose_name, find_old_cas, record_old_cas};
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{
-    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, predates, time_label,
+    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, predates,
+    time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;

@@ -15,6 +15,7 @@ mod machines;
 mod manual;
 mod mesh_ca;
 mod new_replicas;
-mod restore;
 mod own_ca;
+mod replicas;
+mod restore;
 mod zone_join;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api_types::{ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
+use api_types::{GroupStatus, ReplicaHealth, UnappliedList, UnappliedStatus, ZoneRefusal, ZoneVitals};
 use controllers::identities::zone_trust;
 use model::labels::ZONE;
 use model::{Expiry, Key, Resource, Scope, Unapplied, UnappliedReason, registry};
@@ -13,7 +13,7 @@ use crate::components::reports;
 use crate::service::StatusService;
 
 impl StatusService {
-    /// What this replica knows: about stored resources, its proxies and its zones. It reads only memory.
+    /// What this replica knows: about stored resources, its proxies and its zones. It does not wait for the store.
     pub fn own_faults(&self) -> UnappliedList {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
@@ -62,7 +62,9 @@ impl StatusService {
             knows_leader: group
                 .as_ref()
                 .map_or_else(|| self.store.leadership().borrow().leads, |it| it.leader.is_some()),
-            voters: group.map_or(0, |group| group.voters()),
+            voters: group.as_ref().map_or(0, GroupStatus::voters),
+            problem: group.and_then(|group| group.problem),
+            disk: self.group.as_ref().and_then(|group| group.disk_space()),
             peer: None,
             credentials: Some(credentials::merge(expiries.iter().map(|expiry| credentials::describe(expiry, now)))),
         }

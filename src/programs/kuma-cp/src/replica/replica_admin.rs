@@ -5,7 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api_types::{GroupStatus, Latency, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary, VitalsAnswer};
+use api_types::{
+    DiskSpace, GroupStatus, Latency, ReplicaHealth, ReplicaRole, ReplicaStatus, ReplicaVitals, RestoreSummary,
+    VitalsAnswer,
+};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -60,7 +63,12 @@ impl ReplicaPeers for RaftGroup {
 impl Group for RaftGroup {
     fn status(&self) -> GroupStatus {
         let settings = GroupSettings::read(&self.replica.snapshot()).unwrap_or_default().0;
-        GroupStatus { settings, ..to_group_status(&self.replica.status()) }
+        let problem = self.replica.problem().map(|problem| problem.to_string());
+        GroupStatus { settings, problem, ..to_group_status(&self.replica.status()) }
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        self.replica.disk_space().map(|(available_bytes, size_bytes)| DiskSpace { available_bytes, size_bytes })
     }
 
     fn join_token(&self) -> Option<String> {
@@ -248,6 +256,9 @@ fn to_vitals(member: MemberReport, status: &GroupStatus) -> ReplicaVitals {
             let payload = GossipPayload::read(&report.note);
             let answer = VitalsAnswer {
                 version: payload.version,
+                problem: report
+                    .problem
+                    .or_else(|| report.leader.is_none().then(|| ReplicaHealth::NO_LEADER.to_owned())),
                 term: report.term,
                 revision: report.revision,
                 applied_index: report.applied_index,
@@ -285,6 +296,7 @@ fn to_group_status(status: &Status) -> GroupStatus {
         },
         term: status.term,
         leader: status.leader,
+        problem: None,
         revision: status.revision.0,
         applied_index: status.applied_index,
         last_log_index: status.last_log_index,

@@ -105,13 +105,16 @@ async fn obtain_membership(
     is_running: bool,
 ) -> Result<(Membership, bool)> {
     WorkDir::open(&state.work_dir().to_string_lossy()).context("--state-dir")?;
+    let mut expected_zone = None;
     if let Some(stored) = state.membership()? {
         let is_same_token = stored.join_token_id == token.id();
         let is_same_zone = is_same_token || token.addresses.iter().any(|address| stored.addresses.contains(address));
+        // All replicas may have new addresses. Zones can share a CA, so the name of the zone is compared afterwards.
+        expected_zone = token.pinned(&stored.ca_pem).filter(|_| !is_same_zone).map(|_| stored.zone.clone());
         let is_same_role =
             (stored.grant.mesh(), stored.grant.workload()) == (token.grant.mesh(), token.grant.workload());
         ensure!(
-            is_same_zone && is_same_role && (stored.name == proxy.name || !is_running),
+            (is_same_zone || expected_zone.is_some()) && is_same_role && (stored.name == proxy.name || !is_running),
             "this machine has already joined zone {:?} as {:?} of workload {:?}: run `kuma-dp leave` first, or add \
              another proxy with its own --state-dir and --name. To change only its name, as on a clone, \
              stop the proxy and repeat this command",
@@ -133,7 +136,11 @@ async fn obtain_membership(
             };
         }
     }
-    Ok((join::join_machine(token, &proxy.name, &state.secret()?).await?, true))
+    let joined = join::join_machine(token, &proxy.name, &state.secret()?).await?;
+    if let Some(zone) = expected_zone {
+        ensure!(zone == joined.zone, "this machine has already joined zone {zone:?}: run `kuma-dp leave` first");
+    }
+    Ok((joined, true))
 }
 
 async fn wait_for_other_process(

@@ -6,7 +6,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
-use api_types::{GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ServerNames, ServerNamesChange};
+use api_types::{
+    GroupStatus, RaftStatus, ReplicaChoice, ReplicaJoinToken, ReplicaVitals, ReplicaVitalsList, ServerNames,
+    ServerNamesChange,
+};
+use model::names::{is_unspecified, split_host_port};
 use serde::Deserialize;
 
 use crate::cli::{Format, RaftCommand};
@@ -51,7 +55,11 @@ struct KdsAuthSettings {
 /// If the control plane refuses.
 pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
     match command {
-        RaftCommand::Status { output } => print!("{}", replica_table(&client.fetch("/raft").await?, *output)),
+        RaftCommand::Status { output } => {
+            let (raft, vitals): (_, ReplicaVitalsList) =
+                (client.fetch("/raft").await?, client.fetch("/raft/vitals").await?);
+            print!("{}", replica_table(&raft, &vitals.items, *output));
+        }
         RaftCommand::Settings => print!("{}", settings_table(&client.fetch::<RaftStatus>("/raft").await?.group)),
         RaftCommand::Set { settings, .. } => set(client, settings).await?,
         RaftCommand::Names { add, remove } => names(client, add, remove).await?,
@@ -137,10 +145,14 @@ fn join_instructions(
     non_voting: bool,
     kds: &KdsSettings,
 ) -> Result<String> {
-    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    let port = port.with_context(|| format!("expected HOST:PORT, got {address:?}"))?;
+    let port = split_host_port(address).filter(|(host, _)| !is_unspecified(host)).and_then(|(_, port)| port);
+    let port =
+        port.with_context(|| format!("expected HOST:PORT of the new machine, or [IPV6]:PORT, got {address:?}"))?;
     let addresses = group.replicas.iter().map(|replica| &replica.address);
-    let joins: Vec<_> = addresses.filter(|known| !known.is_empty()).map(|known| format!("--join {known}")).collect();
+    // To a shell, the brackets of an IPv6 address are a pattern.
+    let join =
+        |known: &String| if known.contains('[') { format!("--join '{known}'") } else { format!("--join {known}") };
+    let joins: Vec<_> = addresses.filter(|known| !known.is_empty()).map(join).collect();
     if joins.is_empty() {
         bail!("the control plane does not listen for other replicas (store.raft.listen)");
     }
@@ -173,19 +185,32 @@ async fn change(client: &Client, what: &str, id: Option<u64>) -> Result<()> {
     client.post(&format!("/raft/{what}"), &body).await.map(drop)
 }
 
-fn replica_table(RaftStatus { group, ingress_replicas }: &RaftStatus, format: Format) -> String {
+fn replica_table(
+    RaftStatus { group, ingress_replicas }: &RaftStatus,
+    vitals: &[ReplicaVitals],
+    format: Format,
+) -> String {
     let headers = ["ANSWERS", "ID", "ADDRESS", "ROLE", "REPLICATED"].map(|header| (header, Fit::Always));
+    let headers = [&headers[..], &[("PROBLEM", Fit::Below)]].concat();
     let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
     let rows = group.replicas.iter().map(|it| {
         let mark = if it.id == group.id { "*" } else { "" };
-        row![mark, it.id, or_dash(it.address.clone()), it.role, or_dash(optional(it.replicated_index))]
+        let problem = vitals.iter().find(|vitals| vitals.id == it.id).map(status::describe_problem);
+        row![
+            mark,
+            it.id,
+            or_dash(it.address.clone()),
+            it.role,
+            or_dash(optional(it.replicated_index)),
+            optional(problem)
+        ]
     });
     table(format, &headers, rows) + &status::ingress_table(ingress_replicas, format)
 }
 
 #[cfg(test)]
 mod tests {
-    use api_types::{ReplicaRole, ReplicaStatus};
+    use api_types::{ReplicaRole, ReplicaStatus, VitalsAnswer};
 
     use super::*;
     use crate::testing::{ADDRESS, check_tables, check_text};
@@ -200,7 +225,7 @@ mod tests {
         let replicas = vec![
             replica(1, ADDRESS, ReplicaRole::Leader, None),
             replica(2, "", ReplicaRole::Learner, Some(12)),
-            replica(3, "c:1", ReplicaRole::NonVoting, Some(12)),
+            replica(3, "[fd00::3]:1", ReplicaRole::NonVoting, Some(12)),
         ];
         let settings = [("mode".to_owned(), "zone".into()), ("multizone.zone.globalAddress".to_owned(), "".into())];
         GroupStatus { id: 2, replicas, settings: settings.into(), ..GroupStatus::default() }
@@ -209,15 +234,21 @@ mod tests {
     #[test]
     fn replicas_are_rows_and_the_one_that_answers_is_marked() {
         let raft = RaftStatus { group: group(), ingress_replicas: Vec::new() };
-        check_tables("raft", |format| format!("{}\n{}", replica_table(&raft, format), settings_table(&raft.group)));
+        let answer = VitalsAnswer { problem: Some("its disk has stalled for 9 s".to_owned()), ..Default::default() };
+        let vitals = [ReplicaVitals { id: 3, answer: Some(answer), ..Default::default() }];
+        check_tables("raft", |format| {
+            format!("{}\n{}", replica_table(&raft, &vitals, format), settings_table(&raft.group))
+        });
     }
 
     #[test]
     fn the_command_for_a_new_replica_names_all_that_are_known() {
-        let shown = [(group(), "d:5684"), (group(), "d"), (GroupStatus::default(), "d:1")].map(|(group, address)| {
-            let text = join_instructions(&group, address, Path::new("token"), false, &KdsSettings::default());
-            text.unwrap_or_else(|error| format!("Error: {error}\n"))
-        });
+        let shown = [(group(), "d:5684"), (group(), "fd00::4:5684"), (GroupStatus::default(), "d:1")].map(
+            |(group, address)| {
+                let text = join_instructions(&group, address, Path::new("token"), false, &KdsSettings::default());
+                text.unwrap_or_else(|error| format!("Error: {error}\n"))
+            },
+        );
         check_text("raft_add", &shown.join("\n"));
     }
 }
