@@ -41,7 +41,7 @@ pub struct GroupStatus {
     /// The id of the leader, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<u64>,
-    /// Why it cannot do its job: its disk has stalled or failed, or it lags. Absent if it is healthy, with or without a leader.
+    /// Why it cannot do its job: it lags, or cannot write to its disk. Absent if it is healthy, with or without a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
     /// The revision that it has applied.

@@ -54,7 +54,7 @@ pub(super) const STORE: MetricGroup = MetricGroup {
             .zeroed(),
         gauge("raft_has_leader", "1 if this replica knows a leader, otherwise 0.")
             .by(&[("role", &["voter", "learner"])]),
-        gauge("raft_healthy", "0 if the disk of this replica has stalled or failed, or if it lags, otherwise 1."),
+        gauge("raft_healthy", "0 if this replica lags or cannot write to its disk, otherwise 1."),
         gauge("raft_disk_available_bytes", "Free space on the file system of the data directory."),
         gauge("raft_disk_size_bytes", "Size of the file system of the data directory."),
         gauge("raft_term", "The current term. It grows with each election."),
