@@ -2,7 +2,8 @@
 //! in endpoints.
 //!
 //! A resource whose host name was never resolved is left out of the view. If a later lookup fails, it
-//! keeps its last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name. A Dataplane is one proxy, and gets the first.
+//! keeps its last addresses, or gets the stored ones. A MeshZoneAddress gets all addresses of its name.
+//! A Dataplane is one proxy, and gets the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -38,9 +38,11 @@ async fn users_neither_set_nor_remove_the_labels_of_a_rotation() {
 #[tokio::test]
 async fn no_stored_label_hides_an_old_ca() {
     let (server, now) = (Server::new(), Timestamp::now());
-    let ca = generate_authority(CertificateSubject::TrustDomain("a"), now).unwrap().certificate_pem;
+    let [old, new, other] =
+        ["a"; 3].map(|it| generate_authority(CertificateSubject::TrustDomain(it), now).unwrap().certificate_pem);
     let trust = Key::new(MESH_TRUST, "m", "main");
-    let spec = json!({"trustDomain": "a", "caBundles": [{"type": "Pem", "pem": {"value": ca}}]});
+    let trusting = |ca: &str| json!({"trustDomain": "a", "caBundles": [{"type": "Pem", "pem": {"value": ca}}]});
+    let spec = trusting(&old);
     let identity = json!({"provider": {"type": "Bundled", "bundled": {"autogenerate": {"enabled": true}}}});
     store(&server, &Key::new(MESH_IDENTITY, "m", "main"), &[], &identity).await;
     store(&server, &trust, &[], &spec).await;
@@ -58,4 +60,9 @@ async fn no_stored_label_hides_an_old_ca() {
         store(&server, &trust, &[(ROTATION, start["rotation"].as_i64().unwrap())], &spec).await;
         assert_eq!(report().await, json!([false, ["main"]]));
     }
+    // A copy is found behind another certificate, and also by the next rotation.
+    store(&server, &trust, &[], &trusting(&new)).await;
+    store(&server, &Key::new(MESH_TRUST, "m", "copy"), &[], &trusting(&(other + &old))).await;
+    assert_eq!(server.local("POST /meshes/m/_ca-rotation", Some(json!({}))).await.json()["started"], true);
+    assert_eq!(report().await, json!([true, ["copy"]]));
 }

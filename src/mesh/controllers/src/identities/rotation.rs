@@ -163,7 +163,7 @@ fn end_stage(
             TrustStage::Removing.start(&mut labels);
         }
         // Somebody has applied an earlier version of the MeshTrust.
-        TrustStage::Removing if spec.ca_bundles.len() > 1 => TrustStage::Issuing.start(&mut labels),
+        TrustStage::Removing if spec.pems().ne([current_pem]) => TrustStage::Issuing.start(&mut labels),
         TrustStage::Removing => {
             labels.extend(trust.label(ROTATING).map(|rotation| (ROTATION.to_owned(), rotation.to_owned())));
             TrustStage::clear(&mut labels);
