@@ -100,10 +100,6 @@ impl Server {
         self.raw(request).await
     }
 
-    pub(crate) async fn headers_of(&self, request: Request<Body>) -> HeaderMap {
-        self.router.clone().oneshot(request).await.unwrap().headers().clone()
-    }
-
     pub(crate) async fn raw(&self, request: Request<Body>) -> Answer {
         let response = self.router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
