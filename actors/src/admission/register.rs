@@ -59,9 +59,7 @@ pub(super) async fn register(
     agent_id: &str,
     is_resumed: bool,
 ) -> Result<Registered, AdmissionError> {
-    let settings = &shared.settings;
-    let key = inline.id.dataplane();
-    let mesh = Key::global(MESH, &inline.id.mesh);
+    let (settings, key, mesh) = (&shared.settings, inline.id.dataplane(), Key::global(MESH, &inline.id.mesh));
     let labels = inline.stored_labels(settings);
     let presented = Credential { token: credential, account: None };
     for _ in 0..ATTEMPTS_MAX {
@@ -71,11 +69,7 @@ pub(super) async fn register(
         }
         let claimant = Claimant { id: &inline.id, labels: &labels, spec: &inline.spec, created: None };
         let (grants, stored) = (check_claimant(settings, &state, &presented, claimant)?, state.get(&key));
-        // A restore has lost the results of probes. A running instance keeps its calls until it reports again.
-        let is_unprobed =
-            is_resumed && ReconnectPeriod::find(&state).is_some() && stored.is_none_or(|it| it.meta.owner.is_some());
-        let spec =
-            if is_unprobed { inline.spec.clone() } else { inline.stored_spec(settings, stored.map(Arc::as_ref))? };
+        let spec = choose_spec(shared, &state, inline, is_resumed)?;
         let registered = |since, deferred: Option<DeferredRegistration>| {
             let previous = deferred.as_ref().and_then(|it| registering_token(&it.known)).map(str::to_owned);
             let token_ids = previous.into_iter().chain([credential.id()]).collect();
@@ -120,14 +114,26 @@ pub(super) async fn register(
                 return Err(RegistrationError::NoMesh(inline.id.mesh.to_string()).into());
             }
             // Only its token or its health has changed, which can wait.
-            Err(error) if error.is_outage() && deferred.is_some() => {
-                return registered(state.revision(), deferred);
-            }
+            Err(error) if error.is_outage() && deferred.is_some() => return registered(state.revision(), deferred),
             Err(CommitError::Guard(_) | CommitError::Unknown) => {}
             Err(error) => return Err(RegistrationError::Store(error).into()),
         }
     }
     Err(RegistrationError::Contended.into())
+}
+
+/// The spec to store. A restore has lost the results of probes, so a running instance keeps its calls until it reports again.
+fn choose_spec(
+    shared: &SharedContext,
+    state: &State,
+    inline: &InlineDataplane,
+    is_resumed: bool,
+) -> Result<Spec, RegistrationError> {
+    let stored = state.get(&inline.id.dataplane()).map(Arc::as_ref);
+    if is_resumed && ReconnectPeriod::find(state).is_some() && stored.is_none_or(|it| it.meta.owner.is_some()) {
+        return Ok(inline.spec.clone());
+    }
+    inline.stored_spec(&shared.settings, stored)
 }
 
 /// `None` if the stored Dataplane would give the proxy another configuration or other rights than its own.

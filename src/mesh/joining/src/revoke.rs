@@ -135,13 +135,15 @@ pub(crate) fn revoke_joins(state: &State, within_seconds: u64, now: Timestamp) -
     let mut txn = records::put(txn, state, MemberLedger::key(), &MemberLedger::generate())?;
     txn.guards.clear();
     txn.ops.extend(recent.iter().flat_map(|(_, member)| records::removal(state, member).ops));
-    let certified = "revoked members keep their certificates until you run `kumactl rotate mesh-ca`";
+    let certified = "revoked members can make calls until you run `kumactl rotate mesh-ca` and restart the proxies";
     let warnings = [
         (!recent.is_empty()).then(|| certified.to_owned()),
         (!older.is_empty())
             .then(|| format!("members that joined earlier stay ({}): see `kumactl get members`", older.len())),
     ];
-    Ok((RevokeResponse { revoked, warnings: warnings.into_iter().flatten().collect() }, txn))
+    let named =
+        recent.iter().map(|(_, it)| format!("{} must join again if it is yours", describe(it.grant.mesh(), &it.name)));
+    Ok((RevokeResponse { revoked, warnings: named.chain(warnings.into_iter().flatten()).collect() }, txn))
 }
 
 fn revoke_token(state: &State, text: &str, site: &Site, has_offline_keys: impl Fn(&KeyRing) -> bool) -> Revocation {

@@ -23,8 +23,6 @@ use crate::settings::{Mode, Settings};
 
 /// The resource with the id of the whole control plane.
 pub(crate) const CLUSTER_ID: &str = "kuma-cluster-id";
-/// The GlobalSecret with the token of the administrator.
-pub(crate) const ADMIN_TOKEN: &str = "admin-user-token";
 const DEFAULT_MESH: &str = "default";
 
 /// How many keys are generated at the same time.
@@ -170,7 +168,7 @@ impl<'a> Missing<'a> {
 
     /// The signing key of user tokens, and the admin token.
     fn user_key(&mut self, with_admin_token: bool) -> Result<()> {
-        let token = Key::global(GLOBAL_SECRET, ADMIN_TOKEN);
+        let token = Key::global(GLOBAL_SECRET, "admin-user-token");
         let lacks_token = with_admin_token && self.state.get(&token).is_none();
         match self.newest_key(&KeyRing::User) {
             Ok(Some(key)) if lacks_token => self.puts.push(admin_token(token, &key)?),

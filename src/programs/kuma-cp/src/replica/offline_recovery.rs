@@ -14,7 +14,13 @@ use crate::settings::StoreSettings;
 /// If the directory is not new or is in use, or the backup cannot be read.
 pub(crate) async fn restore(store: &StoreSettings, backup: &Path, is_strict: bool) -> Result<()> {
     let (settings, txn) = (offline(store)?, start_period(ReconnectPeriod::AfterRestore)?);
-    let amend = move |state: &State| if is_strict { revoke_all_tokens(txn, state) } else { txn };
+    let amend = move |state: &State| {
+        if !is_strict {
+            return txn;
+        }
+        joining::members(state).for_each(|member| println!("revoking {}: {}", member.name, member.grant));
+        revoke_all_tokens(txn, state)
+    };
     let revision = raft::restore(&settings, backup, amend)
         .await
         .with_context(|| format!("could not restore {}", backup.display()))?;
@@ -22,6 +28,9 @@ pub(crate) async fn restore(store: &StoreSettings, backup: &Path, is_strict: boo
     println!("restored {} into {dir}: a group of one replica at revision {revision}", backup.display());
     if is_strict {
         println!("All tokens that this control plane has issued are revoked. Machines and zones must join again.");
+        println!(
+            "Then run `kumactl rotate mesh-ca` and restart the proxies: until then, stolen certificates still work."
+        );
     } else {
         eprintln!(
             "Warning: tokens and machines that were revoked after the backup are valid again. After a theft, use --strict."

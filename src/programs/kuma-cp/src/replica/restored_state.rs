@@ -9,8 +9,6 @@ use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{ReconnectPeriod, State, Store, Txn};
 
-use crate::defaults::ADMIN_TOKEN;
-
 /// After a shorter time without writes, a start counts as an ordinary restart.
 const OUTAGE_MIN: Duration = Duration::from_mins(5);
 
@@ -46,7 +44,7 @@ pub(super) fn revoke_all_tokens(txn: Txn, state: &State) -> Txn {
     let is_credential = |key: &Key| {
         [KeyRing::User, KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
             || joining::belongs_to_joining(key)
-            || *key == Key::global(GLOBAL_SECRET, ADMIN_TOKEN)
+            || *key == Key::global(GLOBAL_SECRET, "admin-user-token")
     };
     let revoked = state.iter().filter(|it| is_credential(&it.key) || registering_token(it).is_some());
     revoked.map(|resource| resource.key.clone()).fold(txn, Txn::delete)

@@ -25,7 +25,11 @@ fn assert_unhealthy(asked: &FleetMachine, replica: &FleetMachine, problem: &str)
     }
     assert_eq!(replica.get(5680, "/ready"), None);
     assert!(
-        replica.get(5680, "/metrics").unwrap().lines().any(|it| it.starts_with("raft_healthy") && it.ends_with(" 0"))
+        replica
+            .get(5680, "/metrics")
+            .unwrap_or_default()
+            .lines()
+            .any(|it| it.starts_with("raft_healthy") && it.ends_with(" 0"))
     );
 }
 
