@@ -20,7 +20,7 @@ fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone
     join(&vm, &orders, SERVER);
     assert!(!cp.run("kumactl check").text.contains("JoinRefused"));
 
-    until("it is online", || cp.sh("kumactl get proxies").contains("Online"));
+    until("it is online", || !cp.api("/meshes/default/dataplane-insights/vm.example").is_null());
     assert_refused(&clone, &format!("kuma-dp join {orders} --name vm.example"), "another machine has joined");
     check_says(&cp, &["JoinRefused: Dataplane default/vm.example", &clone.ip().to_string()]);
     clone.sh("rm -rf lib/kuma-dp; cp -a ../vm/lib/kuma-dp lib");
