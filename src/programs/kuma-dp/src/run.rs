@@ -181,7 +181,7 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     };
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
-    private_files::write(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
+    private_files::write_generated(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
     let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
     let is_redirected =
         settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);

@@ -84,7 +84,7 @@ impl AdsEndpoints {
             "clusterName": self.cluster_name,
             "endpoints": [{"lbEndpoints": sockets.iter().map(named).collect::<Value>()}],
         });
-        private_files::write(&self.path, json!({"resources": [assignment]}).to_string().as_bytes())?;
+        private_files::write_generated(&self.path, json!({"resources": [assignment]}).to_string().as_bytes())?;
         self.written = Some(sockets);
         Ok(())
     }

@@ -105,7 +105,7 @@ impl SdsFile {
         }
         self.secret["@type"] = type_url("transport_sockets.tls.v3.Secret");
         // This renames a complete file, which is the event that Envoy waits for.
-        private_files::write(&self.path, json!({"resources": [self.secret]}).to_string().as_bytes())?;
+        private_files::write_generated(&self.path, json!({"resources": [self.secret]}).to_string().as_bytes())?;
         self.written = Some(value);
         Ok(())
     }

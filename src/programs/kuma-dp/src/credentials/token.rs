@@ -26,7 +26,7 @@ pub(super) async fn prepare(inline: &str, path: &str, work_dir: &Path, name: &st
         PathBuf::from(path)
     } else {
         let path = work_dir.join(name);
-        private_files::write(&path, inline.as_bytes())?;
+        private_files::write_generated(&path, inline.as_bytes())?;
         path
     };
     let file = CredentialFile::token(path);

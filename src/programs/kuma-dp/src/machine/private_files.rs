@@ -20,6 +20,17 @@ pub(crate) fn write(path: &Path, content: &[u8]) -> Result<()> {
     private_files::replace(path, content).with_context(|| format!("could not write {}", path.display()))
 }
 
+/// Like [`write`], for a file that is generated at each start. On a full disk, it takes the space of the previous version.
+pub(crate) fn write_generated(path: &Path, content: &[u8]) -> Result<()> {
+    let is_full = |error: &std::io::Error| matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+    match write(path, content) {
+        Err(error) if error.downcast_ref().is_some_and(is_full) && std::fs::remove_file(path).is_ok() => {
+            write(path, content)
+        }
+        written => written,
+    }
+}
+
 /// Like [`write`], for a file that everybody may read.
 pub(crate) fn write_public(path: &Path, content: &[u8]) -> Result<()> {
     private_files::replace_with(path, content, |file| file.set_permissions(Permissions::from_mode(0o644)))

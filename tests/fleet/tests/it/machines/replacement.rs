@@ -56,3 +56,18 @@ fn proxies_restart_while_one_replica_of_three_is_left() {
     vm.stop("dp");
     assert!(vm.log("dp").contains("sends callers to other instances"), "the new process is registered by now");
 }
+
+#[test]
+fn a_proxy_restarts_on_a_full_disk() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    vm.sh("mount -t tmpfs -o size=1m,mode=755 small /var/lib");
+    join(&vm, &token(&cp, "--workload client"), "");
+    vm.stop("dp");
+    assert!(vm.run("cat /dev/zero >/var/lib/filler").text.contains("No space left"));
+    vm.start("dp", "kuma-dp run --state-dir /var/lib/kuma-dp");
+    until("the proxy is ready", || {
+        assert!(vm.is_running("dp"), "{}", vm.log("dp"));
+        vm.is_ready()
+    });
+}
