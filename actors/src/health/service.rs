@@ -39,6 +39,10 @@ const MESSAGE_LEN_MAX: usize = 256 * 1024;
 /// How long a stream waits for its Dataplane. The proxy may still be registering it over ADS.
 const DATAPLANE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// An instance gets calls after its first healthy report, so one that starts reports this often, up to so many times.
+const START_REPORT_INTERVAL: Duration = Duration::from_millis(250);
+const START_REPORTS_MAX: u32 = 20;
+
 const STREAM: &str = "/envoy.service.health.v3.HealthDiscoveryService/StreamHealthCheck";
 
 type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
@@ -167,6 +171,7 @@ async fn exchange(
     let (id, mut sent) = (reporter.id, None);
     // Whether the Dataplane took requests after the last report.
     let mut was_serving = false;
+    let mut start_reports = START_REPORTS_MAX;
     let mut requests = rate_limited(requests, format!("proxy {id}"));
     loop {
         // The state is not kept while the stream waits: it holds former versions of all resources.
@@ -190,7 +195,11 @@ async fn exchange(
             });
             let dataplane = entry.map_or(dataplane, |entry| &entry.spec);
             let started = std::time::Instant::now();
-            let wanted = specifier(dataplane, metadata, &shared.settings.health.unwrap_or_default());
+            let mut settings = shared.settings.health.unwrap_or_default();
+            if start_reports > 0 && !stored.spec().is_some_and(is_serving) {
+                settings.report_interval = settings.report_interval.min(START_REPORT_INTERVAL);
+            }
+            let wanted = specifier(dataplane, metadata, &settings);
             if sent.as_ref() != Some(&wanted) {
                 metrics::histogram!("hds_generation").record(server::measure::elapsed_ms(started));
                 if out.send(Ok(wanted.clone())).await.is_err() {
@@ -210,6 +219,7 @@ async fn exchange(
                 if let Some(report) = report {
                     metrics::counter!("hds_responses_sent").increment(1);
                     was_serving = store_report(shared, reporter, &report.clusters, was_serving).await;
+                    start_reports = if was_serving { 0 } else { start_reports.saturating_sub(1) };
                 }
             }
         }
@@ -226,7 +236,6 @@ async fn store_report(
     report: &[ClusterEndpointsHealth],
     was_serving: bool,
 ) -> bool {
-    let is_serving = |dataplane: &Dataplane| dataplane.inbounds().iter().any(Inbound::is_ready);
     let mut serves = false;
     let change = |stored: &Dataplane| {
         let changed = after_report(stored, report).filter(|_| is_serving(stored) || !was_serving);
@@ -235,6 +244,10 @@ async fn store_report(
     };
     update(shared, reporter, change).await;
     serves
+}
+
+fn is_serving(dataplane: &Dataplane) -> bool {
+    dataplane.inbounds().iter().any(Inbound::is_ready)
 }
 
 /// Reads the first message: the proxy's id and metadata.

@@ -287,3 +287,15 @@ async fn a_dataplane_has_few_health_streams_whatever_its_token() {
         open.push(proxy);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_reports_often_until_it_is_in_service() {
+    let world = World::with(actors::ActorSettings { health: Some(Default::default()), ..settings() }).await;
+    world.put(DATAPLANE, "web", spec(json!({"port": 8080, "state": "NotReady", "serviceProbe": {"tcp": {}}}))).await;
+    let mut proxy = Reporter::open(&world, "default.web", "").await;
+    for expected in [(0, 250_000_000), (5, 0)] {
+        let interval = proxy.specifiers.message().await.unwrap().unwrap().interval.unwrap();
+        assert_eq!((interval.seconds, interval.nanos), expected);
+        proxy.report(HealthStatus::Healthy).await;
+    }
+}

@@ -45,6 +45,7 @@ pub(crate) fn settings() -> ActorSettings {
         authentication: Authentication::None,
         status_flush_interval: Duration::from_millis(50),
         deregistration_delay: Duration::from_millis(200),
+        health: Some(xds::health::HealthSettings { report_interval: Duration::from_millis(50), ..Default::default() }),
         arbiters: Some(2),
         ..ActorSettings::default()
     }
