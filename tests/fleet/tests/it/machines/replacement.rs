@@ -27,7 +27,7 @@ fn a_new_machine_takes_the_name_of_a_dead_one_and_check_names_a_twin_and_a_clone
     clone.start("dp", "kuma-dp run --state-dir /var/lib/kuma-dp");
     check_says(&cp, &["DuplicateProxy: Dataplane default/vm.example", &vm.ip().to_string()]);
     clone.stop("dp");
-    join(&clone, &orders, SERVER);
+    join(&clone, &orders, "--name clone.example");
     let members = cp.sh("kumactl get members");
     assert!(members.contains("vm.example") && members.contains("clone.example"), "{members}");
 }
