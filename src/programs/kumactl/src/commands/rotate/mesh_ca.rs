@@ -69,7 +69,8 @@ fn progress(
         }
         None if waiting_for.is_empty() && requested.started => {
             return Progress::Done(format!(
-                "The CA of mesh {mesh:?} is replaced, and the old one is no longer trusted."
+                "The CA of mesh {mesh:?} is replaced, and the old one is no longer trusted. Open connections stay \
+                 open: after a theft, restart the proxies."
             ));
         }
         None if waiting_for.is_empty() => {
