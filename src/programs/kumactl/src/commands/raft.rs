@@ -91,7 +91,7 @@ pub(crate) async fn run(command: &RaftCommand, client: &Client) -> Result<()> {
         RaftCommand::RotateKey => {
             change(client, "rotate-key", None).await?;
             println!("secrets are encrypted with a new key");
-            eprintln!("Copy cluster.keys to a safe place again: new backups cannot be restored without it.");
+            println!("Copy cluster.keys to a safe place again: new backups cannot be restored without it.");
         }
     }
     Ok(())
