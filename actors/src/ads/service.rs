@@ -25,7 +25,7 @@ const STATE_OF_THE_WORLD: &str = "/envoy.service.discovery.v3.AggregatedDiscover
 
 /// Maximum number of queued responses. A session has at most one unanswered response per type, so a
 /// well-behaved proxy never fills the queue.
-const OUTGOING_LEN_MAX: usize = 8;
+const OUTGOING_LEN_MAX: usize = 12;
 
 /// The aggregated discovery service for delta streams, as a gRPC service.
 #[derive(Clone)]

@@ -56,7 +56,7 @@ pub(crate) struct DataplaneActor {
     delivery: Delivery,
     /// Ends the session's wait for clusters that warm.
     warming_timer: Option<SpawnHandle>,
-    /// Runs while the session retains clusters.
+    /// Runs while the session retains clusters or runtime keys.
     retention_timer: Option<SpawnHandle>,
     /// Whether it is in the queue for a permit to send large responses.
     awaits_write_permit: bool,
@@ -130,14 +130,14 @@ impl DataplaneActor {
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {
                 shared: actor_shared,
-                session: Session::new(),
+                session: Session::with_seed(Timestamp::now().as_microsecond().unsigned_abs()),
                 delivery,
                 warming_timer: None,
                 retention_timer: None,
                 awaits_write_permit: false,
                 address_retries: AddressRetries::default(),
                 out,
-                inputs: ProxyInputs::new(&admitted.slot.id.name, admitted.metadata),
+                inputs: ProxyInputs::for_delivery(&admitted.slot.id.name, admitted.metadata),
                 cache: ProxyCache::default(),
                 exclusions: if is_replica { ExcludedPolicies::default() } else { exclusions },
                 token_hash,

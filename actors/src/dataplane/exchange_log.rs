@@ -8,20 +8,25 @@ use xds::session::RequestKind;
 /// Message counts of one stream, by type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct ExchangeLog {
-    stats: [DiscoveryServiceStats; ResourceType::ALL.len()],
+    /// Ingress replicas of all releases report six types. The runtime counts with the last one.
+    stats: [DiscoveryServiceStats; 6],
     #[serde(skip)]
     last: Option<Timestamp>,
 }
 
 impl ExchangeLog {
     pub(crate) fn sent(&mut self, ty: ResourceType, now: Timestamp) {
-        self.stats[ty as usize].responses_sent += 1;
+        self.stats_mut(ty).responses_sent += 1;
         self.last = Some(now);
+    }
+
+    fn stats_mut(&mut self, ty: ResourceType) -> &mut DiscoveryServiceStats {
+        &mut self.stats[ty.min(ResourceType::ExtensionConfig) as usize]
     }
 
     /// Counts a request.
     pub(crate) fn heard(&mut self, ty: ResourceType, heard: RequestKind, now: Timestamp) {
-        let stats = &mut self.stats[ty as usize];
+        let stats = self.stats_mut(ty);
         match heard {
             RequestKind::Ack => stats.responses_acknowledged += 1,
             RequestKind::Nack => stats.responses_rejected += 1,
@@ -47,7 +52,7 @@ impl ExchangeLog {
         self.stats.iter().map(|stats| stats.responses_rejected).sum()
     }
 
-    /// The status of the subscription. Secrets are only part of the total.
+    /// The status of the subscription. Secrets, filters and the runtime are only part of the total.
     pub(crate) fn status(&self) -> DiscoverySubscriptionStatus {
         let stats = |ty: ResourceType| Some(self.stats[ty as usize]);
         let mut total = DiscoveryServiceStats::default();

@@ -1,21 +1,17 @@
 //! Passes the responses of the session to the connection.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use actix::prelude::*;
 use model::Timestamp;
 use tokio::sync::mpsc;
 use tonic::Status;
 use tracing::debug;
-use xds::session::{DeltaResponse, WARMING_TIMEOUT};
+use xds::session::{DeltaResponse, RETENTION_TICK, WARMING_TIMEOUT};
 
 use super::DataplaneActor;
 use crate::ads::response_body::Outgoing;
 use crate::ads::write_permits::WritePermit;
-
-/// Clusters are retained for two to three ticks, which covers the default drain time of 30 seconds. With a longer drain time,
-/// a connection that stays idle for longer than that gets one 503.
-const RETENTION_TICK: Duration = Duration::from_secs(20);
 
 impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
@@ -43,7 +39,7 @@ impl DataplaneActor {
             }
         }
         self.limit_wait_for_clusters(ctx);
-        self.expire_retained_clusters(ctx);
+        self.expire_retained(ctx);
         self.report();
         self.report_presence(ctx);
     }
@@ -63,11 +59,11 @@ impl DataplaneActor {
         if permit.is_some() { self.session.next_response() } else { self.session.next_small_response() }
     }
 
-    fn expire_retained_clusters(&mut self, ctx: &mut Context<Self>) {
-        if self.retention_timer.is_none() && self.session.has_retained_clusters() {
+    fn expire_retained(&mut self, ctx: &mut Context<Self>) {
+        if self.retention_timer.is_none() && self.session.has_retained() {
             self.retention_timer = Some(ctx.run_later(RETENTION_TICK, |actor, ctx| {
                 actor.retention_timer = None;
-                actor.session.tick_retained_clusters();
+                actor.session.tick_retained();
                 actor.pump(ctx);
             }));
         }

@@ -46,7 +46,7 @@ impl DataplaneActor {
             return feed.is_listening();
         }
         self.session.answered().is_some()
-            && !self.session.waits_for_secrets()
+            && !self.session.has_warming_listeners()
             && !self.session.rejections().any(|it| it.ty == ResourceType::Secret || names::takes_calls(&it.name))
     }
 

@@ -15,15 +15,16 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::listener::{FilterChain, Listener};
 use crate::proxy_config::{ContentHash, EncodedResource, ResourceType};
 
-/// Encodes one resource. A listener may have placeholders for the values of proxies.
+/// Encodes one resource. A listener, and a part of one, may have placeholders for the values of proxies.
 pub fn encode<T: Message + Name>(ty: ResourceType, name: &str, message: &T) -> EncodedResource {
     let bytes = canonical(message);
     let hash = hash(ty, &bytes);
-    let body = if ty == ResourceType::Listener { template::compile(&T::full_name(), bytes) } else { bytes.into() };
+    let body = if ty.is_part_of_listeners() { template::compile(&T::full_name(), bytes) } else { bytes.into() };
     EncodedResource { ty, name: Arc::from(name), hash, body }
 }
 
-fn canonical<T: Message + Name>(message: &T) -> Vec<u8> {
+/// The bytes of a message.
+pub(crate) fn canonical<T: Message + Name>(message: &T) -> Vec<u8> {
     let mut bytes = message.encode_to_vec();
     canonicalize(&T::full_name(), &mut bytes);
     bytes

@@ -27,7 +27,12 @@ pub fn pack<T: Message + Name>(message: &T) -> Any {
 
 /// Unpacks an `Any`; `None` when it is malformed or has another type.
 pub fn unpack<T: Message + Name + Default>(any: &Any) -> Option<T> {
-    if any.type_url == T::type_url() { T::decode(any.value.as_slice()).ok() } else { None }
+    if is_packed::<T>(any) { T::decode(any.value.as_slice()).ok() } else { None }
+}
+
+/// Whether an `Any` has this type.
+pub(crate) fn is_packed<T: Name>(any: &Any) -> bool {
+    any.type_url == T::type_url()
 }
 
 /// A protobuf duration. Envoy rejects durations above the range of 64-bit nanoseconds; they become 285 years.
@@ -89,6 +94,11 @@ pub fn pipe(path: &str) -> core::Address {
 pub fn string_struct<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Struct {
     let string = |text: &str| Value { kind: Some(value::Kind::StringValue(text.to_owned())) };
     Struct { fields: fields.into_iter().map(|(key, text)| (key.to_owned(), string(text))).collect() }
+}
+
+/// The same as [`ads_source`] without a timeout: a listener does not start before it has the resource.
+pub(crate) fn required_ads_source() -> core::ConfigSource {
+    core::ConfigSource { initial_fetch_timeout: Some(seconds(0)), ..ads_source() }
 }
 
 /// The config source "the stream on which this arrived", for endpoints and secrets.

@@ -71,10 +71,11 @@ impl BlamedRejection {
     /// Why a valid listener can be rejected in this configuration: whether another listener has its address, and which of the
     /// clusters that the message quotes exist.
     fn obstacles(&self, config: &ProxyConfig) -> Option<(bool, Vec<&str>)> {
-        let Rejection { name, version, message, .. } =
-            Some(&self.rejection).filter(|it| it.ty == ResourceType::Listener)?;
+        let Rejection { ty, name, version, message, .. } =
+            Some(&self.rejection).filter(|it| it.ty.is_part_of_listeners())?;
         let mut others = config.resources(ResourceType::Listener).iter().filter(|other| other.resource.name != *name);
-        let is_taken = others.any(|other| other.version.address_mark() == version.address_mark());
+        let is_taken =
+            *ty == ResourceType::Listener && others.any(|other| other.version.address_mark() == version.address_mark());
         Some((
             is_taken,
             message.split('\'').filter(|quoted| config.get(ResourceType::Cluster, quoted).is_some()).collect(),

@@ -20,6 +20,7 @@
 //! | `proxy_config` | the encoded configuration of one proxy |
 //! | `resource_set` | the Envoy resources that policies edit |
 //! | `session` | the delta xDS protocol with one proxy: versions, ACK, NACK |
+//! | `split` | moves routes, filters and accepted identities out of listeners, so that their changes close no connection |
 //! | `view` | the immutable view of one mesh, updated change by change |
 //! | `view/unapplied` | finds the resources of a view that are not in effect |
 //!
@@ -57,6 +58,7 @@ pub mod proxy_config;
 pub mod redact;
 pub mod resource_set;
 pub mod session;
+pub mod split;
 #[cfg(test)]
 pub(crate) mod test_mesh;
 pub mod view;
@@ -65,7 +67,7 @@ pub use excluded_policies::ExcludedPolicies;
 pub use model::Kri;
 pub use model::kinds::protocol::{self, Protocol};
 pub use policies::validation::validate_resource;
-pub use proxy_builder::{Counters, IdentitySource, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
+pub use proxy_builder::{Counters, IdentitySource, ListenerForm, ProxyCache, ProxyInputs, WorkloadIdentity, generate};
 pub use proxy_config::{
     ContentHash, EncodedResource, ProxyConfig, ProxyResource, ProxyValues, ResourceType, VersionedResource,
 };

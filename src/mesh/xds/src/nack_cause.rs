@@ -12,7 +12,7 @@ use prost::Message;
 
 use crate::envoy::listener::Listener;
 use crate::excluded_policies::may_be_left_out;
-use crate::names::{TRUST_BUNDLE, controls_access};
+use crate::names::{controls_access, has_trust_bundle};
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::view::MeshView;
@@ -35,7 +35,7 @@ pub struct RejectedName<'a> {
 /// Two equal policies hide each other from a search that removes one at a time. Thus the owner of a service could have the
 /// operator's policies blamed. So all policies of a producer who affects the resource count, unless one is the clear cause.
 pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, changed: Option<&[Key]>) -> Vec<Key> {
-    if (refused.ty, refused.name) == (ResourceType::Secret, TRUST_BUNDLE) {
+    if refused.ty == ResourceType::Secret && has_trust_bundle(refused.name) {
         // Envoy does not say which one it cannot read. Leaving out one trust domain after the other shows it.
         return view.trusts().filter(|trust| may_be_left_out(trust)).map(|trust| trust.key.clone()).collect();
     }

@@ -4,6 +4,14 @@ pub use model::Kri;
 
 /// Secret with the CAs of all trust domains.
 pub const TRUST_BUNDLE: &str = "system_trust_bundle";
+/// The runtime layer with a key for each allowed caller.
+pub const GRANTS: &str = "system_grants";
+/// Starts the statistics of the filter that closes the connections of callers who have lost their permission.
+pub(crate) const REVOCATION: &str = "system_revocation";
+/// Ends the name of a secret with the trust bundle and the identities that a filter chain accepts.
+pub(crate) const ACCEPTED_IDENTITIES: &str = "identities";
+/// Separates the name of a listener from the rest of the name of a part. No generated listener has it.
+const PART_SEPARATOR: char = '/';
 /// Admin listener and cluster.
 pub const ENVOY_ADMIN: &str = "system_envoy_admin";
 /// Cluster of kuma-dp's readiness reporter.
@@ -54,6 +62,26 @@ pub fn zone_egress(section: &str) -> String {
     format!("{ZONE_EGRESS}{section}")
 }
 
+/// A resource that was split from a listener, or from one of its filter chains.
+pub(crate) fn part_of(whole: &str, part: impl std::fmt::Display) -> String {
+    format!("{whole}{PART_SEPARATOR}{part}")
+}
+
+/// The listener that routes, a filter or a secret were split from; otherwise the same name.
+pub fn listener_of(part: &str) -> &str {
+    part.split_once(PART_SEPARATOR).map_or(part, |(listener, _)| listener)
+}
+
+/// Whether a secret contains the trusted CAs.
+pub(crate) fn has_trust_bundle(secret: &str) -> bool {
+    secret == TRUST_BUNDLE || secret.rsplit_once(PART_SEPARATOR).is_some_and(|(_, last)| last == ACCEPTED_IDENTITIES)
+}
+
+/// Whether a listener serves the proxy itself, and no calls of workloads.
+pub(crate) fn is_system(listener: &str) -> bool {
+    listener.starts_with("system_")
+}
+
 /// Whether the resource decides who may call the proxy, or where its workload may call: its inbounds, the passthrough, and the trust
 /// bundle. Other resources mostly belong to services, of which others can create any number.
 pub fn controls_access(name: &str) -> bool {
@@ -70,7 +98,7 @@ pub fn takes_calls(listener: &str) -> bool {
     has_permissions(listener) || listener.starts_with(ZONE_INGRESS)
 }
 
-/// Whether permissions decide who may use this listener.
+/// Whether permissions decide who may use this listener, or the listener of this part.
 pub fn has_permissions(listener: &str) -> bool {
     [INBOUND, ZONE_EGRESS, PASSTHROUGH_INBOUND].iter().any(|prefix| listener.starts_with(prefix))
 }

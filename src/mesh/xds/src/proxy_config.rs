@@ -2,6 +2,7 @@
 
 mod body;
 pub(crate) mod digest;
+mod grants;
 mod layers;
 mod memory;
 mod values;
@@ -15,13 +16,14 @@ use model::Unapplied;
 
 pub(crate) use body::Segment;
 pub use body::{Body, BodySink};
+pub(crate) use grants::{ChainGrants, encode_grants};
 pub use layers::{Layer, TypeConfig};
 pub(crate) use values::{PLACEHOLDER_PREFIX, Placeholder};
 pub use values::{ProxyValues, ProxyVariable};
 
 use crate::{encode, names};
 
-/// The served resource types, in the order in which new resources must reach Envoy (make before break).
+/// The served resource types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ResourceType {
     /// `envoy.config.cluster.v3.Cluster`.
@@ -30,19 +32,27 @@ pub enum ResourceType {
     Endpoint,
     /// `envoy.config.listener.v3.Listener`.
     Listener,
-    /// `envoy.config.route.v3.RouteConfiguration`. Routes are inline in listeners, so requests for this
-    /// type get an empty answer.
+    /// `envoy.config.route.v3.RouteConfiguration`.
     Route,
     /// `envoy.extensions.transport_sockets.tls.v3.Secret`.
     Secret,
     /// `envoy.config.core.v3.TypedExtensionConfig`: a filter that changes without its listener (ECDS).
     ExtensionConfig,
+    /// `envoy.service.runtime.v3.Runtime`: the keys of allowed callers (RTDS).
+    Runtime,
 }
 
 impl ResourceType {
     /// All of them, in order.
-    pub const ALL: [Self; 6] =
-        [Self::Cluster, Self::Endpoint, Self::Listener, Self::Route, Self::Secret, Self::ExtensionConfig];
+    pub const ALL: [Self; 7] = [
+        Self::Cluster,
+        Self::Endpoint,
+        Self::Listener,
+        Self::Route,
+        Self::Secret,
+        Self::ExtensionConfig,
+        Self::Runtime,
+    ];
 
     pub const fn type_url(self) -> &'static str {
         match self {
@@ -52,7 +62,13 @@ impl ResourceType {
             Self::Route => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
             Self::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
             Self::ExtensionConfig => "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig",
+            Self::Runtime => "type.googleapis.com/envoy.service.runtime.v3.Runtime",
         }
+    }
+
+    /// Whether these are listeners, their routes or their filters. They refer to clusters, and may have placeholders.
+    pub const fn is_part_of_listeners(self) -> bool {
+        matches!(self, Self::Listener | Self::Route | Self::ExtensionConfig)
     }
 
     /// The type with this URL.
@@ -217,6 +233,8 @@ impl fmt::Debug for ProxyResource<'_> {
 pub struct ProxyConfig {
     /// By type, in the order of [`ResourceType::ALL`].
     types: [TypeConfig; ResourceType::ALL.len()],
+    /// What the runtime keys stand for; `None` for whole listeners.
+    pub(crate) grants: Option<Arc<[Arc<ChainGrants>]>>,
     /// What could not be applied. The rest is in force.
     pub unapplied: Vec<Unapplied>,
 }
@@ -235,6 +253,10 @@ impl ProxyConfig {
         &self.types[ty as usize]
     }
 
+    pub(crate) fn grants(&self) -> &[Arc<ChainGrants>] {
+        self.grants.as_deref().unwrap_or_default()
+    }
+
     /// The same with other resources of one type.
     pub(crate) fn with(&self, ty: ResourceType, resources: TypeConfig) -> Self {
         let mut config = self.clone();
@@ -244,7 +266,9 @@ impl ProxyConfig {
 
     /// Whether both configurations have equal content and share all lists of resources.
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
-        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b)) && self.unapplied == other.unapplied
+        self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b))
+            && self.grants == other.grants
+            && self.unapplied == other.unapplied
     }
 
     pub fn get(&self, ty: ResourceType, name: &str) -> Option<ProxyResource<'_>> {

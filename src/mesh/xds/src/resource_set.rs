@@ -9,6 +9,8 @@ mod origin;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::kinds::matches::Match;
+
 pub use cluster::{ClusterResource, HTTP_OPTIONS};
 pub use http_filters::{FilterStage, add_http_filter};
 pub use listener::{
@@ -46,6 +48,13 @@ pub struct SecretResource {
     pub secret: Secret,
 }
 
+/// Who may call a listener. A denial wins.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CallerRules {
+    pub allow: Vec<Match>,
+    pub deny: Vec<Match>,
+}
+
 /// The resources of one proxy. Adding a resource replaces one with the same name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ResourceSet {
@@ -57,6 +66,8 @@ pub struct ResourceSet {
     pub endpoints: BTreeMap<String, EndpointsResource>,
     /// Secrets by name.
     pub secrets: BTreeMap<String, SecretResource>,
+    /// The permissions that the RBAC filters of a listener enforce, by its name.
+    pub callers: BTreeMap<String, CallerRules>,
 }
 
 /// The messages of one proxy, ordered by name.
@@ -99,6 +110,7 @@ impl ResourceSet {
         self.clusters.extend(other.clusters);
         self.endpoints.extend(other.endpoints);
         self.secrets.extend(other.secrets);
+        self.callers.extend(other.callers);
     }
 
     pub fn listeners_of(&self, origin: Origin) -> impl Iterator<Item = &ListenerResource> {

@@ -5,8 +5,9 @@
 //! a response never names a resource that the proxy has unsubscribed from. The number of unanswered responses is
 //! limited, so a slow proxy needs little memory.
 //!
-//! New resources are sent before old ones are removed: clusters, endpoints, secrets, listeners, then removals of what
-//! listeners referred to. Envoy answers clusters only when none of them is warming any more, so:
+//! New resources are sent before old ones are removed: runtime keys, clusters, endpoints, secrets, filters, routes, listeners, then
+//! removals of what listeners referred to. Below, "listeners" includes their filters and routes.
+//! Envoy answers clusters only when none of them is warming any more, so:
 //!
 //! - Missing endpoints and secrets are not delayed: clusters warm until they have them. After a cluster its endpoints are
 //!   sent again, even if they have not changed.
@@ -17,7 +18,8 @@
 //! - Changed permissions wait only for clusters of which the proxy has no version yet.
 //! - If a listener takes over the address of another one, the same response first removes the other one.
 //!
-//! Old listeners still use their clusters while they drain: see [`Session::retain_clusters`].
+//! Old listeners still use their clusters while they drain: see [`Session::retain_clusters`]. Filters and routes are never
+//! removed, because a listener serves until its successor is ready. The proxy unsubscribes from them.
 
 mod addresses;
 mod due;
@@ -25,6 +27,8 @@ mod endpoints;
 mod in_flight;
 mod known_versions;
 mod message;
+mod resent_filters;
+mod retention;
 mod subscription;
 mod suspects;
 #[cfg(test)]
@@ -38,9 +42,11 @@ pub use in_flight::WARMING_TIMEOUT;
 pub use message::{
     CloseReason, DeltaRequest, DeltaResponse, MESSAGE_LEN_MAX, Nonce, Rejection, RequestKind, RevisionRange,
 };
+pub use retention::RETENTION_TICK;
 
 use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
-use ResourceType::{Cluster, Endpoint, ExtensionConfig, Listener, Route, Secret};
+use ResourceType::{Cluster, Endpoint, ExtensionConfig, Listener, Route, Runtime, Secret};
+use retention::RevokedGrants;
 use type_state::{Part, TypeState};
 
 /// Maximum number of names of one type that a proxy may have or subscribe to.
@@ -57,7 +63,10 @@ const WITHHELD_REMOVALS_MAX: usize = 256;
 const SMALL_LEN_MAX: usize = 16;
 
 /// The order in which new and changed resources are sent.
-const ADDITION_ORDER: [ResourceType; 6] = [Cluster, Endpoint, Secret, ExtensionConfig, Listener, Route];
+const ADDITION_ORDER: [ResourceType; 7] = [Runtime, Cluster, Endpoint, Secret, ExtensionConfig, Route, Listener];
+
+/// Listeners and their parts.
+const LISTENER_TYPES: [ResourceType; 3] = [ExtensionConfig, Route, Listener];
 
 /// The xDS session of one stream.
 #[derive(Clone, Debug)]
@@ -68,9 +77,14 @@ pub struct Session {
     last_nonce: u64,
     /// Clusters that were sent before the proxy reported which endpoints it has from an earlier stream.
     stale_endpoints: BTreeSet<Arc<str>>,
-    /// The next listeners do not wait for clusters.
-    hurries_listeners: bool,
+    /// By type, whether the next response does not wait for clusters.
+    hurries: [bool; ResourceType::ALL.len()],
     retains_clusters: bool,
+    revoked_grants: RevokedGrants,
+    /// Whether the proxy has resources from an earlier stream.
+    is_resumed: bool,
+    /// See [`Self::with_seed`].
+    seed: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -99,26 +113,12 @@ impl Session {
             type_states: ResourceType::ALL.map(TypeState::new),
             last_nonce: 0,
             stale_endpoints: BTreeSet::new(),
-            hurries_listeners: false,
+            hurries: Default::default(),
             retains_clusters: false,
+            revoked_grants: RevokedGrants::default(),
+            is_resumed: false,
+            seed: 0,
         }
-    }
-
-    /// From now on, the cluster of a service in the mesh is removed only by the third [`Self::tick_retained_clusters`] after it
-    /// has left the configuration. [`Self::answered`] does not wait for that.
-    pub fn retain_clusters(&mut self) {
-        self.retains_clusters = true;
-    }
-
-    /// Whether clusters wait for [`Self::tick_retained_clusters`].
-    pub fn has_retained_clusters(&self) -> bool {
-        self.type_states[Cluster as usize].has_retained()
-    }
-
-    /// At least half of the proxy's drain time has passed since the last call.
-    pub fn tick_retained_clusters(&mut self) {
-        self.type_state(Cluster).tick_retained();
-        self.settle();
     }
 
     /// The mesh is at `revision`, which changes nothing for this proxy.
@@ -131,7 +131,7 @@ impl Session {
 
     /// The configuration that the proxy should run from now on, and its revision.
     pub fn offer(&mut self, revision: u64, config: Arc<ProxyConfig>) {
-        let next = Offer { revision, config };
+        let next = Offer { revision, config: self.with_revoked_grants(config) };
         let former = self.offer.take();
         let may_wait = match former {
             None => self.type_state(Endpoint).asked_for(),
@@ -154,7 +154,9 @@ impl Session {
                 self.type_state(Cluster).retain_removed(former.resources(Cluster), next.resources(Cluster));
             }
             // Listeners have not waited for new clusters yet.
-            self.hurries_listeners &= !self.type_state(Cluster).difference(next.resources(Cluster)).may_bring_new();
+            if self.type_state(Cluster).difference(next.resources(Cluster)).may_bring_new() {
+                self.hurries = Default::default();
+            }
         }
         self.offer = Some(next);
         self.tell_of_missing_endpoints(&may_wait);
@@ -173,11 +175,17 @@ impl Session {
         let is_reconnect_while_warming =
             request.ty == Endpoint && !self.type_state(Cluster).is_opened() && !self.type_state(Endpoint).is_opened();
         let opens_clusters = request.ty == Cluster && !self.type_state(Cluster).is_opened();
-        let brings_clusters = request.ty == Cluster && self.brings_clusters(request);
+        let brings_clusters = request.ty == Cluster && self.brings_new(request);
+        let fixes_filters = request.ty == ExtensionConfig && self.brings_new(request);
+        self.is_resumed |= !request.initial_versions.is_empty();
         let translated = self.with_own_versions(request);
         let type_state = self.type_state(request.ty);
         let kind = type_state.hear(&translated);
-        if named > 0 && type_state.has_more_names_than(NAMES_LEN_MAX, NAME_BYTES_MAX) {
+        let only_subscribes =
+            request.ty != Endpoint && request.initial_versions.is_empty() && request.unsubscribe.is_empty();
+        if type_state.subscribes_to_more_than(NAMES_LEN_MAX, NAME_BYTES_MAX)
+            || (named > 0 && !only_subscribes && type_state.has_more_names_than(NAMES_LEN_MAX, NAME_BYTES_MAX))
+        {
             return Err(CloseReason::TooManyNames);
         }
         if is_reconnect_while_warming {
@@ -186,6 +194,9 @@ impl Session {
         }
         self.note_what_was_read(request, kind);
         if brings_clusters && kind == RequestKind::Ack {
+            LISTENER_TYPES.into_iter().for_each(|ty| self.type_state(ty).retry_refused());
+        } else if fixes_filters && kind == RequestKind::Ack {
+            // A new version of a listener starts with the last filters, even if Envoy has rejected them.
             self.type_state(Listener).retry_refused();
         }
         if request.ty == Endpoint {
@@ -202,10 +213,10 @@ impl Session {
         Ok(kind)
     }
 
-    /// Whether an answer says that the proxy has new clusters. Listeners that it rejected may have needed them.
-    fn brings_clusters(&mut self, answer: &DeltaRequest) -> bool {
-        self.type_state(Listener).rejections().next().is_some()
-            && answer.nonce.is_some_and(|nonce| self.type_state(Cluster).in_flight().brings_new(nonce))
+    /// Whether an answer says that the proxy has new resources. Listeners that it rejected may have needed them.
+    fn brings_new(&mut self, answer: &DeltaRequest) -> bool {
+        self.rejections().any(|rejection| rejection.ty.is_part_of_listeners())
+            && answer.nonce.is_some_and(|nonce| self.type_state(answer.ty).in_flight().brings_new(nonce))
     }
 
     /// It is known that the proxy has read clusters before it answers them.
@@ -225,12 +236,14 @@ impl Session {
         if !clusters.may_become_overdue() {
             return false;
         }
-        clusters.is_due(offer.resources(Cluster)) || self.has_listeners_to_send(&offer)
+        clusters.is_due(offer.resources(Cluster)) || LISTENER_TYPES.into_iter().any(|ty| self.can_send(ty, &offer))
     }
 
     /// The proxy has needed another [`WARMING_TIMEOUT`] for its clusters. What waits for them can be sent now.
     pub fn stop_waiting(&mut self) {
-        self.hurries_listeners = self.offer.clone().is_some_and(|offer| self.has_listeners_to_send(&offer));
+        for ty in LISTENER_TYPES {
+            self.hurries[ty as usize] = self.offer.clone().is_some_and(|offer| self.can_send(ty, &offer));
+        }
         self.type_state(Cluster).stop_waiting();
     }
 
@@ -240,9 +253,9 @@ impl Session {
         self.settle();
     }
 
-    fn has_listeners_to_send(&mut self, offer: &Offer) -> bool {
-        let can_send = |state: &mut TypeState, config| state.in_flight().has_room() && state.has_upserts(config);
-        [Listener, Route].into_iter().any(|ty| can_send(self.type_state(ty), offer.resources(ty)))
+    fn can_send(&mut self, ty: ResourceType, offer: &Offer) -> bool {
+        let state = self.type_state(ty);
+        state.in_flight().has_room() && state.has_upserts(offer.resources(ty))
     }
 
     /// The next response to send; `None` when nothing can be sent until the proxy answers or subscribes, or the
@@ -259,8 +272,9 @@ impl Session {
     /// Whether a response can be sent that [`Self::next_small_response`] leaves out.
     pub fn has_large_response(&mut self) -> bool {
         let Some(offer) = self.offer.clone() else { return false };
-        [Cluster, Listener]
+        ResourceType::ALL
             .into_iter()
+            .filter(|ty| can_be_large(*ty))
             .any(|ty| self.next_part(ty, &offer, SMALL_LEN_MAX) != self.next_part(ty, &offer, usize::MAX))
     }
 
@@ -293,9 +307,10 @@ impl Session {
         self.type_states.iter().any(TypeState::is_busy)
     }
 
-    /// Whether the proxy has asked for secrets that it has not acknowledged yet.
-    pub fn waits_for_secrets(&self) -> bool {
+    /// Whether the proxy has asked for secrets, filters or routes that it has not acknowledged yet.
+    pub fn has_warming_listeners(&self) -> bool {
         self.type_states[Secret as usize].is_busy()
+            || [ExtensionConfig, Route].into_iter().any(|ty| self.type_states[ty as usize].brings_new())
     }
 
     /// Resources that the proxy rejected and still needs, ordered by type and name.
@@ -309,17 +324,20 @@ impl Session {
 
     /// What can be sent of a type before the last removals, if a response may have `len_max` clusters or listeners.
     fn next_part(&mut self, ty: ResourceType, offer: &Offer, len_max: usize) -> Option<Part> {
-        let (hurries, state, config) = (self.hurries_listeners, self.type_state(ty), offer.resources(ty));
-        let part = if state.tells_missing() || !is_referred_to(ty) { Part::All } else { Part::Additions };
+        let (hurries, state, config) = (self.hurries.contains(&true), self.type_state(ty), offer.resources(ty));
+        let part = if state.tells_missing() || ty == Listener { Part::All } else { Part::Additions };
         let is_due = state.has_additions(config) || (part == Part::All && state.has_removals(config));
         if !is_due || !state.in_flight().has_room() || state.waits_for_batch(config) {
             return None;
         }
         // Listeners that wait no longer must not overtake the clusters that they may need.
         let is_urgent = hurries && ty == Cluster && state.difference(config).may_bring_new();
-        let is_too_large = !is_urgent && matches!(ty, Cluster | Listener) && state.sendable_len(config) > len_max;
+        let is_too_large = !is_urgent && can_be_large(ty) && state.sendable_len(config) > len_max;
         let has_permissions = !state.difference(config).permissions.is_empty();
-        let waits = !is_referred_to(ty) && state.has_upserts(config) && self.must_wait_for_clusters(offer);
+        let waits = ty.is_part_of_listeners() && state.has_upserts(config) && self.must_wait_for_clusters(ty, offer);
+        if self.would_overtake_permissions(ty, offer) {
+            return None;
+        }
         if !waits && !is_too_large {
             return Some(part);
         }
@@ -327,11 +345,23 @@ impl Session {
             .then_some(Part::Permissions)
     }
 
+    /// A filter would close the connections of a new caller without its runtime key. A listener that returns while its previous
+    /// version drains would start with the permissions of that one.
+    fn would_overtake_permissions(&mut self, ty: ResourceType, offer: &Offer) -> bool {
+        match ty {
+            ExtensionConfig => self.type_state(Runtime).has_upserts(offer.resources(Runtime)),
+            Listener => [ExtensionConfig, Route]
+                .into_iter()
+                .any(|part| !self.type_state(part).difference(offer.resources(part)).permissions.is_empty()),
+            Cluster | Endpoint | Route | Secret | Runtime => false,
+        }
+    }
+
     /// Whether listeners would refer to clusters that are not ready.
-    fn must_wait_for_clusters(&mut self, offer: &Offer) -> bool {
+    fn must_wait_for_clusters(&mut self, ty: ResourceType, offer: &Offer) -> bool {
         let clusters = self.type_state(Cluster);
         let are_ready = !clusters.is_waited_for() && !clusters.has_upserts(offer.resources(Cluster));
-        !are_ready && !self.hurries_listeners
+        !are_ready && !self.hurries[ty as usize]
     }
 
     /// Whether resources can be removed because no listener refers to them any more: the proxy runs the newest
@@ -345,7 +375,7 @@ impl Session {
         if is_busy || self.type_state(Listener).is_due(offer.resources(Listener)) || self.keeps_last_good(offer) {
             return None;
         }
-        for ty in [Cluster, Endpoint, Secret, ExtensionConfig] {
+        for ty in [Cluster, Endpoint, Secret] {
             if self.type_state(ty).has_removals(offer.resources(ty)) {
                 let has_room = self.type_state(ty).in_flight().has_room();
                 return has_room.then(|| self.send(ty, Part::Removals, offer));
@@ -363,8 +393,7 @@ impl Session {
         self.last_nonce += 1;
         let nonce = Nonce(self.last_nonce);
         let mut sent = self.type_state(ty).send(offer.resources(ty), part, nonce, offer.revision);
-        self.hurries_listeners &=
-            is_referred_to(ty) || (part == Part::Permissions && self.type_state(ty).has_upserts(offer.resources(ty)));
+        self.hurries[ty as usize] &= part == Part::Permissions && self.type_state(ty).has_upserts(offer.resources(ty));
         if ty == Cluster {
             let mut names = sent.upserts.iter().map(|cluster| Arc::clone(&cluster.resource.name)).collect();
             self.stale_endpoints.append(&mut names);
@@ -373,6 +402,8 @@ impl Session {
             for entry in &mut sent.upserts {
                 entry.version = self.toggle_cluster(&entry.resource.name, entry.version);
             }
+        } else if ty == ExtensionConfig {
+            self.distinguish_resent_filters(&mut sent.upserts);
         }
         let values = Arc::clone(offer.resources(ty).values());
         DeltaResponse { ty, nonce, values, revision: offer.revision, upserts: sent.upserts, removals: sent.removals }
@@ -383,8 +414,10 @@ impl Session {
         self.release_endpoints(&offer);
         let keeps_last_good = self.keeps_last_good(&offer);
         for ty in ResourceType::ALL {
-            let config = offer.resources(ty);
-            self.type_state(ty).settle(config, offer.revision, keeps_last_good && is_referred_to(ty));
+            // The proxy asks for what a listener needs before it answers the listener.
+            let follows_listeners = matches!(ty, Route | Secret | ExtensionConfig);
+            let revision = if follows_listeners { self.type_state(Listener).answered() } else { offer.revision };
+            self.type_state(ty).settle(offer.resources(ty), revision, keeps_last_good && ty != Listener);
         }
     }
 
@@ -395,7 +428,7 @@ impl Session {
     }
 }
 
-/// Whether resources of other types refer to those of this one.
-fn is_referred_to(ty: ResourceType) -> bool {
-    !matches!(ty, Listener | Route)
+/// Whether Envoy takes long to apply many resources of this type.
+fn can_be_large(ty: ResourceType) -> bool {
+    ty == Cluster || ty.is_part_of_listeners()
 }

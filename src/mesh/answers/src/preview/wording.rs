@@ -87,6 +87,7 @@ pub(super) fn noun(ty: ResourceType) -> &'static str {
         ResourceType::Endpoint => "endpoints",
         ResourceType::Listener => "listener",
         ResourceType::Route => "routes",
+        ResourceType::Runtime => "allowed callers",
         ResourceType::Secret => "trusted CAs",
         ResourceType::ExtensionConfig => "addresses and identities of Pods",
     }

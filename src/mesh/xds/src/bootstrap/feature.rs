@@ -17,6 +17,8 @@ pub enum Feature {
     DropEmptyTags,
     /// `kuma-dp` follows a rotation of the CA of its control plane (Kuma's does not).
     CaUpdates,
+    /// Envoy asks for the runtime keys of allowed callers. The control plane sets this flag in the bootstrap that makes it do so.
+    SplitListeners,
 }
 
 impl Feature {
@@ -24,6 +26,7 @@ impl Feature {
         match self {
             Self::BindOutbounds => "feature-bind-outbounds",
             Self::CaUpdates => "feature-ca-updates",
+            Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",
             Self::ReadinessUnixSocket => "feature-readiness-unix-socket",
             Self::ConnectionLimit => "feature-connection-limit",

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use model::kinds::dataplane_insight::MEMORY_BYTES;
 use serde_json::{Map, Value, json};
 
+use super::feature::Feature;
 use super::params::{BootstrapDataplane, BootstrapParams};
 use super::request::BootstrapRequest;
 use super::socket_path::socket_path;
 use super::static_clusters::{clusters, grpc_service, validation_secret};
 use super::stats_tags::stats_tags;
+use crate::names::{GRANTS, REVOCATION};
 
 /// Generates the bootstrap of a proxy.
 pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, params: &BootstrapParams) -> Value {
@@ -53,16 +55,29 @@ pub fn generate(request: &BootstrapRequest, proxy: &BootstrapDataplane<'_>, para
     if !request.version.envoy.is_old() {
         bootstrap["deferredStatOptions"] = json!({"enableDeferredCreationStats": true});
         bootstrap["clusterManager"] = json!({"enableDeferredClusterCreation": true});
-    }
-    // The shards of the table of Pods would add 1,300 lines to the metrics. The control plane reports if one is rejected.
-    if request.dataplane_config.is_some() && !request.version.envoy.is_old() {
-        let patterns = json!([{"prefix": "extension_config_discovery.tcp_listener_filter."}]);
-        bootstrap["statsConfig"]["statsMatcher"] = json!({"exclusionList": {"patterns": patterns}});
+        prepare_split_listeners(&mut bootstrap);
     }
     if params.hds_enabled {
         bootstrap["hdsConfig"] = api_config("GRPC", &grpc);
     }
     bootstrap
+}
+
+/// See [`crate::split`].
+fn prepare_split_listeners(bootstrap: &mut Value) {
+    let push = |list: &mut Value, item: Value| list.as_array_mut().map(|list| list.push(item));
+    // Envoy asks for nothing else until it has the layer, and an older replica does not answer.
+    let source = json!({"ads": {}, "initialFetchTimeout": "1s", "resourceApiVersion": "V3"});
+    let layer = json!({"name": GRANTS, "rtdsLayer": {"name": GRANTS, "rtdsConfig": source}});
+    push(&mut bootstrap["layeredRuntime"]["layers"], layer);
+    push(&mut bootstrap["node"]["metadata"]["features"], json!(Feature::SplitListeners.flag()));
+    // Each subscription would add 40 lines to the metrics. The control plane reports what is rejected.
+    bootstrap["statsConfig"]["statsMatcher"] = json!({"exclusionList": {"patterns": [
+        {"prefix": "extension_config_discovery."},
+        {"contains": ".rds.kri_"},
+        // It counts reads, and would be taken for connections.
+        {"exact": format!("{REVOCATION}.rbac.allowed")},
+    ]}});
 }
 
 /// Envoy's admin interface.

@@ -22,6 +22,7 @@ use crate::envoy::endpoint::{
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_connection_manager::RouteSpecifier;
 use crate::envoy::http::grpc_stats::v3::FilterConfig as GrpcStats;
+use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::listener::listener_filter_chain_match_predicate::{MatchSet, Rule};
 use crate::envoy::listener::{ListenerFilter, ListenerFilterChainMatchPredicate, listener_filter};
@@ -33,13 +34,13 @@ use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::upstream_http::HttpProtocolOptions;
 use crate::envoy::upstream_http::http_protocol_options::explicit_http_config::ProtocolConfig;
 use crate::envoy::upstream_http::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
-use crate::envoy::{BoolValue, ads_source, core, pack, seconds, string_struct, types};
+use crate::envoy::{Any, BoolValue, ads_source, core, pack, seconds, string_struct, types};
 use crate::names::stat_name;
 use crate::protocol::Protocol;
 use crate::resource_set::{FilterStage, add_http_filter};
 
 /// Metadata namespace of listener tags. MeshProxyPatch can select listeners by them.
-const TAGS_NAMESPACE: &str = "io.kuma.tags";
+pub(crate) const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
 /// Listener metadata with tags.
 pub fn tags_metadata(tags: &BTreeMap<String, String>) -> Metadata {
@@ -134,6 +135,12 @@ pub fn http_connection_manager(
 pub fn add_grpc_stats(hcm: &mut HttpConnectionManager) {
     let config = GrpcStats { emit_filter_state: true, ..Default::default() };
     add_http_filter(hcm, FilterStage::GrpcStats, pack(&config));
+}
+
+/// The configuration of an HTTP filter that runs a Lua script.
+pub(crate) fn lua_filter(script: String) -> Any {
+    let specifier = Some(core::data_source::Specifier::InlineString(script));
+    pack(&Lua { default_source_code: Some(core::DataSource { specifier, ..Default::default() }), ..Default::default() })
 }
 
 /// A route configuration with one virtual host for all domains.

@@ -68,7 +68,7 @@ fn specificity(matched: &Match) -> (u8, bool, Reverse<usize>) {
 }
 
 /// Whether `outer` matches every client that `inner` matches.
-fn subsumes(outer: &Match, inner: &Match) -> bool {
+pub(crate) fn subsumes(outer: &Match, inner: &Match) -> bool {
     let (Some(outer_id), Some(inner_id)) = (&outer.spiffe_id, &inner.spiffe_id) else { return false };
     let id = match outer_id.kind {
         SpiffeMatchType::Exact => inner_id == outer_id,

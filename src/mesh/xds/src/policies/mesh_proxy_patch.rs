@@ -25,6 +25,7 @@ use crate::envoy::cluster::Cluster;
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::Listener;
 use crate::envoy::value;
+use crate::generators::envoy_builders::TAGS_NAMESPACE;
 use crate::names;
 use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 use budget::Budget;
@@ -32,9 +33,6 @@ pub(crate) use budget::added_len_max;
 pub(crate) use check::validate;
 use error::PatchError;
 use patch::{Change, ParsedValue};
-
-/// Metadata namespace of listener tags.
-const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
 /// Maximum number of modifications for one proxy. Each looks at all of its clusters or listeners.
 const MODIFICATIONS_MAX: usize = 1000;

@@ -221,7 +221,7 @@ fn passthrough(edit: &mut Edit<'_>) {
     }
     let chains = edit.set.passthrough_listeners_mut().flat_map(|listener| &mut listener.chains);
     for chain in chains {
-        // A change of a TCP chain closes its connections, so a request timeout must not touch it.
+        // A request timeout does not give TCP connections the default idle timeout.
         if chain.hcm_mut().is_some() || conf.idle_timeout.is_some() {
             timeouts.edit_chain(chain);
         }

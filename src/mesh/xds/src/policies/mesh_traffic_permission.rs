@@ -20,8 +20,9 @@ use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
 use crate::names::stat_name;
-use crate::resource_set::{FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
+use crate::resource_set::{Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
+pub(crate) use matcher::{action, on_match};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
@@ -55,6 +56,9 @@ fn edit(edit: &mut Edit<'_>) {
             edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), &why.to_string());
         }
         protect(listener, &permissions);
+        if listener.chains.iter().any(Chain::terminates_tls) {
+            edit.set.callers.insert(listener.name().to_owned(), permissions.caller_rules());
+        }
     }
 }
 

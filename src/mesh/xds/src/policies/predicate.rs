@@ -27,7 +27,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 const SPIFFE_ID: &str = r"spiffe://[a-z0-9._-]+(/(\.?\.?[\w-]|\.{3})[\w.-]*)*";
 
 /// Converts a match; `None` when it is empty or has an unknown type.
-pub(super) fn from_match(matched: &Match) -> Option<Predicate> {
+pub(crate) fn from_match(matched: &Match) -> Option<Predicate> {
     let spiffe_id = match &matched.spiffe_id {
         Some(id) => Some(uri_san(match id.kind {
             SpiffeMatchType::Exact => MatchPattern::Exact(id.value.clone()),
@@ -69,7 +69,7 @@ pub(super) fn regex_pattern(regex: &str) -> MatchPattern {
 }
 
 /// Matches if any predicate does; `None` without predicates.
-pub(super) fn any_of(mut predicates: Vec<Predicate>) -> Option<Predicate> {
+pub(crate) fn any_of(mut predicates: Vec<Predicate>) -> Option<Predicate> {
     match predicates.len() {
         0 => None,
         1 => predicates.pop(),
@@ -108,15 +108,18 @@ pub(super) fn is_to_port(port: u32) -> Predicate {
 /// Matches connections to these addresses.
 pub(super) fn is_to_ranges(stat_prefix: &str, cidr_ranges: Vec<CidrRange>) -> Predicate {
     let ranges = Ip { cidr_ranges, stat_prefix: stat_prefix.to_owned() };
-    let predicate = SinglePredicate {
-        input: Some(extension("address", &DestinationIpInput {})),
-        matcher: Some(single_predicate::Matcher::CustomMatch(extension("services", &ranges))),
-    };
+    custom(extension("address", &DestinationIpInput {}), extension("services", &ranges))
+}
+
+/// Matches if an extension accepts the input.
+pub(crate) fn custom(input: TypedExtensionConfig, matcher: TypedExtensionConfig) -> Predicate {
+    let predicate =
+        SinglePredicate { input: Some(input), matcher: Some(single_predicate::Matcher::CustomMatch(matcher)) };
     Predicate { match_type: Some(MatchType::SinglePredicate(predicate)) }
 }
 
 /// Matches if all predicates do. There must be at least one.
-pub(super) fn all_of(mut predicate: Vec<Predicate>) -> Predicate {
+pub(crate) fn all_of(mut predicate: Vec<Predicate>) -> Predicate {
     if predicate.len() == 1 {
         return predicate.remove(0);
     }
@@ -124,7 +127,12 @@ pub(super) fn all_of(mut predicate: Vec<Predicate>) -> Predicate {
 }
 
 fn uri_san(pattern: MatchPattern) -> Predicate {
-    single(extension("envoy.matching.inputs.uri_san", &UriSanInput {}), pattern)
+    single(uri_san_input(), pattern)
+}
+
+/// Reads the SPIFFE ID of the client.
+pub(crate) fn uri_san_input() -> TypedExtensionConfig {
+    extension("envoy.matching.inputs.uri_san", &UriSanInput {})
 }
 
 pub(super) fn server_name(pattern: MatchPattern) -> Predicate {
@@ -141,6 +149,6 @@ pub(super) fn single(input: TypedExtensionConfig, pattern: MatchPattern) -> Pred
     }
 }
 
-pub(super) fn extension<T: prost::Message + prost::Name>(name: &str, config: &T) -> TypedExtensionConfig {
+pub(crate) fn extension<T: prost::Message + prost::Name>(name: &str, config: &T) -> TypedExtensionConfig {
     TypedExtensionConfig { name: name.to_owned(), typed_config: Some(pack(config)) }
 }

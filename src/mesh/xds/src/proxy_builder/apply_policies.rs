@@ -1,5 +1,6 @@
 //! From the resources of a part to its bytes: applies policies, patches and guards, removes what is invalid, and encodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Kind, registry};
@@ -7,6 +8,7 @@ use model::{Kind, registry};
 use super::assemble::{EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::endpoints::EdsCluster;
+use super::inputs::ListenerForm;
 use crate::bootstrap::Feature;
 use crate::encode::encode;
 use crate::generators::outbound::EndpointLabels;
@@ -16,8 +18,9 @@ use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{
     self, POLICIES, Part, ProxyTraits, UnappliedPolicies, failover, guards, inbound_passthrough, otel,
 };
-use crate::proxy_config::{Layer, ResourceType, VersionedResource};
-use crate::resource_set::{ClusterResource, Origin, ResourceSet};
+use crate::proxy_config::{EncodedResource, Layer, ResourceType, VersionedResource};
+use crate::resource_set::{CallerRules, ClusterResource, ListenerResource, Origin, ResourceSet};
+use crate::split::{SplitResources, split_listener};
 
 impl ProxyContext<'_> {
     /// Edits and encodes a part.
@@ -103,6 +106,9 @@ impl ProxyContext<'_> {
             guards::end_ingress_loops(set);
         }
         if let Some(inputs) = &self.passthrough {
+            if self.inputs.form == ListenerForm::Split {
+                guards::out_of_scope::name_open_chains(set);
+            }
             if let Some(services) = self.refused_addresses() {
                 guards::out_of_scope::refuse(&services.by_port, inputs.redirect_port_outbound, set);
             }
@@ -116,26 +122,16 @@ impl ProxyContext<'_> {
 
     /// Encodes the resources of a part. Its endpoint sets only say which destination each cluster has.
     pub(super) fn encode(&self, set: ResourceSet, problems: Problems) -> EncodedPart {
-        let ResourceSet { listeners, clusters, mut endpoints, secrets } = set;
-        let mut labels = EndpointLabels::default();
-        let listeners = listeners.into_iter().map(|(name, listener)| {
-            self.shared().count(|count| &mut count.encoded_listeners);
-            let origin = listener.origin;
-            let encoded = self.encoded(ResourceType::Listener, &name, &listener.pack());
-            if matches!(origin, Origin::Outbound | Origin::Ingress | Origin::MeshProxyPatch) {
-                labels.add_mentioned(&encoded.resource.body.bytes());
-            }
-            encoded
-        });
-        let (listeners, mut eds) = (Layer::from_ordered(listeners.collect()), Vec::new());
+        let ResourceSet { listeners, clusters, mut endpoints, secrets, callers } = set;
+        let (of_listeners, mut eds) = (self.encode_listeners(listeners, &callers), Vec::new());
         let clusters = clusters.into_iter().map(|(name, cluster)| {
             self.shared().count(|count| &mut count.encoded_clusters);
             let mut own = labels_of(&cluster);
             let destination =
                 endpoints.remove(&name).filter(|_| cluster.needs_endpoints()).and_then(|it| it.destination);
-            let encoded = self.encoded(ResourceType::Cluster, &name, &cluster.pack());
+            let encoded = self.share(encode(ResourceType::Cluster, &name, &cluster.pack()));
             if let Some(destination) = destination {
-                own.add(&labels);
+                own.add(&of_listeners.labels);
                 own.add_mentioned(&encoded.resource.body.bytes());
                 let topology = self.view.port(&destination).map(|port| port.routing.level()).unwrap_or_default();
                 eds.push(Arc::new(EdsCluster {
@@ -150,14 +146,48 @@ impl ProxyContext<'_> {
         let clusters = Layer::from_ordered(clusters.collect());
         let secrets = secrets.into_iter().map(|(name, secret)| {
             self.shared().count(|count| &mut count.encoded_secrets);
-            self.encoded(ResourceType::Secret, &name, &secret.secret)
+            self.share(encode(ResourceType::Secret, &name, &secret.secret))
         });
         let secrets = Layer::from_ordered(secrets.collect());
-        EncodedPart { clusters, listeners, secrets, eds: eds.into_iter().collect(), labels, problems }
+        EncodedPart { clusters, secrets, eds: eds.into_iter().collect(), problems, ..of_listeners }
     }
 
-    fn encoded<T: prost::Message + prost::Name>(&self, ty: ResourceType, name: &str, message: &T) -> VersionedResource {
-        VersionedResource::new(self.shared().intern(encode(ty, name, message)))
+    fn encode_listeners(
+        &self,
+        listeners: BTreeMap<String, ListenerResource>,
+        callers: &BTreeMap<String, CallerRules>,
+    ) -> EncodedPart {
+        let (mut moved, mut labels, mut all) = (SplitResources::default(), EndpointLabels::default(), Vec::new());
+        for (name, listener) in listeners {
+            self.shared().count(|count| &mut count.encoded_listeners);
+            let selects_endpoints =
+                matches!(listener.origin, Origin::Outbound | Origin::Ingress | Origin::MeshProxyPatch);
+            let listener = match self.inputs.form {
+                ListenerForm::Whole => encode(ResourceType::Listener, &name, &listener.pack()),
+                ListenerForm::Split => split_listener(listener, callers.get(&name), &mut moved),
+            };
+            for resource in moved.encoded.drain(..).chain([listener]) {
+                if selects_endpoints {
+                    labels.add_mentioned(&resource.body.bytes());
+                }
+                all.push(self.share(resource));
+            }
+        }
+        let layer = |ty| all.iter().filter(|entry| entry.resource.ty == ty).cloned().collect();
+        EncodedPart {
+            listeners: layer(ResourceType::Listener),
+            routes: layer(ResourceType::Route),
+            filters: layer(ResourceType::ExtensionConfig),
+            identities: moved.identities,
+            grants: moved.grants,
+            needs_tags: moved.reads_tags || self.inputs.form == ListenerForm::Whole,
+            labels,
+            ..EncodedPart::default()
+        }
+    }
+
+    pub(super) fn share(&self, resource: EncodedResource) -> VersionedResource {
+        VersionedResource::new(self.shared().intern(resource))
     }
 }
 

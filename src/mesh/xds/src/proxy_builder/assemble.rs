@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use model::{Unapplied, UnappliedReason};
 
-use super::base_resources::DocumentsPart;
+use super::base_resources::{AccessPart, DocumentsPart};
 use super::context::ProxyContext;
 use super::endpoints::{EdsClusters, EndpointsPart};
 use super::mesh_cache::InputsHash;
 use super::outbounds::OutboundPart;
 use crate::generators::outbound::EndpointLabels;
-use crate::proxy_config::{Layer, ProxyConfig, ResourceType, TypeConfig};
+use crate::proxy_config::{ChainGrants, Layer, ProxyConfig, ProxyValues, ResourceType, TypeConfig};
+use crate::split::AcceptedIdentities;
 
 /// An encoded part of the configuration.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +20,13 @@ pub(crate) struct EncodedPart {
     pub(super) clusters: Layer,
     pub(super) listeners: Layer,
     pub(super) secrets: Layer,
+    /// This and the next three were split from the listeners.
+    pub(super) routes: Layer,
+    pub(super) filters: Layer,
+    pub(super) identities: Vec<AcceptedIdentities>,
+    pub(super) grants: Vec<Arc<ChainGrants>>,
+    /// Whether the listeners are sent with their tags.
+    pub(super) needs_tags: bool,
     /// Those of its clusters that need endpoints.
     pub(super) eds: EdsClusters,
     /// The labels of endpoints that its resources refer to.
@@ -91,6 +99,8 @@ pub(super) struct ProxyParts {
     pub(super) documents: Keyed<Arc<DocumentsPart>>,
     pub(super) base: Keyed<Arc<EncodedPart>>,
     pub(super) secrets: Arc<EncodedPart>,
+    /// `None` for whole listeners.
+    pub(super) access: Option<Keyed<AccessPart>>,
     pub(super) endpoints: Arc<EndpointsPart>,
     /// `None` unless the proxy is a zone ingress.
     pub(super) ingress_endpoints: Option<Arc<EndpointsPart>>,
@@ -104,22 +114,48 @@ impl ProxyParts {
             [&outbounds.clusters, &inbounds.clusters].into_iter().chain(others.clone().map(|part| &part.clusters));
         let listeners =
             [&outbounds.listeners, &inbounds.listeners].into_iter().chain(others.map(|part| &part.listeners));
+        let access = self.access.as_ref().map(|access| &access.part);
+        let secrets = [&self.secrets.secrets].into_iter().chain(access.map(|part| &part.secrets));
         let types = [
             (ResourceType::Cluster, TypeConfig::new(clusters)),
             (ResourceType::Endpoint, self.endpoint_config()),
             (ResourceType::Listener, TypeConfig::new(listeners).with_values(&proxy.values)),
-            (ResourceType::Secret, TypeConfig::new([&self.secrets.secrets])),
-            (ResourceType::ExtensionConfig, TypeConfig::new(self.pod_table.iter().map(|table| &*table.part))),
+            (ResourceType::Secret, TypeConfig::new(secrets)),
+            (
+                ResourceType::Route,
+                TypeConfig::new(self.with_calls().map(|part| &part.routes)).with_values(&proxy.values),
+            ),
+            (ResourceType::ExtensionConfig, self.filter_config(&proxy.values)),
+            (ResourceType::Runtime, TypeConfig::new(access.map(|part| &part.runtime))),
         ];
         let types = types
             .map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.resources(ty)) } else { own }));
         let mut config = ProxyConfig::new(types, Vec::new());
+        config.grants = access.map(|part| Arc::clone(&part.grants));
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }
 
     pub(super) fn endpoint_config(&self) -> TypeConfig {
         TypeConfig::new(self.all_endpoints().map(|part| &part.layer))
+    }
+
+    pub(super) fn filter_config(&self, values: &Arc<ProxyValues>) -> TypeConfig {
+        let pod_table = self.pod_table.iter().map(|table| &*table.part);
+        TypeConfig::new(self.with_calls().map(|part| &part.filters).chain(pod_table)).with_values(values)
+    }
+
+    /// The parts whose listeners can be split.
+    fn with_calls(&self) -> impl Iterator<Item = &EncodedPart> {
+        let always: [&EncodedPart; 4] =
+            [&self.outbounds.part.shared.all, &self.inbounds.part.shared, &self.passthrough.part, &self.base.part];
+        always.into_iter().chain(self.other_ports.iter().map(|ports| &*ports.part))
+    }
+
+    /// The parts that can have permissions, with their keys.
+    pub(super) fn with_permissions(&self) -> impl Iterator<Item = (InputsHash, &EncodedPart)> + Clone {
+        let others = std::iter::once(&self.base).chain(&self.other_ports).map(|keyed| (keyed.key, &*keyed.part));
+        others.chain([(self.inbounds.key, &*self.inbounds.part.shared)])
     }
 
     fn all_endpoints(&self) -> impl Iterator<Item = &Arc<EndpointsPart>> {

@@ -1,5 +1,6 @@
 //! Base resources of a proxy: admin, passthrough, zone listeners, DNS names and secrets.
 
+mod access;
 mod direct_access;
 mod documents;
 mod passthrough;
@@ -10,6 +11,7 @@ use model::address::is_ipv6;
 use model::kinds::dataplane::ListenerType;
 use model::{Key, Unapplied, UnappliedReason, registry};
 
+pub(super) use self::access::AccessPart;
 pub(super) use self::documents::DocumentsPart;
 pub(super) use self::pod_addresses::pod_table;
 use super::assemble::{EncodedPart, Problems};

@@ -40,7 +40,7 @@ impl ProxyContext<'_> {
             Keyed::renew(with_same_admin.map(|last| &last.parts.base), self.base_key(), |_| own(Self::base_part));
         let outbounds =
             Keyed::renew(former.map(|it| &it.outbounds), self.outbounds_key(), |key| self.outbound_part(key));
-        ProxyParts {
+        let mut parts = ProxyParts {
             inbounds: Keyed::renew(former.map(|it| &it.inbounds), self.inbounds_key(), |key| self.inbound_part(key)),
             passthrough: Keyed::renew(former.map(|it| &it.passthrough), self.passthrough_key(), |key| {
                 shared.passthroughs.get_or_make(key, || self.passthrough_part())
@@ -63,6 +63,10 @@ impl ProxyContext<'_> {
                 .ingress_endpoints(&base.part.eds, former.and_then(|it| it.ingress_endpoints.as_ref())),
             base,
             outbounds,
-        }
+            access: None,
+        };
+        parts.access =
+            self.access_part(parts.with_permissions(), &parts.secrets, former.and_then(|it| it.access.as_ref()));
+        parts
     }
 }

@@ -9,6 +9,7 @@ use super::assemble::{Adapted, EncodedPart};
 use super::context::ProxyContext;
 use super::mesh_cache::InputsHash;
 use crate::encode::OwnFields;
+use crate::envoy::listener::Listener;
 use crate::generators::inbound::{self, InboundListener, InboundTraits};
 use crate::names;
 use crate::policies::Part;
@@ -54,7 +55,10 @@ impl ProxyContext<'_> {
         };
         Adapted {
             clusters: complete(&shared.clusters, |own| &own.cluster),
-            listeners: complete(&shared.listeners, |own| &own.listener),
+            listeners: complete(
+                &shared.listeners,
+                if shared.needs_tags { |own| &own.listener } else { |own| &own.address },
+            ),
             shared,
         }
     }
@@ -67,8 +71,15 @@ impl ProxyContext<'_> {
     fn inbound_fields(&self) -> Box<[InboundFields]> {
         let fields = self.inbounds.iter().map(|inbound| {
             let name = names::inbound(&inbound.section);
-            let listener = OwnFields::from_listener(&inbound::own_of_listener(&name, inbound, self.labels()));
-            InboundFields { listener, cluster: OwnFields::from_cluster(&inbound::own_of_cluster(&name, inbound)), name }
+            let own = inbound::own_of_listener(&name, inbound, self.labels());
+            let listener = OwnFields::from_listener(&own);
+            let address = OwnFields::from_listener(&Listener { metadata: None, ..own });
+            InboundFields {
+                listener,
+                address,
+                cluster: OwnFields::from_cluster(&inbound::own_of_cluster(&name, inbound)),
+                name,
+            }
         });
         fields.collect()
     }

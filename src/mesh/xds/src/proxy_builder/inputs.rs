@@ -9,7 +9,7 @@ use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType
 use policy::Shadow;
 
 use super::proxy_cache::is_same;
-use crate::bootstrap::ProxyMetadata;
+use crate::bootstrap::{Feature, ProxyMetadata};
 use crate::generators::admin::AdminCerts;
 use crate::generators::tls::TlsIdentity;
 use crate::redact::Redactor;
@@ -84,6 +84,23 @@ impl std::fmt::Debug for IdentitySource {
     }
 }
 
+/// How listeners are encoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ListenerForm {
+    /// Each contains its routes and filters, as in Kuma. Inspection shows this form.
+    Whole,
+    /// See [`crate::split`].
+    Split,
+}
+
+impl ListenerForm {
+    /// The form that a proxy is sent. One that got its bootstrap from Kuma or from release 0.1 keeps whole listeners until it
+    /// restarts: it would not ask for the runtime keys that revoke permissions.
+    pub fn for_proxy(metadata: &ProxyMetadata) -> Self {
+        if metadata.has(Feature::SplitListeners) { Self::Split } else { Self::Whole }
+    }
+}
+
 /// The inputs of a proxy. Pass the same `Arc`s to each call: unchanged inputs are recognised by their
 /// pointers.
 #[derive(Clone, Debug)]
@@ -97,6 +114,7 @@ pub struct ProxyInputs {
     pub admin: Option<Arc<AdminCerts>>,
     /// Whether shadow policies are applied.
     pub shadow: Shadow,
+    pub form: ListenerForm,
 }
 
 impl ProxyInputs {
@@ -105,7 +123,7 @@ impl ProxyInputs {
         let is_same_identity = is_same(self.identity.as_ref(), other.identity.as_ref());
         let is_same_admin = is_same(self.admin.as_ref(), other.admin.as_ref());
         self.dataplane == other.dataplane
-            && self.shadow == other.shadow
+            && (self.shadow, self.form) == (other.shadow, other.form)
             && Arc::ptr_eq(&self.metadata, &other.metadata)
             && is_same_identity
             && is_same_admin
@@ -123,7 +141,20 @@ impl ProxyInputs {
         redactor
     }
 
+    /// The inputs for inspection, without certificates.
     pub fn new(dataplane: &str, metadata: Arc<ProxyMetadata>) -> Self {
-        Self { dataplane: dataplane.into(), metadata, identity: None, admin: None, shadow: Shadow::Excluded }
+        Self {
+            dataplane: dataplane.into(),
+            metadata,
+            identity: None,
+            admin: None,
+            shadow: Shadow::Excluded,
+            form: ListenerForm::Whole,
+        }
+    }
+
+    /// The same for the configuration that the proxy is sent.
+    pub fn for_delivery(dataplane: &str, metadata: Arc<ProxyMetadata>) -> Self {
+        Self { form: ListenerForm::for_proxy(&metadata), ..Self::new(dataplane, metadata) }
     }
 }

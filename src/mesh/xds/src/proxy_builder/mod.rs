@@ -25,7 +25,7 @@ mod tests;
 
 pub(crate) use context::redirection_of;
 pub use generate::generate;
-pub use inputs::{IdentitySource, ProxyInputs, WorkloadIdentity};
+pub use inputs::{IdentitySource, ListenerForm, ProxyInputs, WorkloadIdentity};
 pub use mesh_cache::Counters;
 pub(crate) use mesh_cache::MeshCache;
 pub use proxy_cache::ProxyCache;

@@ -101,9 +101,13 @@ impl ProxyContext<'_> {
         problems.unapplied.sort();
         problems.unapplied.dedup();
         let parts = || each.iter().map(|outbound| &outbound.encoded);
+        let merge =
+            |layer: fn(&EncodedPart) -> &Layer| parts().flat_map(|part| layer(part).entries()).cloned().collect();
         let all = EncodedPart {
-            clusters: parts().flat_map(|part| part.clusters.entries()).cloned().collect(),
-            listeners: parts().flat_map(|part| part.listeners.entries()).cloned().collect(),
+            clusters: merge(|part| &part.clusters),
+            listeners: merge(|part| &part.listeners),
+            routes: merge(|part| &part.routes),
+            filters: merge(|part| &part.filters),
             eds: parts().flat_map(|part| &part.eds.list).cloned().collect(),
             problems,
             ..EncodedPart::default()

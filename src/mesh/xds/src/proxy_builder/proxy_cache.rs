@@ -13,7 +13,7 @@ use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType, TypeConfig};
+use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
 use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
@@ -124,9 +124,9 @@ impl Last {
         if let Some(former) = &mut self.parts.pod_table {
             let table = pod_table(view, entry, inputs.shadow, Some(former));
             if table.key != former.key {
-                self.config =
-                    Arc::new(self.config.with(ResourceType::ExtensionConfig, TypeConfig::new([&*table.part])));
                 *former = table;
+                let filters = self.parts.filter_config(&self.values);
+                self.config = Arc::new(self.config.with(ResourceType::ExtensionConfig, filters));
             }
         }
         Some(Arc::clone(&self.config))

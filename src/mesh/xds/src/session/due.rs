@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::known_versions::ProxyHas;
-use crate::names::{controls_access, has_permissions};
+use crate::names::{POD_ADDRESSES, controls_access, has_permissions};
 use crate::proxy_config::{ResourceType, VersionedResource};
 
 /// Maximum number of clusters or listeners that one response replaces. Envoy reads nothing else while it applies a response.
@@ -13,9 +13,10 @@ const BATCH_LEN_MAX: usize = 128;
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Due {
-    /// New versions of listeners with permissions, at their old addresses. They can be sent before all other listeners.
+    /// New versions of listeners with permissions, at their old addresses, of their parts, and of the identities of Pods.
+    /// They can be sent before all others of their type.
     pub(super) permissions: Vec<VersionedResource>,
-    /// New versions of clusters, and of outbound listeners at their old addresses. They are sent in batches.
+    /// New versions of clusters, of outbound listeners at their old addresses, and of their parts. They are sent in batches.
     pub(super) replacements: Vec<VersionedResource>,
     /// All other new and changed resources. They are sent together.
     pub(super) others: Vec<VersionedResource>,
@@ -31,7 +32,11 @@ impl Due {
         let name = &wanted.resource.name;
         let keeps_address =
             matches!(has, ProxyHas::Version(has) if has.address_mark() == wanted.version.address_mark());
+        let replaces_part =
+            matches!(ty, ResourceType::Route | ResourceType::ExtensionConfig) && has != ProxyHas::Nothing;
         let group = match ty {
+            _ if replaces_part && (has_permissions(name) || name.starts_with(POD_ADDRESSES)) => &mut self.permissions,
+            _ if replaces_part && !controls_access(name) => &mut self.replacements,
             ResourceType::Cluster if has != ProxyHas::Nothing => &mut self.replacements,
             ResourceType::Listener if keeps_address && has_permissions(name) => &mut self.permissions,
             ResourceType::Listener if keeps_address && !controls_access(name) => &mut self.replacements,

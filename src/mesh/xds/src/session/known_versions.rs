@@ -37,6 +37,11 @@ impl KnownVersions {
         self.except.get(name).copied().unwrap_or_else(|| wanted(&self.base, name))
     }
 
+    /// A resource of the configuration, if the proxy has no version of it.
+    pub(super) fn missing(&self, name: &str) -> Option<ProxyResource<'_>> {
+        self.base.get(name).filter(|_| self.except.get(name) == Some(&ProxyHas::Nothing))
+    }
+
     /// Records what the proxy has of a resource.
     pub(super) fn set(&mut self, name: &Arc<str>, has: ProxyHas) {
         if has == wanted(&self.base, name) {

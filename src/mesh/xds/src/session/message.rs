@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use crate::names::listener_of;
 use crate::proxy_config::{ContentHash, ProxyValues, ResourceType, VersionedResource};
 
 /// Number of a response within its stream. On the wire it is decimal text.
@@ -120,6 +121,15 @@ pub struct Rejection {
 }
 
 impl Rejection {
+    /// The name by which users know the resource: for a part of a listener, that of the listener.
+    pub fn display_name(&self) -> &str {
+        if matches!(self.ty, ResourceType::Cluster | ResourceType::Listener) {
+            &self.name
+        } else {
+            listener_of(&self.name)
+        }
+    }
+
     /// Whether it is a listener whose address the machine of the proxy refuses. Envoy says so only in its message.
     pub fn is_about_address(&self) -> bool {
         let reason = self.message.split_once(&*self.name).map(|(_, reason)| reason);

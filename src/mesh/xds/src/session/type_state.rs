@@ -99,6 +99,16 @@ impl TypeState {
         !self.in_flight.is_empty() || self.difference.as_ref().is_some_and(|due| due.upserts_len() > 0)
     }
 
+    /// Whether that is so for a resource of which the proxy may have no version.
+    pub(super) fn brings_new(&self) -> bool {
+        self.in_flight.is_waited_for_new() || self.difference.as_ref().is_some_and(Due::may_bring_new)
+    }
+
+    /// Whether the proxy is told to remove what the configuration lacks.
+    fn sends_removals(&self) -> bool {
+        !matches!(self.ty, ResourceType::Route | ResourceType::ExtensionConfig)
+    }
+
     /// The unanswered responses.
     pub(super) fn in_flight(&mut self) -> &mut InFlight {
         &mut self.in_flight
@@ -132,27 +142,32 @@ impl TypeState {
 
     /// Whether the proxy has more than so many resources that the configuration lacks, besides retained ones.
     pub(super) fn has_more_unwanted_than(&self, count: usize, config: &TypeConfig) -> bool {
-        self.known
-            .differences()
-            .keys()
-            .filter(|name| config.get(name).is_none())
-            .nth(count + self.retained.len())
-            .is_some()
+        self.sends_removals()
+            && self
+                .known
+                .differences()
+                .keys()
+                .filter(|name| config.get(name).is_none())
+                .nth(count + self.retained.len())
+                .is_some()
     }
 
     pub(super) fn answered(&self) -> u64 {
         self.answered
     }
 
-    /// Whether one of the places that keep names for the proxy has too many of them, or too many bytes.
+    /// Whether the subscription has too many names, or too many bytes.
+    pub(super) fn subscribes_to_more_than(&self, count: usize, bytes: usize) -> bool {
+        self.subscription.names().len() > count || self.subscription.name_bytes() > bytes
+    }
+
+    /// The same for the other places that keep names for the proxy. It reads all of them.
     pub(super) fn has_more_names_than(&self, count: usize, bytes: usize) -> bool {
         let exceeds = |names: &mut dyn Iterator<Item = &Arc<str>>| {
             let (seen, len) = names.fold((0, 0), |(seen, len), name| (seen + 1, len + name.len()));
             seen > count || len > bytes
         };
-        self.subscription.names().len() > count
-            || self.subscription.name_bytes() > bytes
-            || exceeds(&mut self.known.differences().keys())
+        exceeds(&mut self.known.differences().keys())
             || exceeds(&mut self.in_flight.removed().chain(&self.refused_removals))
     }
 
@@ -186,16 +201,26 @@ impl TypeState {
         let wanted_all = self.subscription.is_wildcard();
         self.opened = true;
         let subscribe: Vec<_> = request.subscribe.iter().map(|name| self.known.shared_name(name)).collect();
+        // Envoy asks for each filter in a request of its own. Comparing all resources each time would take quadratic time.
+        let adds_one =
+            matches!(&subscribe[..], [name] if !first && !self.subscription.wants(name) && self.add_due(name));
         self.subscription.update(first, &subscribe, &request.unsubscribe);
         self.owes_answer = self.subscription.is_wildcard() && (self.owes_answer || !wanted_all);
         if first {
             self.known.replace(&request.initial_versions);
             self.difference = None;
-        } else {
+        } else if !adds_one {
             self.resubscribe(&request.subscribe);
         }
         self.unsubscribe(&request.unsubscribe, wanted_all || first);
         self.take_answer(request)
+    }
+
+    /// Adds a resource that the proxy lacks to the computed difference. Returns `false` if that must be computed again.
+    fn add_due(&mut self, name: &str) -> bool {
+        let (Some(due), Some(wanted)) = (&mut self.difference, self.known.missing(name)) else { return false };
+        due.add(self.ty, wanted.versioned(), ProxyHas::Nothing);
+        true
     }
 
     /// A proxy that subscribes to a name gets the resource again, even if it should have the newest version: it may
@@ -335,7 +360,7 @@ impl TypeState {
         if !self.opened && every_proxy_asks {
             return;
         }
-        self.heal(config, withholds_removals);
+        self.heal(config, withholds_removals || !self.sends_removals());
         let due = self.difference(config);
         let removes = !due.removals.is_empty() && !withholds_removals;
         if due.upserts_len() > 0 || removes || self.owes_answer || !self.postponed.is_empty() {

@@ -46,6 +46,8 @@ pub(super) type HashedEndpoint = (Endpoint, InputsHash);
 pub(crate) struct InboundFields {
     pub(crate) name: String,
     pub(crate) listener: OwnFields,
+    /// The same without the tags.
+    pub(crate) address: OwnFields,
     pub(crate) cluster: OwnFields,
 }
 

@@ -5,14 +5,11 @@
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLogFilter, ResponseFlagFilter};
-use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::hcm::ResponseMapper;
-use crate::envoy::http::lua::v3::Lua;
 use crate::envoy::matcher::string_matcher::MatchPattern;
-use crate::envoy::pack;
 use crate::envoy::route::RetryPolicy;
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
-use crate::generators::envoy_builders::added_header;
+use crate::generators::envoy_builders::{added_header, lua_filter};
 use crate::policies::mesh_http_route::matches::{header, string};
 use crate::policies::mesh_retry::retry_policy::{
     RESET_BEFORE_REQUEST, RETRIABLE_HEADERS, add_condition, has_condition,
@@ -58,9 +55,7 @@ pub(crate) fn drain_after_unsent(set: &mut ResourceSet) {
             "function envoy_on_response(handle) if handle:headers():get('{FAILURE_HEADER}') == '{UNSENT}' then \
              handle:streamInfo():drainConnectionUponCompletion() end end"
         );
-        let source = DataSource { specifier: Some(Specifier::InlineString(script)), ..Default::default() };
-        let lua = Lua { default_source_code: Some(source), ..Default::default() };
-        add_http_filter(hcm, FilterStage::DrainAfterUnsent, pack(&lua));
+        add_http_filter(hcm, FilterStage::DrainAfterUnsent, lua_filter(script));
     }
 }
 

@@ -47,6 +47,17 @@ pub(crate) fn refuse(services: &RangesByPort, own_port: u16, set: &mut ResourceS
     }
 }
 
+/// Gives the open chain the name that [`refuse`] needs, so that the first MeshScope of a proxy does not drain it.
+pub(crate) fn name_open_chains(set: &mut ResourceSet) {
+    for version in [4, 6] {
+        if let Some([only]) = set.listeners.get_mut(&passthrough_outbound(version)).map(|it| &mut it.chains[..])
+            && only.chain.name.is_empty()
+        {
+            OPEN_CHAIN.clone_into(&mut only.chain.name);
+        }
+    }
+}
+
 /// Chooses the open chain for all other destinations. Envoy counts the refused calls in `no_filter_chain_match`.
 fn all_except(services: &RangesByPort, own_port: u16) -> Matcher {
     let is_port = |port: u16| is_to_port(port.into());

@@ -9,6 +9,7 @@ use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::sni::is_external;
 
 use crate::policies::predicate::{self, any_of, everyone, extension, has_malformed_id};
+use crate::resource_set::CallerRules;
 use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
@@ -45,6 +46,22 @@ impl Permissions {
                 allowed.retain(|matched| !matched.sni.as_ref().is_some_and(|sni| is_external(&sni.value)));
             }
         }
+    }
+
+    /// The same decisions as [`Self::matcher`], without policies and unknown types.
+    pub(super) fn caller_rules(&self) -> CallerRules {
+        let is_known = |matched: &Match| predicate::from_match(matched).is_some();
+        let mut rules = CallerRules::default();
+        for permission in &self.0 {
+            let Some(conf) = permission.conf.as_ref().filter(|conf| conf.deny.iter().flatten().all(is_known)) else {
+                return CallerRules::default();
+            };
+            rules.allow.extend(
+                conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten().filter(|it| is_known(it)).cloned(),
+            );
+            rules.deny.extend(conf.deny.iter().flatten().cloned());
+        }
+        rules
     }
 
     /// The enforced matcher.
@@ -97,11 +114,11 @@ fn deny_by_default(matchers: Vec<FieldMatcher>) -> Matcher {
     }
 }
 
-fn on_match(predicate: Predicate, name: &str, verdict: Verdict) -> FieldMatcher {
+pub(crate) fn on_match(predicate: Predicate, name: &str, verdict: Verdict) -> FieldMatcher {
     FieldMatcher { predicate: Some(predicate), on_match: Some(action(name, verdict)) }
 }
 
-fn action(name: &str, verdict: Verdict) -> OnMatch {
+pub(crate) fn action(name: &str, verdict: Verdict) -> OnMatch {
     let action = Action { name: name.to_owned(), action: verdict.into() };
     let config = extension("envoy.filters.rbac.action", &action);
     OnMatch { on_match: Some(on_match::OnMatch::Action(config)), ..Default::default() }

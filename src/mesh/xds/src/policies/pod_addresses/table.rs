@@ -10,9 +10,9 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::FilterStateValue;
 use envoy_types::pb::envoy::extensions::filters::listener::set_filter_state::v3::Config;
 
-use crate::envoy::core::{ConfigSource, ExtensionConfigSource, TypedExtensionConfig};
+use crate::envoy::core::{ExtensionConfigSource, TypedExtensionConfig};
 use crate::envoy::listener::{ListenerFilter, listener_filter::ConfigType};
-use crate::envoy::{ads_source, pack, seconds};
+use crate::envoy::{pack, required_ads_source};
 use crate::generators::envoy_builders::filter_state_value;
 use crate::names::POD_ADDRESSES;
 
@@ -70,7 +70,7 @@ fn shard_name(index: usize) -> String {
 pub(super) fn filters() -> impl Iterator<Item = ListenerFilter> {
     let type_urls = vec![pack(&Config::default()).type_url];
     // No timeout: without a shard Envoy closes all outbound connections, so it must not get ready.
-    let config_source = Some(ConfigSource { initial_fetch_timeout: Some(seconds(0)), ..ads_source() });
+    let config_source = Some(required_ads_source());
     let source = ExtensionConfigSource { config_source, type_urls, ..Default::default() };
     (0..SHARDS).map(move |index| ListenerFilter {
         name: shard_name(index),

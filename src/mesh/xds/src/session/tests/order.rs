@@ -248,18 +248,18 @@ fn clusters_in_the_mesh_outlast_their_listeners_without_delaying_the_answer() {
     session.offer(2, config(&[]));
     assert_eq!(accept_all(&mut session)[..2], [(Listener, list(&["-l"])), (Cluster, list(&["-kri_extsvc_b"]))]);
     assert_eq!(session.answered(), Some(2));
-    session.tick_retained_clusters();
+    session.tick_retained();
 
     session.offer(3, config(&service));
     assert_eq!(sent(&mut session), [Endpoint, Listener], "a service that returns uses its cluster again");
     session.offer(4, config(&[]));
     assert_eq!(sent(&mut session), [Listener, Endpoint]);
-    for wanted in [vec![], vec![], vec![Cluster]] {
-        assert!(session.has_retained_clusters());
-        session.tick_retained_clusters();
+    for wanted in [vec![], vec![], vec![], vec![], vec![Cluster]] {
+        assert!(session.has_retained());
+        session.tick_retained();
         assert_eq!(sent(&mut session), wanted);
     }
-    assert!(!session.has_retained_clusters());
+    assert!(!session.has_retained());
 }
 
 #[test]
@@ -273,7 +273,7 @@ fn clusters_from_kuma_outlast_their_listeners() {
         heard(&mut session, DeltaRequest { initial_versions, ..DeltaRequest::for_type(Cluster) });
         session.offer(2, config(&[]));
         assert_eq!(accept_all(&mut session), [(Cluster, vec![])]);
-        (0..3).for_each(|_| session.tick_retained_clusters());
+        (0..5).for_each(|_| session.tick_retained());
         assert_eq!(accept_all(&mut session), [(Cluster, list(&["-kri_msvc_a_80"]))]);
     }
 }

@@ -21,6 +21,7 @@ impl TypeState {
     ///
     /// Envoy stores a cluster before it checks its load balancer. After such a rejection it acknowledges the same version as
     /// unmodified, without running it. So sending it again proves nothing, and the former version must be sent to replace it.
+    /// It stores filters in the same way.
     pub(super) fn refuse(&mut self, sent: &SentResponse, message: &str) {
         self.difference = None;
         let upserts: Vec<_> = sent.upserts().collect();
@@ -31,7 +32,7 @@ impl TypeState {
         let named = named_in(message, upserts.iter().map(|(name, _)| &***name));
         let alone = upserts.len() == 1;
         let first = first_cluster_in(message, &named);
-        let keeps_former = alone && self.ty != ResourceType::Cluster;
+        let keeps_former = alone && !matches!(self.ty, ResourceType::Cluster | ResourceType::ExtensionConfig);
         let (mut suspected, mut others) = (Vec::new(), Vec::new());
         for change in &sent.changes {
             // Envoy applies the valid resources of a response that it rejects.
@@ -59,6 +60,10 @@ impl TypeState {
                 None if is_named => suspected.push((&change.name, version)),
                 None => others.push((&change.name, version)),
             }
+        }
+        // Envoy names no filter or routes. A policy mostly makes all of them invalid, so one is tried alone.
+        if suspected.is_empty() && matches!(self.ty, ResourceType::Route | ResourceType::ExtensionConfig) {
+            suspected.extend(others.pop());
         }
         self.suspects.add(&suspected, &others);
         // Resources that must be sent again are not covered by later responses.

@@ -59,7 +59,7 @@ impl TypeState {
                 Some(entry) if self.subscription.wants(name) && !is_held_back(entry) => {
                     due.add(self.ty, entry.versioned(), *has);
                 }
-                None if self.retained.contains_key(name) => {}
+                None if self.retained.contains_key(name) || !self.sends_removals() => {}
                 None if *has != ProxyHas::Nothing => due.removals.push(Arc::clone(name)),
                 Some(_) | None => {}
             }

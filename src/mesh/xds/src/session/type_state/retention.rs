@@ -13,8 +13,9 @@ use crate::session::known_versions::ProxyHas;
 /// Limits the memory of a proxy whose services come and go quickly. Further clusters are removed at once.
 const RETAINED_LEN_MAX: usize = 256;
 
-/// After this many ticks a cluster is removed. The first one can come at once.
-const TICKS: u8 = 3;
+/// After this many ticks a cluster is removed. The first one can come at once, so this covers the default drain time of 30 seconds.
+/// With a longer drain time, a connection that stays idle for longer gets one 503.
+const TICKS: u8 = 5;
 
 impl TypeState {
     /// Retains the clusters that only `former` has. Access to an external service ends at once, and a cluster that is rejected

@@ -1,0 +1,61 @@
+//! What a proxy keeps for a while after it has left the configuration. [`Session::answered`] does not wait for its removal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Offer, Session};
+use crate::proxy_config::ResourceType::{Cluster, Runtime};
+use crate::proxy_config::{ProxyConfig, VersionedResource, encode_grants};
+
+/// The time between two calls of [`Session::tick_retained`].
+pub const RETENTION_TICK: Duration = Duration::from_secs(10);
+
+/// After this many ticks a runtime key is removed. The first one can come at once.
+const GRANT_TICKS: u8 = 3;
+
+/// The removed runtime keys of HTTP ports, with their remaining ticks.
+///
+/// A caller that has lost its permission gets 403 for its next request. Without its key it would get a reset instead. So the key
+/// stays until its sidecar sends no new requests on that connection. Its removal then ends the streams that still run.
+pub(super) type RevokedGrants = BTreeMap<String, u8>;
+
+impl Session {
+    /// From now on, the cluster of a service in the mesh stays for longer than the default drain time of its listeners.
+    pub fn retain_clusters(&mut self) {
+        self.retains_clusters = true;
+    }
+
+    /// Whether anything waits for [`Self::tick_retained`].
+    pub fn has_retained(&self) -> bool {
+        self.type_states[Cluster as usize].has_retained() || !self.revoked_grants.is_empty()
+    }
+
+    /// A [`RETENTION_TICK`] has passed.
+    pub fn tick_retained(&mut self) {
+        self.type_state(Cluster).tick_retained();
+        self.revoked_grants.values_mut().for_each(|ticks| *ticks -= 1);
+        let has_expired = self.revoked_grants.extract_if(.., |_, ticks| *ticks == 0).count() > 0;
+        match self.offer.clone().filter(|_| has_expired) {
+            Some(Offer { revision, config }) => self.offer(revision, self.replace_runtime(&config)),
+            None => self.settle(),
+        }
+    }
+
+    /// The next configuration with the keys that it has lost recently.
+    pub(super) fn with_revoked_grants(&mut self, config: Arc<ProxyConfig>) -> Arc<ProxyConfig> {
+        if let Some(former) = self.offer.as_ref().filter(|former| former.config.grants != config.grants) {
+            let [old, new] = [&former.config, &config].map(|config| {
+                let of_http = config.grants().iter().filter(|chain| chain.is_http);
+                of_http.flat_map(|chain| chain.callers.keys()).collect::<BTreeSet<_>>()
+            });
+            self.revoked_grants.extend(old.difference(&new).map(|key| (String::clone(key), GRANT_TICKS)));
+        }
+        if self.revoked_grants.is_empty() { config } else { self.replace_runtime(&config) }
+    }
+
+    fn replace_runtime(&self, config: &ProxyConfig) -> Arc<ProxyConfig> {
+        let runtime = VersionedResource::new(Arc::new(encode_grants(config.grants(), self.revoked_grants.keys())));
+        Arc::new(config.with(Runtime, std::iter::once(runtime).collect()))
+    }
+}
