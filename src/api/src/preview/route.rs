@@ -31,8 +31,8 @@ pub(crate) fn add(routes: &mut Routes) {
         .on(Method::POST, "/preview", Needs::Write(MESH), BodyKind::Resource, preview)
         .summary("Preview writes")
         .description(
-            "Writes nothing. Shows which writes would be refused, which proxies would change, and which calls would become \
-             allowed or denied. The status is 200 even if a write would be refused.",
+            "Writes nothing. Shows which writes would be refused, which proxies would change, which calls would become \
+             allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused.",
         )
         .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
         .body::<PreviewRequest>()

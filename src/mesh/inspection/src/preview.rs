@@ -83,8 +83,9 @@ impl Inspector {
         effects: &mut ZoneEffects,
     ) -> Result<(), EffectsError> {
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
+        let is_connected = |name: &str| is_online(state, &Key::new(DATAPLANE, mesh, name));
         let MeshComparison { effect, unapplied, distrusted } =
-            compare(&self.mesh_view(state, mesh), changes, metadata)?;
+            compare(&self.mesh_view(state, mesh), changes, metadata, is_connected)?;
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);
             let list = if item.reason.is_warning() { &mut effects.warnings } else { &mut effects.unapplied };
@@ -93,8 +94,7 @@ impl Inspector {
         let failing =
             distrusted.iter().map(|domain| format!("calls that fail because a CA of {domain} is no longer trusted"));
         effects.not_covered.extend(failing);
-        let offline_proxies =
-            effect.changed_proxies.iter().filter(|name| !is_online(state, &Key::new(DATAPLANE, mesh, name))).count();
+        let offline_proxies = effect.changed_proxies.iter().filter(|name| !is_connected(name)).count();
         effects.meshes.push(MeshPreview { zone: String::new(), mesh: mesh.to_owned(), offline_proxies, effect });
         Ok(())
     }

@@ -165,6 +165,13 @@ impl World {
         self.metadata_mut(dataplane).features.insert(feature.flag().to_owned());
     }
 
+    /// The configuration of a proxy with split listeners.
+    pub(crate) fn split_config(&mut self, dataplane: &str) -> Arc<ProxyConfig> {
+        self.config(dataplane);
+        self.caches.get_mut(dataplane).unwrap().0.form = crate::ListenerForm::Split;
+        self.config(dataplane).unwrap()
+    }
+
     /// The inputs from the last call of `config`.
     pub(crate) fn inputs(&self, dataplane: &str) -> &ProxyInputs {
         &self.caches[dataplane].0

@@ -6,10 +6,11 @@
   import Notice from "../components/Notice.svelte";
   import { links } from "../routing/links";
   import { count } from "../text/format";
-  import { callSentence, changedCalls, someOf, summarize } from "./summary";
+  import { callSentence, changedCalls, closedConnections, someOf, summarize } from "./summary";
 
   let { report }: { report: Schema<"PreviewReport"> } = $props();
   const calls = $derived(changedCalls(report));
+  const closed = $derived(closedConnections(report));
   const sum = (of: (mesh: Schema<"MeshPreview">) => number) =>
     report.meshes.reduce((total, mesh) => total + of(mesh), 0);
   const offline = $derived(sum((mesh) => mesh.offlineProxies));
@@ -42,8 +43,6 @@
     </p>{/each}
   Nothing has been saved.
   {#if offline}Offline proxies ({count(offline)}) get the change when they connect.{/if}
-  {#if sum((mesh) => mesh.deniedCalls.total)}Denied callers can still use open connections for the drain time, 30
-    seconds by default.{/if}
 </Answer>
 
 {#if !report.complete}
@@ -54,6 +53,13 @@
 {/if}
 {#if report.unapplied.length}
   <Notice tone="bad" title="This would be stored, but not be in effect">{@render faults(report.unapplied)}</Notice>
+{/if}
+{#if closed.length}
+  <Notice title="This closes open connections">
+    {#each closed as { proxies, zone, subjects, message }}
+      <p>At {someOf(proxies, 4)}{inZone(zone)}, for {someOf(subjects, 5)}: {message}.</p>
+    {/each}
+  </Notice>
 {/if}
 {#if warnings.length || otherWarnings.length}
   <Notice title="Check that this is intended">

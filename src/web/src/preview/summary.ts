@@ -25,6 +25,10 @@ export function changedCalls({ meshes }: Report) {
   );
 }
 
+export function closedConnections({ meshes }: Report) {
+  return meshes.flatMap(({ zone, closedConnections = [] }) => closedConnections.map((closed) => ({ ...closed, zone })));
+}
+
 export function summarize(report: Report): { tone: Tone; title: string } {
   const { resources, meshes, complete, unapplied } = report;
   if (resources.some(({ action }) => action === "refused" || action === "skipped"))
@@ -46,13 +50,13 @@ export function summarize(report: Report): { tone: Tone; title: string } {
         : "and other calls become allowed"),
     unapplied.length && "but not everything would be in effect",
   ];
-  const risky = !complete || calls.some((call) => !call.decision.allowed);
+  const risky = !complete || closedConnections(report).length > 0 || calls.some((call) => !call.decision.allowed);
   return { tone: unapplied.length ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
 }
 
 /** Whether a user who accepted one report would accept the other. Proxies come and go, so they are not compared. */
 export function sameConsequences(a: Report, b: Report): boolean {
   const essence = (report: Report) =>
-    JSON.stringify([report.complete, changedCalls(report), [...new Set(report.unapplied.map(({ reason }) => reason))]]);
+    JSON.stringify([report.complete, changedCalls(report), [...new Set(closedConnections(report).map(({ message }) => message))], [...new Set(report.unapplied.map(({ reason }) => reason))]]);
   return essence(a) === essence(b);
 }

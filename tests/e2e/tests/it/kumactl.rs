@@ -44,7 +44,8 @@ impl Kumactl {
     /// Runs a command that must go well.
     pub(crate) async fn ok(&self, arguments: &[&str], input: &str) -> Result<String> {
         let (code, out, err) = self.run(arguments, input).await?;
-        anyhow::ensure!(code == Some(0) && err.is_empty(), "{arguments:?}: {out}{err}");
+        let is_about_connections = |line: &str| line.contains("closes open connections") || line.starts_with("  ");
+        anyhow::ensure!(code == Some(0) && err.lines().all(is_about_connections), "{arguments:?}: {out}{err}");
         Ok(out)
     }
 }

@@ -15,6 +15,7 @@ use crate::world::{SOON, World, allow, allow_all};
 const DIFF: &[&str] = &["diff", "-f", "-"];
 const DELETE: &[&str] = &["diff", "--delete", "-"];
 const OPEN: &str = "connections that are already open";
+const DRAINED: &str = "because Envoy cannot apply a deny within a wider allow";
 
 /// Waits until the insights of so many proxies are stored.
 async fn until_online(control_plane: &ControlPlaneProcess, count: u64) -> Result<()> {
@@ -65,19 +66,21 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
 }
 
 #[tokio::test]
-async fn diff_and_wait_name_open_connections_only_if_calls_become_denied() -> Result<()> {
+async fn diff_apply_and_wait_name_open_connections_only_if_calls_become_denied() -> Result<()> {
     let world = World::permitted("24h").await?;
     let kumactl = &Kumactl::for_control_plane(&world.sandbox, &world.control_plane).await?;
     let permission = |list: &str, name: &str| {
         let id = json!({"spiffeID": {"type": "Exact", "value": "spiffe://default.default.mesh.local/workload/client"}});
         resource("MeshTrafficPermission", name, json!({"rules": [{"default": {list: [id]}}]})).to_string()
     };
+    until_online(&world.control_plane, 2).await?;
     let twice = [permission("deny", "a"), permission("deny", "b")].join("\n---\n");
     for (input, notes) in [(permission("allow", "a"), 0), (twice, 1), (permission("deny", "c"), 0)] {
-        for command in [DIFF, &["apply", "-f", "-", "--wait"]] {
-            let (_, out, err) = kumactl.run(command, &input).await?;
-            ensure!(err.is_empty() && out.matches(OPEN).count() == notes, "{command:?} {input}: {out}{err}");
-        }
+        let (_, preview, _) = kumactl.run(DIFF, &input).await?;
+        let (_, out, err) = kumactl.run(&["apply", "-f", "-", "--wait"], &input).await?;
+        let counts =
+            [(&preview, DRAINED), (&err, DRAINED), (&out, OPEN)].map(|(text, part)| text.matches(part).count());
+        ensure!(counts == [notes; 3] && err.is_empty() == (notes == 0), "{input}: {preview}{out}{err}");
     }
     world.client.call_until(SOON, |status, _| status == 403).await.map(drop)
 }

@@ -5,7 +5,8 @@
 //! - Once it has started it withholds everything that it has to say about clusters, answers included,
 //!   while a cluster warms. A new or changed cluster warms until endpoints come for it, changed or not,
 //!   and until its secrets are there.
-//! - It asks for endpoints and secrets before it answers the response that made it want them.
+//! - It asks for endpoints, secrets, routes and filters before it answers the response that made it want them.
+//!   Each filter has a request of its own.
 //! - It asks for listeners when all its first clusters are warm.
 //! - Of a response with clusters or listeners it takes what is good, and refuses the response for the rest.
 //!   A response with a malformed resource changes nothing.
@@ -14,6 +15,7 @@
 mod clusters;
 mod listeners;
 mod message;
+mod parts;
 mod references;
 mod subscriptions;
 
@@ -23,6 +25,7 @@ use std::sync::Arc;
 use clusters::Clusters;
 use listeners::Listeners;
 pub use message::{Content, RefusalReason, Request, Response, Type, XdsResource};
+use parts::Parts;
 use references::References;
 use subscriptions::Subscriptions;
 
@@ -35,6 +38,7 @@ pub struct Envoy {
     endpoints: BTreeMap<Arc<str>, u64>,
     /// Secrets that it has, by version.
     secrets: BTreeMap<Arc<str>, u64>,
+    parts: Parts,
     references: References,
     subscriptions: Subscriptions,
     has_heard_of_clusters: bool,
@@ -55,6 +59,13 @@ impl Envoy {
         Self { asks_for_listeners_at_once: true, ..Self::default() }
     }
 
+    /// The same Envoy with a runtime layer.
+    #[must_use]
+    pub fn with_runtime(mut self, layer: &str) -> Self {
+        self.subscriptions.subscribe(Type::Runtime, layer.into());
+        self
+    }
+
     /// A stream was opened: the first requests. What was said on a former one is forgotten.
     pub fn connect(&mut self) -> Vec<Request> {
         self.subscriptions.reset();
@@ -70,6 +81,8 @@ impl Envoy {
         let error = self.apply(response).err();
         if error.is_none() {
             self.subscriptions.note_versions(response);
+        } else if matches!(response.ty, Type::Filter | Type::Route) {
+            self.parts.stop_waiting(response.ty, self.subscriptions.names(response.ty));
         }
         self.warm();
         let mut requests = self.requests();
@@ -101,6 +114,7 @@ impl Envoy {
             Type::Endpoint => self.endpoints.clone(),
             Type::Listener => self.listeners.versions(),
             Type::Secret => self.secrets.clone(),
+            Type::Filter | Type::Route | Type::Runtime => self.parts.versions(ty),
         }
     }
 
@@ -111,12 +125,14 @@ impl Envoy {
             Type::Endpoint => self.endpoints.get(name).copied(),
             Type::Listener => self.listeners.version(name),
             Type::Secret => self.secrets.get(name).copied(),
+            Type::Filter | Type::Route | Type::Runtime => self.parts.get(ty, name).map(|part| part.version),
         }
     }
 
     /// Whether it has listeners, and all that they and its clusters need.
     pub fn is_complete(&self) -> bool {
         !self.listeners.is_empty()
+            && self.listeners.warming().next().is_none()
             && self.endpoints.len() == self.wanted(Type::Endpoint).len()
             && self.secrets.len() == self.wanted(Type::Secret).len()
     }
@@ -136,11 +152,17 @@ impl Envoy {
         self.clusters.has_slow()
     }
 
-    /// Listeners in use, each with a cluster to which it leads and that cannot be used.
+    /// Listeners in use, each with a part that it lacks, or a cluster to which it leads and that cannot be used.
     pub fn dead_ends(&self) -> Vec<(Arc<str>, Arc<str>)> {
-        let routes = self.listeners.routes();
-        let dead = routes.filter(|(_, cluster)| !self.clusters.is_active(cluster));
-        dead.map(|(listener, cluster)| (Arc::clone(listener), Arc::clone(cluster))).collect()
+        let mut dead = Vec::new();
+        for listener in self.listeners.active() {
+            let parts = listener.content.parts.iter().map(|(ty, name)| (name, self.parts.get(*ty, name)));
+            let missing = parts.clone().filter(|(_, part)| part.is_none()).map(|(name, _)| name);
+            let clusters = parts.filter_map(|(_, part)| part).chain([listener]).flat_map(|it| &it.content.clusters);
+            let names = missing.chain(clusters.filter(|cluster| !self.clusters.is_active(cluster)));
+            dead.extend(names.map(|name| (Arc::clone(&listener.name), Arc::clone(name))));
+        }
+        dead
     }
 
     fn apply(&mut self, response: &Response) -> Result<(), String> {
@@ -151,7 +173,10 @@ impl Envoy {
         }
         match response.ty {
             Type::Cluster => self.clusters.apply(&mut self.references, response),
-            Type::Listener => self.listeners.apply(&mut self.references, response, &self.secrets),
+            Type::Listener => self.listeners.apply(&mut self.references, response, &self.secrets, &self.parts),
+            Type::Filter | Type::Route | Type::Runtime => {
+                self.parts.apply(response, self.subscriptions.names(response.ty))
+            }
             Type::Endpoint => {
                 take(&mut self.endpoints, self.subscriptions.names(Type::Endpoint), response);
                 self.clusters.endpoints_came(response);
@@ -167,7 +192,7 @@ impl Envoy {
     /// Puts into use what has all that it needs.
     fn warm(&mut self) {
         self.clusters.warm(&mut self.references, &self.secrets);
-        self.listeners.warm(&mut self.references, &self.secrets);
+        self.listeners.warm(&mut self.references, &self.secrets, &self.parts);
         if !self.is_started && self.has_heard_of_clusters && self.clusters.warming().next().is_none() {
             self.is_started = true;
             self.subscriptions.want_all(Type::Listener);
@@ -180,8 +205,11 @@ impl Envoy {
             if is_used {
                 self.subscriptions.subscribe(ty, name);
             } else {
-                let versions = if ty == Type::Secret { &mut self.secrets } else { &mut self.endpoints };
-                versions.remove(&name);
+                match ty {
+                    Type::Secret => drop(self.secrets.remove(&name)),
+                    Type::Endpoint => drop(self.endpoints.remove(&name)),
+                    _ => self.parts.remove(ty, &name),
+                }
                 self.subscriptions.unsubscribe(ty, name);
             }
         }

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use crate::message::{Response, XdsResource};
+use crate::parts::Parts;
 use crate::references::References;
 
 #[derive(Debug, Default)]
@@ -36,6 +37,7 @@ impl Listeners {
         references: &mut References,
         response: &Response,
         secrets: &BTreeMap<Arc<str>, u64>,
+        parts: &Parts,
     ) -> Result<(), String> {
         for name in &response.removed {
             references.remove(self.by_name.remove(name).iter().flat_map(Listener::instances));
@@ -45,7 +47,7 @@ impl Listeners {
         for resource in &response.resources {
             match self.put(references, resource) {
                 // What lacks nothing is in use before the next one of the response comes.
-                Ok(()) => self.warm_one(references, &resource.name, secrets),
+                Ok(()) => self.warm_one(references, &resource.name, secrets, parts),
                 Err(complaint) => drop(writeln!(complaints, "{}: {complaint}", resource.name)),
             }
         }
@@ -85,15 +87,18 @@ impl Listeners {
         references.listeners_at(address) > own.filter(|r| r.content.address == Some(address)).count()
     }
 
-    pub(crate) fn warm(&mut self, references: &mut References, secrets: &BTreeMap<Arc<str>, u64>) {
+    pub(crate) fn warm(&mut self, references: &mut References, secrets: &BTreeMap<Arc<str>, u64>, parts: &Parts) {
         for name in self.warming.clone() {
-            self.warm_one(references, &name, secrets);
+            self.warm_one(references, &name, secrets, parts);
         }
     }
 
-    fn warm_one(&mut self, references: &mut References, name: &str, secrets: &BTreeMap<Arc<str>, u64>) {
+    fn warm_one(&mut self, references: &mut References, name: &str, secrets: &BTreeMap<Arc<str>, u64>, parts: &Parts) {
         let Some(listener) = self.by_name.get_mut(name) else { return };
-        let is_warm = |r: &mut XdsResource| r.content.secrets.iter().all(|name| secrets.contains_key(name));
+        let is_warm = |r: &mut XdsResource| {
+            r.content.secrets.iter().all(|name| secrets.contains_key(name))
+                && !r.content.parts.iter().any(|(ty, name)| parts.is_awaited(*ty, name))
+        };
         let Some(warm) = listener.warming.take_if(is_warm) else { return };
         references.remove(&listener.active.replace(warm));
         self.warming.remove(name);
@@ -107,10 +112,8 @@ impl Listeners {
         self.warming.iter()
     }
 
-    /// Listeners in use, with the clusters to which they lead.
-    pub(crate) fn routes(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<str>)> {
-        let active = self.by_name.values().filter_map(|listener| listener.active.as_ref());
-        active.flat_map(|listener| listener.content.clusters.iter().map(|cluster| (&listener.name, cluster)))
+    pub(crate) fn active(&self) -> impl Iterator<Item = &XdsResource> {
+        self.by_name.values().filter_map(|listener| listener.active.as_ref())
     }
 
     pub(crate) fn version(&self, name: &str) -> Option<u64> {

@@ -14,11 +14,18 @@ pub enum Type {
     Listener,
     /// Secrets, by name.
     Secret,
+    /// Filters of listeners, by name.
+    Filter,
+    /// Routes of listeners, by name.
+    Route,
+    /// A runtime layer, by name.
+    Runtime,
 }
 
 impl Type {
-    /// All of them, in the order in which Envoy first asks for them.
-    pub const ALL: [Self; 4] = [Self::Cluster, Self::Endpoint, Self::Listener, Self::Secret];
+    /// All of them, in order.
+    pub const ALL: [Self; 7] =
+        [Self::Cluster, Self::Endpoint, Self::Listener, Self::Secret, Self::Filter, Self::Route, Self::Runtime];
 }
 
 /// Why Envoy refuses a resource.
@@ -39,9 +46,11 @@ pub struct Content {
     pub is_slow: bool,
     /// Secrets that a cluster or a listener names.
     pub secrets: Vec<Arc<str>>,
+    /// Filters and routes that a listener names.
+    pub parts: Vec<(Type, Arc<str>)>,
     /// The address of a listener.
     pub address: Option<u64>,
-    /// Clusters to which a listener leads.
+    /// Clusters to which a listener, a filter or routes lead.
     pub clusters: Vec<Arc<str>>,
     /// Why it is refused, if it is.
     pub fault: Option<RefusalReason>,

@@ -53,7 +53,8 @@ impl References {
 
 fn names(resource: &XdsResource) -> impl Iterator<Item = (Type, &Arc<str>)> {
     let endpoints = resource.content.needs_endpoints.then_some((Type::Endpoint, &resource.name));
-    resource.content.secrets.iter().map(|name| (Type::Secret, name)).chain(endpoints)
+    let parts = resource.content.parts.iter().map(|(ty, name)| (*ty, name));
+    resource.content.secrets.iter().map(|name| (Type::Secret, name)).chain(endpoints).chain(parts)
 }
 
 /// Returns whether that was the last reference.

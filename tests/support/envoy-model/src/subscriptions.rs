@@ -104,7 +104,12 @@ impl Subscriptions {
         let mut requests: Vec<_> = answers.into_iter().map(answer).collect();
         for ty in Type::ALL {
             if !is_withheld(ty) && self.by_type[ty as usize].has_news() {
-                requests.push(self.request(ty));
+                let mut request = self.request(ty);
+                let is_one_by_one =
+                    ty == Type::Filter && request.initial_versions.is_empty() && !request.subscribe.is_empty();
+                let further = if is_one_by_one { request.subscribe.split_off(1) } else { Vec::new() };
+                requests.push(request);
+                requests.extend(further.into_iter().map(|name| Request { subscribe: vec![name], ..self.request(ty) }));
             }
         }
         requests

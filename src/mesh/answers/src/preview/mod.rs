@@ -4,6 +4,7 @@
 //! that proxies share are compared once.
 
 mod calls;
+mod connections;
 mod differences;
 mod fields;
 mod proxies;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api_types::MeshEffect;
+use api_types::{ClosedConnections, MeshEffect};
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
@@ -12,8 +12,8 @@ use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, WorkloadIdentity, generate};
 
-use super::calls;
 use super::differences::Differences;
+use super::{calls, connections};
 
 /// A mesh before and after changes.
 #[derive(Debug)]
@@ -54,6 +54,12 @@ impl ComparedProxy {
         self.configs[side] = generate(view, &self.inputs, &mut self.cache);
     }
 
+    /// Whether a listener for calls is replaced or removed.
+    fn has_changed_listeners(&self) -> bool {
+        let [Some(before), Some(after)] = &self.configs else { return false };
+        xds::split::list_replaced_listeners([before, after]).next().is_some()
+    }
+
     fn compare<'a>(&'a self, number: usize, views: [&MeshView; 2], all: &mut Differences<'a>) -> Result<(), JsonError> {
         let [Some(before), Some(after)] = &self.configs else {
             all.add(
@@ -84,6 +90,7 @@ pub fn compare(
     before: &MeshView,
     changes: &[Change],
     metadata: impl Fn(&str) -> Arc<ProxyMetadata>,
+    is_online: impl Fn(&str) -> bool,
 ) -> Result<MeshComparison, JsonError> {
     let (after, touched) = before.fold(changes);
     let views = [before, &after];
@@ -117,6 +124,8 @@ pub fn compare(
     }
     let (changed_proxies, groups) = differences.finish(&names);
     let [denied_calls, allowed_calls] = calls::compare(views, changes, &touched);
+    let running = proxies.iter().filter(|proxy| proxy.has_changed_listeners() && is_online(&proxy.inputs.dataplane));
+    let closed_connections = list_closed_connections(views, running);
     let mut unapplied = new_problems(views, changes, &proxies);
     for (item, _) in &mut unapplied {
         item.message = secrets[1].mask_text(&item.message);
@@ -125,10 +134,40 @@ pub fn compare(
         after.trusted_cas().get(*domain).is_none_or(|new| old.iter().any(|ca| !new.contains(ca)))
     });
     Ok(MeshComparison {
-        effect: MeshEffect { total_proxies: all.len(), changed_proxies, groups, denied_calls, allowed_calls },
+        effect: MeshEffect {
+            total_proxies: all.len(),
+            changed_proxies,
+            groups,
+            denied_calls,
+            allowed_calls,
+            closed_connections,
+        },
         unapplied,
         distrusted: distrusted.map(|(domain, _)| domain.clone()).collect(),
     })
+}
+
+/// Generates the configurations again, in the form in which the proxies are sent them.
+fn list_closed_connections<'a>(
+    views: [&MeshView; 2],
+    proxies: impl Iterator<Item = &'a ComparedProxy>,
+) -> Vec<ClosedConnections> {
+    let delivered = |proxy: &ComparedProxy| ComparedProxy {
+        inputs: ProxyInputs::for_delivery(&proxy.inputs.dataplane, Arc::clone(&proxy.inputs.metadata)),
+        cache: ProxyCache::without_own_parts(),
+        identities: proxy.identities.clone(),
+        configs: [None, None],
+    };
+    let mut proxies: Vec<_> = proxies.map(delivered).collect();
+    for (side, view) in views.into_iter().enumerate() {
+        for proxy in &mut proxies {
+            proxy.inputs.identity.clone_from(&proxy.identities[side]);
+            proxy.generate(side, view);
+        }
+    }
+    let pairs =
+        proxies.iter().filter_map(|it| Some((&it.inputs, [it.configs[0].as_deref()?, it.configs[1].as_deref()?])));
+    connections::list_closed(&pairs.collect::<Vec<_>>())
 }
 
 /// Includes inline values, because a MeshProxyPatch can copy them into any field.

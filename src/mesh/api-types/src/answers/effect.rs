@@ -19,6 +19,20 @@ pub struct MeshEffect {
     pub denied_calls: Excerpt<CallChange>,
     /// The calls that become allowed.
     pub allowed_calls: Excerpt<CallChange>,
+    /// The open connections that online proxies would close, by cause.
+    #[serde(default)]
+    pub closed_connections: Vec<ClosedConnections>,
+}
+
+/// Open connections that are closed for the same cause.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct ClosedConnections {
+    /// The traffic, such as `incoming calls on port 5432`. Each of the proxies has at least one of these.
+    pub subjects: Excerpt<String>,
+    /// The names of the Dataplanes.
+    pub proxies: Excerpt<String>,
+    /// Which of these connections are closed, when, and why.
+    pub message: String,
 }
 
 /// Proxies and the differences that all of them have.

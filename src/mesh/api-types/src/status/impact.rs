@@ -23,8 +23,8 @@ pub struct Impact {
     pub unapplied: BTreeSet<UnappliedStatus>,
     /// The same for warnings.
     pub warnings: BTreeSet<UnappliedStatus>,
-    /// Whether calls that were allowed before the write are now denied. Connections that are open keep the old permissions until
-    /// their server has drained them.
+    /// Whether calls that were allowed before the write are now denied. Running streams of these callers end later than
+    /// their requests.
     #[serde(default, rename = "deniesCalls", skip_serializing_if = "std::ops::Not::not")]
     pub denies_calls: bool,
     /// Whether it covers all resources, because those of the write are unknown or too many.

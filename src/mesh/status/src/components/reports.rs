@@ -83,7 +83,8 @@ pub(super) fn describe_propagation(seen: actors::Propagation) -> PropagationStat
         let is_detailed = index < DETAILED_PROXIES;
         let (rejections_max, origins_max) = if is_detailed { (DETAILED_REJECTIONS, ORIGINS_MAX) } else { (1, 1) };
         let shown = || proxy.rejections.iter().take(rejections_max);
-        let said = shown().map(|refused| format!("{}: {}", refused.rejection.display_name(), refused.rejection.message));
+        let said =
+            shown().map(|refused| format!("{}: {}", refused.rejection.display_name(), refused.rejection.message));
         let said = said.collect::<Vec<_>>().join("; ");
         let said = if is_detailed { said } else { server::limits::short_reason(&said) };
         let causes: BTreeSet<_> = shown().flat_map(|refused| refused.causes.iter()).collect();

@@ -25,8 +25,8 @@ pub struct ProxyCache {
 }
 
 impl ProxyCache {
-    /// For comparing two views that differ only in services and in other Dataplanes. Its configurations lack the parts that are
-    /// neither shared nor depend on those, so they must not be served.
+    /// For comparing the listeners for calls, or two views that differ only in services and in other Dataplanes. Its configurations
+    /// lack the parts that are neither shared nor depend on those, so they must not be served.
     pub fn without_own_parts() -> Self {
         Self { last: None, omits_own_parts: true }
     }
@@ -81,7 +81,7 @@ impl Last {
     pub(super) fn is_of(&self, view: &MeshView, inputs: &ProxyInputs, entry: &Arc<DataplaneEntry>) -> bool {
         Arc::ptr_eq(&self.entry, entry)
             && Arc::ptr_eq(&self.inputs.metadata, &inputs.metadata)
-            && self.inputs.shadow == inputs.shadow
+            && (self.inputs.shadow, self.inputs.form) == (inputs.shadow, inputs.form)
             && points_to(&self.shared, &view.cache.shared)
     }
 

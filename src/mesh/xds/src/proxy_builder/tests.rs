@@ -12,6 +12,7 @@ mod patches;
 mod policies;
 mod routes;
 mod scopes;
+mod split;
 mod warnings;
 mod zones;
 

@@ -4,6 +4,7 @@ mod corners;
 mod large_changes;
 mod order;
 mod simulation;
+mod split_listeners;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -47,9 +47,8 @@ pub fn find_closures<'a>(pairs: impl IntoIterator<Item = [&'a ProxyConfig; 2]>) 
     let mut compared = BTreeMap::<(ContentHash, Option<ContentHash>), Vec<Closure>>::new();
     let of_proxy = |[before, after]: [&ProxyConfig; 2]| {
         let mut found = BTreeSet::new();
-        let [old, new] = [before, after].map(|config| config.resources(ResourceType::Listener));
-        for old in old.differences(new).into_iter().filter(|name| !is_system(name)).filter_map(|name| old.get(name)) {
-            let new = new.get(&old.resource.name);
+        for old in list_replaced_listeners([before, after]) {
+            let new = after.get(ResourceType::Listener, &old.resource.name);
             let known = compared.entry((old.resource.hash, new.map(|new| new.resource.hash)));
             found.extend(known.or_insert_with(|| compare_listeners(old, new)).iter().cloned());
         }
@@ -65,6 +64,12 @@ pub fn find_closures<'a>(pairs: impl IntoIterator<Item = [&'a ProxyConfig; 2]>) 
         found
     };
     pairs.into_iter().map(of_proxy).collect()
+}
+
+/// The listeners for calls that the second configuration replaces or removes.
+pub fn list_replaced_listeners(configs: [&ProxyConfig; 2]) -> impl Iterator<Item = ProxyResource<'_>> {
+    let [old, new] = configs.map(|config| config.resources(ResourceType::Listener));
+    old.differences(new).into_iter().filter(|name| !is_system(name)).filter_map(|name| old.get(name))
 }
 
 fn compare_grants(old: &ChainGrants, new: &ChainGrants) -> Option<ClosureCause> {

@@ -21,7 +21,7 @@ mod listener;
 mod resend;
 mod revocation;
 
-pub use closures::{Closure, ClosureCause, find_closures};
+pub use closures::{Closure, ClosureCause, find_closures, list_replaced_listeners};
 pub(crate) use identities::AcceptedIdentities;
 pub(crate) use listener::{SplitResources, split_listener};
 pub(crate) use resend::make_distinct;

@@ -22,9 +22,9 @@ const REQUEST_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Pause between two requests.
 const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 
-/// What still passes after calls become denied. Envoy keeps the filters of a connection until it has drained it.
-pub(super) const OPEN_CONNECTIONS: &str = "note: connections that are already open can keep their old permissions, for at most the \
-    drain time of their server\n(kuma-dp --drain-time, 30s by default): TCP for all data, HTTP for the requests that start before its next response";
+/// What still passes after calls become denied.
+const OPEN_CONNECTIONS: &str = "note: on connections that are already open, denied callers keep running WebSocket and gRPC \
+    streams for about 30s,\nand also TCP if the deny is within a wider allow (docs/concepts/connections.md)";
 
 /// Why the wait failed. Scripts distinguish the reasons by the exit code.
 #[derive(Debug, thiserror::Error)]

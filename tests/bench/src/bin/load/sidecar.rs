@@ -134,6 +134,8 @@ fn sample(dump: &Value) -> Sample {
         (Type::Cluster, "dynamic_active_clusters", "/cluster", "name"),
         (Type::Endpoint, "dynamic_endpoint_configs", "/endpoint_config", "cluster_name"),
         (Type::Listener, "dynamic_listeners", "/active_state/listener", "name"),
+        (Type::Filter, "ecds_filters", "/ecds_filter", "name"),
+        (Type::Route, "dynamic_route_configs", "/route_config", "name"),
     ] {
         let entries = dump["configs"].as_array().into_iter().flatten().filter_map(|config| config[list].as_array());
         sample.0.extend(entries.flatten().filter_map(|entry| {

@@ -106,6 +106,10 @@ proptest! {
         steps in prop::collection::vec((prop_oneof![3 => any_policy(), 2 => any_pod(), 1 => select(infrastructure())], 0..4, 0..8_usize), 30),
     ) {
         let mut world = World::new(&[infrastructure(), pods()].concat());
+        // The other two keep whole listeners, and must share no part with these.
+        for name in ["web-1", "zone"] {
+            world.split_config(name);
+        }
         let mut configs = PROXIES.map(|name| world.config(name));
         for (document, keeps, busy) in steps {
             let touched = if keeps == 0 { world.delete(&document) } else { world.put(&document) };

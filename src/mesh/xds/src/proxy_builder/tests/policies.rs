@@ -10,7 +10,7 @@ use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, service, trust};
 
 /// The mesh has a service with two ports that is not HTTP: `queue`.
-fn mesh() -> World {
+pub(super) fn mesh() -> World {
     let mut queue = service("queue", "backend", "241.0.0.3");
     queue["spec"]["ports"] = json!([
         {"port": 1, "name": "a", "targetPort": 8080, "appProtocol": "tcp"},

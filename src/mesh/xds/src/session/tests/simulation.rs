@@ -30,6 +30,8 @@ struct World {
     /// The port of each listener.
     ports: Vec<u8>,
     secret: u8,
+    /// Whether the routes of listeners have their clusters, and their filters the quality.
+    is_split: bool,
 }
 
 impl World {
@@ -45,13 +47,21 @@ impl World {
         }
         for (n, (version, quality)) in &self.listeners {
             let uses: Vec<String> = self.clusters.keys().filter(|c| *c >= n).map(|c| format!("c{c}")).collect();
-            let text = format!("v={version} {quality:?} refs={} secret=l{}", uses.join(","), self.secret % 2);
+            let mut text = format!("v={version} {quality:?} refs={}", uses.join(","));
             let name = if n % 2 == 0 { format!("l{n}") } else { crate::names::inbound(&n.to_string()) };
+            if self.is_split {
+                let filter = format!("{name}/{}", version / 2);
+                entries.push(entry(Route, &name, &format!("refs={}", uses.join(","))));
+                entries.push(entry(ExtensionConfig, &filter, &format!("v={version} {quality:?}")));
+                text = format!("routes={name} filter={filter}");
+            }
+            let text = format!("{text} secret=l{}", self.secret % 2);
             entries.push(listener(&name, &text, &self.ports[usize::from(*n)].to_string()));
         }
         for name in ["c", "l0", "l1"] {
             entries.push(entry(Secret, name, &format!("v={}", self.secret)));
         }
+        entries.push(entry(Runtime, "grants", &format!("v={}", self.endpoints)));
         with_entries(entries)
     }
 
@@ -95,7 +105,9 @@ fn seen_by_envoy(entry: &VersionedResource, names_culprits: bool) -> XdsResource
     };
     let fault = [("Unusable", RefusalReason::Unusable), ("Malformed", RefusalReason::Malformed)];
     let name = Arc::clone(&entry.resource.name);
+    let parts = |ty, key| words(key).into_iter().map(move |name| (ty, name));
     let content = Content {
+        parts: parts(Type::Route, "routes=").chain(parts(Type::Filter, "filter=")).collect(),
         needs_endpoints: text.contains("endpoints"),
         is_slow: text.contains("Slow"),
         secrets: words("secret="),
@@ -107,11 +119,18 @@ fn seen_by_envoy(entry: &VersionedResource, names_culprits: bool) -> XdsResource
     XdsResource { name, version: entry.version.0, content: Arc::new(content) }
 }
 
-const TYPES: [(ResourceType, Type); 4] =
-    [(Cluster, Type::Cluster), (Endpoint, Type::Endpoint), (Listener, Type::Listener), (Secret, Type::Secret)];
+const TYPES: [(ResourceType, Type); 7] = [
+    (Cluster, Type::Cluster),
+    (Endpoint, Type::Endpoint),
+    (Listener, Type::Listener),
+    (Secret, Type::Secret),
+    (ExtensionConfig, Type::Filter),
+    (Route, Type::Route),
+    (Runtime, Type::Runtime),
+];
 
 fn type_of_envoy(ty: ResourceType) -> Type {
-    TYPES.into_iter().find(|(ours, _)| *ours == ty).expect("routes are never sent").1
+    TYPES.into_iter().find(|(ours, _)| *ours == ty).expect("all are listed").1
 }
 
 fn heard_by_session(request: Request) -> DeltaRequest {
@@ -142,7 +161,7 @@ struct Net {
 
 impl Net {
     fn new(names_culprits: bool) -> Self {
-        let (session, envoy) = (Session::new(), Envoy::new());
+        let (session, envoy) = (Session::new(), Envoy::new().with_runtime("grants"));
         let (to_envoy, to_session) = (VecDeque::new(), VecDeque::new());
         let mut net = Self {
             session,
@@ -261,9 +280,15 @@ fn world() -> impl Strategy<Value = World> {
     let clusters = prop::collection::btree_map(0..5u8, (0..3u8, quality(), prop::bool::weighted(0.8)), 0..5);
     let listeners = prop::collection::btree_map(0..4u8, (0..3u8, quality()), 0..4);
     let ports = Just((0..5).collect::<Vec<u8>>()).prop_shuffle();
-    let world =
-        |(clusters, endpoints, listeners, ports, secret)| World { clusters, endpoints, listeners, ports, secret };
-    (clusters, 0..3u8, listeners, ports, 0..4u8).prop_map(world)
+    let world = |(clusters, endpoints, listeners, ports, secret, is_split)| World {
+        clusters,
+        endpoints,
+        listeners,
+        ports,
+        secret,
+        is_split,
+    };
+    (clusters, 0..3u8, listeners, ports, 0..4u8, prop::bool::weighted(0.7)).prop_map(world)
 }
 
 fn action() -> impl Strategy<Value = Action> {

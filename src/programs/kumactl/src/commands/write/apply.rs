@@ -9,6 +9,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::diff;
 use crate::cli::{ApplyFlags, DryRun};
 use crate::client::{ApiError, Client};
 use crate::key_values;
@@ -37,9 +38,11 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     }
     let client = client?;
     crate::version::check(&client).await;
+    let preview = diff::request_apply(&resources)?;
     if flags.dry_run == DryRun::Server {
-        return super::diff::dry_run_apply(&resources, &client).await;
+        return diff::dry_run(&preview, &client).await;
     }
+    diff::warn_of_closed_connections(&preview, &client).await;
     for (i, resource) in resources.iter().enumerate() {
         let outcome = apply(resource, &client).await;
         let described = describe(resource);

@@ -4,6 +4,7 @@ use anyhow::{Result, bail};
 use model::registry::KINDS;
 use reqwest::Method;
 
+use super::diff;
 use crate::cli::DeleteFlags;
 use crate::client::{ApiError, Client};
 use crate::names::{self, Subject};
@@ -28,9 +29,11 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     if kind.read_only {
         bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);
     }
+    let preview = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
     if flags.dry_run.is_some() {
-        return super::diff::dry_run_delete(&model::Key::new(kind, &flags.mesh, &flags.name), client).await;
+        return diff::dry_run(&preview, client).await;
     }
+    diff::warn_of_closed_connections(&preview, client).await;
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {

@@ -1,6 +1,7 @@
-//! `kumactl diff`, and `--dry-run=server` of `apply` and `delete`.
+//! `kumactl diff`, and the previews of `apply` and `delete`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use api_types::{PreviewReport, PreviewRequest, WriteAction};
@@ -11,8 +12,11 @@ use serde_json::Value;
 use super::{apply, preview_text};
 use crate::cli::{DiffFlags, Format};
 use crate::client::{ApiError, Client, Json, is_unknown_path};
-use crate::output::faults::format_unreachable;
+use crate::output::faults::{format_unreachable, in_zone};
 use crate::{key_values, manifests, output};
+
+/// How long a write waits for its preview. It may be urgent.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The writes would change something. As in `kubectl diff`, that is exit code 1, and errors have code 2.
 #[derive(Debug, thiserror::Error)]
@@ -53,16 +57,39 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     if is_same && report.complete { Ok(()) } else { Err(HasDifferences.into()) }
 }
 
-/// Shows what applying these resources would change.
-pub(super) async fn dry_run_apply(resources: &[Resource], client: &Client) -> Result<()> {
-    let request = PreviewRequest { apply: documents(resources)?, delete: Vec::new() };
-    show(&preview(&request, client).await?, Format::Table).map(drop)
+/// The request for applying these resources.
+pub(super) fn request_apply(resources: &[Resource]) -> Result<PreviewRequest> {
+    Ok(PreviewRequest { apply: documents(resources)?, delete: Vec::new() })
 }
 
-/// Shows what deleting this resource would change.
-pub(super) async fn dry_run_delete(key: &Key, client: &Client) -> Result<()> {
-    let delete = vec![serde_json::to_value(api_types::NamedResource::from(key))?];
-    show(&preview(&PreviewRequest { apply: Vec::new(), delete }, client).await?, Format::Table).map(drop)
+/// The request for deleting this resource.
+pub(super) fn request_delete(key: &Key) -> Result<PreviewRequest> {
+    Ok(PreviewRequest { apply: Vec::new(), delete: vec![serde_json::to_value(api_types::NamedResource::from(key))?] })
+}
+
+/// Shows what the writes would change.
+pub(super) async fn dry_run(request: &PreviewRequest, client: &Client) -> Result<()> {
+    show(&preview(request, client).await?, Format::Table).map(drop)
+}
+
+/// Says which open connections the writes close. It never prevents them.
+pub(super) async fn warn_of_closed_connections(request: &PreviewRequest, client: &Client) {
+    const UNKNOWN: &str = "Warning: it is not known whether this closes open connections";
+    let report = async { preview(request, client).await?.decode::<PreviewReport>() };
+    match tokio::time::timeout(WARNING_TIMEOUT, report).await {
+        Ok(Ok(PreviewReport { effects, unknown, .. })) => {
+            for mesh in &effects.meshes {
+                let lines = |closed| preview_text::closed_lines("Warning: this closes", closed, &in_zone(&mesh.zone));
+                mesh.effect.closed_connections.iter().flat_map(lines).for_each(|line| eprintln!("{line}"));
+            }
+            for peer in &unknown {
+                eprintln!("{UNKNOWN}{}, which does not answer", in_zone(peer.zone()));
+            }
+        }
+        // Kuma has no previews, and the write itself reports other errors.
+        Ok(Err(_)) => {}
+        Err(_) => eprintln!("{UNKNOWN}: the preview takes more than {WARNING_TIMEOUT:?}; `kumactl diff` waits for it"),
+    }
 }
 
 fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>> {

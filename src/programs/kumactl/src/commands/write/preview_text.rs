@@ -1,6 +1,6 @@
 //! The response of `POST /preview` as text.
 
-use api_types::{Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction, WriteOutcome};
+use api_types::{ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction, WriteOutcome};
 
 use crate::output::faults::{format_faults, format_resource, in_zone};
 use crate::output::{clean, variant_name};
@@ -18,9 +18,6 @@ pub(super) fn describe(PreviewReport { resources, derived, effects, unknown, .. 
     lines.extend(each(derived, |it| write_lines(it, " by the control plane")));
     let mut paragraphs = vec![lines.join("\n")];
     paragraphs.extend(effects.meshes.iter().map(format_mesh));
-    if effects.meshes.iter().any(|mesh| !mesh.effect.denied_calls.items.is_empty()) {
-        paragraphs.push(crate::commands::wait::OPEN_CONNECTIONS.to_owned());
-    }
     let is_shown = |message: &String| resources.iter().any(|it| it.warnings.contains(message));
     let warnings: Vec<_> = effects.warnings.iter().filter(|it| !is_shown(&it.message)).collect();
     for (title, items) in [("Would not be in effect", effects.unapplied.iter().collect()), ("Warnings", warnings)] {
@@ -60,6 +57,7 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
             titled(format!("{callers} {verb} {servers}"), vec![clean(&call.message)])
         }));
     }
+    lines.extend(effect.closed_connections.iter().flat_map(|closed| closed_lines("This closes", closed, "")));
     lines.extend(each(&effect.groups, |group| {
         let differences = each(&group.differences, |it| {
             vec![format!(
@@ -72,6 +70,12 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
         titled(format!("On {}:", format_names(&group.proxies, NAMES_MAX)), differences)
     }));
     titled(title, lines).join("\n")
+}
+
+/// A title that begins with `start`, and the cause. `place` follows the names of the proxies.
+pub(super) fn closed_lines(start: &str, closed: &ClosedConnections, place: &str) -> Vec<String> {
+    let [subjects, proxies] = [&closed.subjects, &closed.proxies].map(|names| clean(&format_names(names, NAMES_MAX)));
+    titled(format!("{start} open connections at {proxies}{place}, for {subjects}:"), vec![clean(&closed.message)])
 }
 
 fn format_values(change: &FieldChange) -> String {
@@ -136,6 +140,11 @@ mod tests {
                 decision,
             }]),
             allowed_calls: Excerpt::new([]),
+            closed_connections: vec![ClosedConnections {
+                subjects: Excerpt::new(["incoming calls on port 80".to_owned()]),
+                proxies: names(1),
+                message: "only those of callers that lose their permission".to_owned(),
+            }],
         };
         let meshes =
             vec![MeshPreview { zone: "east".to_owned(), mesh: "default".to_owned(), offline_proxies: 1, effect }];

@@ -88,8 +88,16 @@ impl Sample {
         Ok(())
     }
 
+    /// A listener includes its filters and routes.
     fn expect(&self, ty: Type, name: &str, text: &str) -> Result<()> {
-        ensure!(memchr::memmem::find(self.get(ty, name)?, text.as_bytes()).is_some(), "{ty:?} {name} lacks {text:?}");
+        let parts = [Type::Filter, Type::Route].into_iter().filter(|_| ty == Type::Listener).flat_map(|part| {
+            self.0.range((part, name.to_owned())..).take_while(move |(key, _)| key.0 == part && key.1.starts_with(name))
+        });
+        let mut bodies = parts.map(|(_, body)| body.as_slice()).chain([self.get(ty, name)?]);
+        ensure!(
+            bodies.any(|body| memchr::memmem::find(body, text.as_bytes()).is_some()),
+            "{ty:?} {name} lacks {text:?}"
+        );
         Ok(())
     }
 

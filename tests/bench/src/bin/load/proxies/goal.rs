@@ -52,11 +52,15 @@ impl Goal {
 
     /// How many of the resources that a Pod waits for are in a response.
     pub(super) fn matches(&self, pod: usize, received: &Received) -> usize {
-        if received.response.ty != self.ty || self.missing.get(pod).is_none_or(|count| count.load(SeqCst) == 0) {
+        // The routes stand for a split listener: they have its permissions, and are the last part that it needs.
+        let ty = if received.response.ty == Type::Route { Type::Listener } else { received.response.ty };
+        if ty != self.ty || self.missing.get(pod).is_none_or(|count| count.load(SeqCst) == 0) {
             return 0;
         }
         let count = |is_subject: &dyn Fn(&str) -> bool| {
-            received.resources().filter(|(name, body)| is_subject(name) && self.marker.find(body).is_some()).count()
+            let complete =
+                received.resources().zip(&received.response.resources).filter(|(_, it)| it.content.parts.is_empty());
+            complete.filter(|((name, body), _)| is_subject(name) && self.marker.find(body).is_some()).count()
         };
         match &self.subject {
             Subject::Named(part) => count(&|name| name.contains(part)),

@@ -10,6 +10,9 @@ use crate::mesh::{MESH, Mesh, Profile, pod_name, workload};
 /// which would distort comparisons. The current one uses it only for a warning.
 pub(crate) const MEMORY_BYTES: u64 = 64 << 30;
 
+/// Earlier versions of the control plane ignore it, and send whole listeners.
+const SPLIT_LISTENERS: &str = "feature-split-listeners";
+
 /// The node of a Pod. Unless its Dataplane is stored, the proxy registers it.
 pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
     let mut metadata = if mesh.profile == Profile::Bare { bare() } else { injected(pod) };
@@ -30,7 +33,8 @@ pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
 }
 
 fn bare() -> Value {
-    let features = ["feature-tcp-accesslog-via-named-pipe", "feature-strict-inbound-ports", "feature-reuse-port"];
+    let features =
+        ["feature-tcp-accesslog-via-named-pipe", "feature-strict-inbound-ports", "feature-reuse-port", SPLIT_LISTENERS];
     json!({"workdir": "/tmp", "features": features})
 }
 
@@ -49,7 +53,7 @@ fn injected(pod: usize) -> Value {
         "features": [
             "feature-tcp-accesslog-via-named-pipe", "feature-otel-via-kuma-dp",
             "feature-transparent-proxy-in-dataplane-metadata", "feature-strict-inbound-ports", "feature-reuse-port",
-            "feature-connection-limit", "feature-drop-empty-tags",
+            "feature-connection-limit", "feature-drop-empty-tags", SPLIT_LISTENERS,
         ],
         "transparentProxy": {
             "ipFamilyMode": "dualstack",

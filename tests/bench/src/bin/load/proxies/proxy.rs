@@ -42,7 +42,7 @@ struct Unanswered {
 impl Proxy {
     pub(super) fn new(mesh: Mesh, pod: usize, is_stored: bool, board: Arc<Board>) -> Self {
         let is_missing = Some((0..mesh.services).map(|service| mesh.reaches(pod, service)).collect());
-        let (envoy, decoder) = (Envoy::impatient(), Decoder::new());
+        let (envoy, decoder) = (Envoy::impatient().with_runtime("system_grants"), Decoder::new());
         Self { mesh, pod, is_stored, board, envoy, decoder, is_missing, unanswered: Vec::new() }
     }
 

@@ -63,14 +63,23 @@ impl Decoder {
     fn content(&self, ty: Type, name: &str, body: &Bytes) -> Result<Arc<Content>> {
         Ok(match ty {
             Type::Cluster if ClusterFields::decode(&**body)?.eds_config.is_some() => Arc::clone(&self.outbound),
-            Type::Listener => {
-                let mut address = DefaultHasher::new();
-                address.write(&SecondField::decode(body.clone())?.bytes);
-                let secrets = if name == INBOUND { self.outbound.secrets.clone() } else { Vec::new() };
-                Arc::new(Content { address: Some(address.finish()), secrets, ..Content::default() })
-            }
-            Type::Cluster | Type::Endpoint | Type::Secret => Arc::clone(&self.plain),
+            Type::Listener => Arc::new(self.listener(name, &ListenerFields::decode(body.clone())?)),
+            _ => Arc::clone(&self.plain),
         })
+    }
+
+    /// The names of routes and of accepted identities follow from those of filters.
+    fn listener(&self, name: &str, fields: &ListenerFields) -> Content {
+        let mut address = DefaultHasher::new();
+        address.write(&fields.address);
+        let mut secrets = if name == INBOUND { self.outbound.secrets.clone() } else { Vec::new() };
+        let mut parts = Vec::new();
+        for filter in fields.chains.iter().flat_map(|chain| &chain.filters).filter(|it| it.discovery.is_some()) {
+            parts.push((Type::Filter, filter.name.as_str().into()));
+            parts.extend(filter.name.strip_suffix("/http").map(|chain| (Type::Route, chain.into())));
+            secrets.extend(filter.name.strip_suffix("/revocation").map(|chain| format!("{chain}/identities").into()));
+        }
+        Content { address: Some(address.finish()), secrets, parts, ..Content::default() }
     }
 }
 
@@ -94,6 +103,9 @@ fn url(ty: Type) -> &'static str {
         Type::Endpoint => "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
         Type::Listener => "type.googleapis.com/envoy.config.listener.v3.Listener",
         Type::Secret => "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+        Type::Filter => "type.googleapis.com/envoy.config.core.v3.TypedExtensionConfig",
+        Type::Route => "type.googleapis.com/envoy.config.route.v3.RouteConfiguration",
+        Type::Runtime => "type.googleapis.com/envoy.service.runtime.v3.Runtime",
     }
 }
 
@@ -115,14 +127,13 @@ struct ResourceFields {
     #[prost(bytes = "bytes", tag = "1")]
     version: Bytes,
     #[prost(message, optional, tag = "2")]
-    any: Option<SecondField>,
+    any: Option<AnyFields>,
     #[prost(bytes = "bytes", tag = "3")]
     name: Bytes,
 }
 
-/// `Any.value` or `Listener.address`.
 #[derive(Message)]
-struct SecondField {
+struct AnyFields {
     #[prost(bytes = "bytes", tag = "2")]
     bytes: Bytes,
 }
@@ -131,4 +142,26 @@ struct SecondField {
 struct ClusterFields {
     #[prost(message, optional, tag = "3")]
     eds_config: Option<()>,
+}
+
+#[derive(Message)]
+struct ListenerFields {
+    #[prost(bytes = "bytes", tag = "2")]
+    address: Bytes,
+    #[prost(message, repeated, tag = "3")]
+    chains: Vec<ChainFields>,
+}
+
+#[derive(Message)]
+struct ChainFields {
+    #[prost(message, repeated, tag = "3")]
+    filters: Vec<FilterFields>,
+}
+
+#[derive(Message)]
+struct FilterFields {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    discovery: Option<Bytes>,
 }

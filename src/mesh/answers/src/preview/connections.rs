@@ -1,0 +1,58 @@
+//! The open connections that changes close.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_types::{ClosedConnections, Excerpt};
+use model::Kri;
+use xds::split::{Closure, ClosureCause, find_closures};
+use xds::{ListenerForm, ProxyConfig, ProxyInputs};
+
+use super::wording;
+
+/// Each proxy comes with the configurations that it is sent before and after the changes.
+pub(super) fn list_closed(proxies: &[(&ProxyInputs, [&ProxyConfig; 2])]) -> Vec<ClosedConnections> {
+    let mut groups = BTreeMap::<_, (BTreeSet<_>, BTreeSet<_>)>::new();
+    for ((inputs, _), closures) in proxies.iter().zip(find_closures(proxies.iter().map(|(_, configs)| *configs))) {
+        for closure in closures {
+            let (closures, names) = groups.entry(describe(closure.cause, inputs.form)).or_default();
+            closures.insert(closure);
+            names.insert(&*inputs.dataplane);
+        }
+    }
+    let groups = groups.into_iter().map(|(message, (closures, names))| ClosedConnections {
+        subjects: Excerpt::new(closures.iter().map(subject).collect::<BTreeSet<_>>()),
+        proxies: Excerpt::new(names.into_iter().map(str::to_owned)),
+        message: message.concat(),
+    });
+    groups.collect()
+}
+
+fn subject(Closure { listener, chain, .. }: &Closure) -> String {
+    let destination = Kri::parse(chain).map(|kri| wording::service(&kri));
+    let destination = destination.or_else(|| Some(chain.strip_prefix("meshpassthrough_")?.replace('_', " ")));
+    wording::subject(listener) + &destination.map(|name| format!(" ({name})")).unwrap_or_default()
+}
+
+/// Which connections and when, and then why.
+fn describe(cause: ClosureCause, form: ListenerForm) -> [&'static str; 2] {
+    const DRAINED: &str = "all TCP connections and streams, after the drain time (30s by default), because ";
+    match cause {
+        ClosureCause::Revoked => ["only those of callers that lose their permission", ""],
+        ClosureCause::Narrowed => [
+            "those of callers that lose their permission, and TCP connections and streams that are older than the permission \
+             that still allows them",
+            "; to avoid that, add the new permission first, and remove the previous one after callers have reconnected",
+        ],
+        ClosureCause::PartialDenial => {
+            [DRAINED, "Envoy cannot apply a deny within a wider allow to single connections"]
+        }
+        ClosureCause::Removed => [DRAINED, "the proxy no longer has this port or destination"],
+        ClosureCause::Protocol => [DRAINED, "the protocol changes"],
+        ClosureCause::Tls | ClosureCause::Listener if form == ListenerForm::Whole => [
+            DRAINED,
+            "the listener changes; these proxies keep connections through most changes once they are restarted with a current Envoy",
+        ],
+        ClosureCause::Tls => [DRAINED, "the TLS mode, TLS settings or the MeshIdentity change"],
+        ClosureCause::Listener => [DRAINED, "a setting of the listener itself changes"],
+    }
+}

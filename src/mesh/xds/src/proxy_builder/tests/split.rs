@@ -1,0 +1,163 @@
+//! Which changes close connections of a proxy with split listeners.
+
+use model::registry;
+
+use super::*;
+use crate::inspect::to_json;
+use crate::split::ClosureCause::{self, Listener, Narrowed, PartialDenial, Protocol, Removed, Revoked, Tls};
+use crate::split::find_closures;
+
+const HTTP_INBOUND: &str = "self_inbound_dp_main";
+
+/// It has an HTTP port, a TCP port, and both zone listeners.
+fn web() -> Value {
+    let mut web = dataplane("web", "10.0.0.1");
+    let networking = &mut web["spec"]["networking"];
+    networking["inbound"].as_array_mut().unwrap().push(json!({"port": 5432, "name": "db"}));
+    networking["listeners"] = json!([
+        {"type": "ZoneIngress", "address": "10.0.0.1", "port": 10001, "name": "ingress"},
+        {"type": "ZoneEgress", "address": "10.0.0.1", "port": 10002, "name": "egress"},
+    ]);
+    web
+}
+
+fn external(name: &str, protocol: &str) -> Value {
+    json!({"type": "MeshExternalService", "name": name, "spec": {
+        "match": {"type": "HostnameGenerator", "port": 443, "protocol": protocol},
+        "endpoints": [{"address": "10.0.0.5", "port": 443}]}})
+}
+
+fn inbound(kind: &str, conf: &Value) -> Value {
+    json!({"type": kind, "name": "p", "spec": {"targetRef": {"kind": "Dataplane"}, "rules": [{"default": conf}]}})
+}
+
+/// Each word is a SPIFFE ID without its scheme. `*` ends a prefix, and `!` starts a denial.
+fn permission(words: &str) -> Value {
+    let list = |denies| {
+        let matches = words.split(' ').filter(|word| word.starts_with('!') == denies).map(|word| {
+            let kind = if word.ends_with('*') { "Prefix" } else { "Exact" };
+            json!({"spiffeID": {"type": kind, "value": format!("spiffe://{}", word.trim_matches(['!', '*']))}})
+        });
+        matches.collect::<Vec<_>>()
+    };
+    inbound("MeshTrafficPermission", &json!({"allow": list(false), "deny": list(true)}))
+}
+
+fn world_with(resources: &[Value]) -> World {
+    let mut world = policies::mesh();
+    for resource in [web(), external("bank", "tcp")].iter().chain(resources) {
+        world.put(resource);
+    }
+    world
+}
+
+fn causes_of(world: &mut World, change: impl FnOnce(&mut World) -> Touched) -> Vec<ClosureCause> {
+    let before = world.split_config("web");
+    change(world);
+    let closures = find_closures([[&*before, &*world.split_config("web")]]).remove(0);
+    let mut causes: Vec<_> = closures.into_iter().map(|closure| closure.cause).collect();
+    causes.dedup();
+    causes
+}
+
+#[test]
+fn a_policy_that_forbids_nothing_closes_no_connection() {
+    let forbidding =
+        [registry::MESH_PASSTHROUGH, registry::MESH_SCOPE, registry::MESH_TLS, registry::MESH_TRAFFIC_PERMISSION];
+    let kinds = registry::KINDS.iter().filter(|kind| kind.is_policy && !forbidding.contains(kind));
+    let samples = kinds.flat_map(|kind| {
+        policies::specs(*kind).into_iter().map(|spec| json!({"type": kind.name, "name": "p", "spec": spec}))
+    });
+    let mut of_one_caller = inbound("MeshTimeout", &json!({"http": {"requestTimeout": "7s"}}));
+    of_one_caller["spec"]["rules"][0]["matches"] = permission("td/a")["spec"]["rules"][0]["default"]["allow"].take();
+    let connection_rate =
+        inbound("MeshRateLimit", &json!({"local": {"tcp": {"connectionRate": {"num": 7, "interval": "1s"}}}}));
+    for mode in ["Strict", "Permissive"] {
+        let mut world = world_with(&[permission("td/a"), inbound("MeshTLS", &json!({"mode": mode}))]);
+        for policy in samples.clone().chain([of_one_caller.clone(), connection_rate.clone()]) {
+            assert_eq!(causes_of(&mut world, |world| world.put(&policy)), [], "{policy}");
+            assert_eq!(causes_of(&mut world, |world| world.delete(&policy)), [], "{policy}");
+        }
+    }
+}
+
+#[test]
+fn permissions_close_only_what_runtime_keys_cannot_keep() {
+    for (before, after, expected) in [
+        ("td/a", "td/a td/b", &[][..]),
+        ("td/a", "td*", &[]),
+        ("td/ns/shop/sa/a", "td/ns/shop/*", &[]),
+        ("td* td/a", "td*", &[]),
+        ("td*", "*", &[]),
+        ("td/a", "td/a !td/b", &[]),
+        ("td* !td/b", "td* other/c !td/b", &[]),
+        ("td/a td/b", "td/a", &[Revoked]),
+        ("td/a td/b", "td/a td/b !td/b", &[Revoked]),
+        ("td* other*", "td* other* !other*", &[Revoked]),
+        ("td*", "td/a", &[Narrowed]),
+        ("td*", "td* !td/b", &[PartialDenial]),
+    ] {
+        let mut world = world_with(&[permission(before), external("api", "http")]);
+        assert_eq!(causes_of(&mut world, |world| world.put(&permission(after))), expected, "{before} -> {after}");
+    }
+}
+
+#[test]
+fn other_changes_name_their_cause() {
+    let edited = |mut resource: Value, pointer: &str, value: &str| {
+        *resource.pointer_mut(pointer).unwrap() = json!(value);
+        resource
+    };
+    let patch = |filter: &str| {
+        let config = json!({"@type": format!("type.googleapis.com/envoy.extensions.filters.http.{filter}")});
+        let value = json!({"name": "added", "typedConfig": config}).to_string();
+        patches::patch(&[json!({"httpFilter": {"operation": "AddFirst", "value": value}})])
+    };
+    for (resource, expected) in [
+        (edited(web(), "/labels/app", "other"), &[][..]),
+        (edited(edited(trust("west"), "/name", "west"), "/spec/trustDomain", "west"), &[]),
+        (service("new", "db", "241.0.0.9"), &[]),
+        (external("new", "http"), &[]),
+        (patch("lua.v3.Lua"), &[]),
+        (patch("jwt_authn.v3.JwtAuthentication"), &[Listener]),
+        (patch("rbac.v3.RBAC"), &[Tls, Listener]),
+        (edited(web(), "/spec/networking/inbound/0/protocol", "tcp"), &[Protocol]),
+        (edited(web(), "/spec/networking/inbound/0/name", "renamed"), &[Removed]),
+        (inbound("MeshTLS", &json!({"mode": "Permissive"})), &[Tls]),
+        (inbound("MeshTLS", &json!({"tlsVersion": {"min": "TLS13"}})), &[Tls]),
+    ] {
+        let mut world = world_with(&[permission("td/a")]);
+        assert_eq!(causes_of(&mut world, |world| world.put(&resource)), expected, "{resource}");
+    }
+}
+
+/// Otherwise Envoy crashes at the next change of that connection manager.
+#[test]
+fn no_chain_with_a_separate_connection_manager_outlives_a_change_of_its_listener() {
+    let mut world =
+        world_with(&[permission("td*"), inbound("MeshTLS", &json!({"mode": "Permissive"})), external("api", "http")]);
+    let listeners =
+        |world: &mut World| to_json(&world.split_config("web")).unwrap()[ResourceType::Listener.type_url()].take();
+    let before = listeners(&mut world);
+    world.put(&permission("td* !td/a"));
+    world.put(&external("new", "http"));
+    let after = listeners(&mut world);
+    assert_ne!(before[HTTP_INBOUND], after[HTTP_INBOUND]);
+    for (name, old) in before.as_object().unwrap().iter().filter(|(name, old)| after[*name] != **old) {
+        let [old, new] = [old, &after[name]].map(|listener| listener["filterChains"].as_array().unwrap());
+        assert!(!old.iter().any(|chain| new.contains(chain) && chain.to_string().contains("/http\"")), "{name}");
+    }
+}
+
+#[test]
+fn the_parts_of_inbounds() {
+    let mut shown = to_json(&world_with(&[permission("td/a")]).split_config("web")).unwrap();
+    shown.remove(ResourceType::Cluster.type_url());
+    for resources in shown.values_mut() {
+        resources
+            .as_object_mut()
+            .unwrap()
+            .retain(|name, _| name.starts_with("self_inbound") || name == "system_grants");
+    }
+    expect_test::expect_file!["golden/split_inbounds.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
+}
