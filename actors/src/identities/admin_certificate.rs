@@ -5,7 +5,7 @@ use std::sync::Arc;
 use identity::CertificatePair;
 use identity::x509::{Authority, Purpose, X509Error, issue_for_hosts, proxy_host};
 use model::kinds::dataplane::Dataplane;
-use model::kinds::secret::Secret;
+use model::kinds::secret::{ENVOY_ADMIN_CA, Secret};
 use model::registry::GLOBAL_SECRET;
 use model::{Key, Timestamp};
 use store::State;
@@ -17,12 +17,9 @@ use super::issuer::{CertificateIssuer, KEPT_LEN_MAX, lock};
 use crate::admission::TokenHash;
 use crate::proxy_id::ProxyId;
 
-/// The Secret with the CA for admin listeners.
-const AUTHORITY: &str = "envoy-admin-ca";
-
 /// Whether this is the key of that Secret.
 pub(crate) fn is_admin_authority(key: &Key) -> bool {
-    key.kind == GLOBAL_SECRET && *key.name == *AUTHORITY
+    key.kind == GLOBAL_SECRET && *key.name == *ENVOY_ADMIN_CA
 }
 
 /// The inputs of an admin certificate.
@@ -51,7 +48,7 @@ impl AdminCertificate {
     /// The request for a certificate, if one is needed.
     pub(crate) fn step(&mut self, state: &State, id: &ProxyId) -> Option<AdminCertificateRequest> {
         let address = state.get(&id.dataplane())?.spec::<Dataplane>()?.address();
-        let secret = state.get(&Key::global(GLOBAL_SECRET, AUTHORITY))?;
+        let secret = state.get(&Key::global(GLOBAL_SECRET, ENVOY_ADMIN_CA))?;
         let wanted = Some((address.to_owned(), secret.meta.version));
         if self.making || self.made_for == wanted {
             return None;

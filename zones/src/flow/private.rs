@@ -1,11 +1,11 @@
 //! What belongs to one control plane alone.
 
 use model::kinds::config::CA_UPDATE_FOR_ZONES;
-use model::kinds::secret::is_internal;
+use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, is_internal};
 use model::{Key, registry};
 
 /// Global secrets that are a control plane's own.
-const OWN_SECRETS: [&str; 3] = ["envoy-admin-ca", "admin-user-token", "inter-cp-ca"];
+const OWN_SECRETS: [&str; 3] = [ENVOY_ADMIN_CA, ADMIN_USER_TOKEN, INTER_CP_CA];
 /// Beginning of the names of secrets that decide which user tokens are valid; each control plane has its own.
 const USER_TOKENS: &str = "user-token-";
 /// The Configs that zones get from the global control plane.

@@ -21,8 +21,8 @@ use tokio::sync::OnceCell;
 
 pub(crate) use self::encoding::{escaped, query_string};
 pub(crate) use self::json::{DecodeError, Json, is_unknown_path};
+pub(crate) use self::tunnel::ClusterAddress;
 use self::tunnel::Tunnel;
-pub(crate) use self::tunnel::{ADMIN_TOKEN, ClusterAddress};
 use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};
 
 /// Timeout for uploads.

@@ -23,6 +23,7 @@ use identity::x509::{Authority, CertificatePair, Purpose, X509Error, issue_for_h
 use model::address::is_remote;
 use model::kinds::dataplane::Dataplane;
 use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::secret::ENVOY_ADMIN_CA;
 use model::{Key, Resource, Timestamp, registry};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, StatusCode};
@@ -34,8 +35,6 @@ use store::Store;
 
 use super::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 
-/// The secret with the CA of Envoy's admin listeners and their clients.
-const AUTHORITY: &str = "envoy-admin-ca";
 /// The client name that the listener requires.
 const CLIENT: &str = "kuma-cp";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,11 +63,11 @@ enum RequestError {
     LocalAddress,
     #[error(transparent)]
     Lookup(std::io::Error),
-    #[error("there is no GlobalSecret {AUTHORITY}")]
+    #[error("there is no GlobalSecret {ENVOY_ADMIN_CA}")]
     NoCa,
     #[error(transparent)]
     CaEncoding(#[from] std::string::FromUtf8Error),
-    #[error("{AUTHORITY} contains no certificate")]
+    #[error("{ENVOY_ADMIN_CA} contains no certificate")]
     EmptyCa,
     #[error(transparent)]
     Certificate(#[from] X509Error),
@@ -317,7 +316,7 @@ fn network_client(tls: ClientConfig, host: &str, addresses: &[SocketAddr]) -> Re
 /// TLS settings for the current CA. They are made again when the CA changes.
 fn client_tls(store: &dyn Store, known: &Mutex<Option<(u64, ClientConfig)>>) -> Result<ClientConfig, RequestError> {
     let state = store.snapshot();
-    let secret = state.get(&Key::global(registry::GLOBAL_SECRET, AUTHORITY));
+    let secret = state.get(&Key::global(registry::GLOBAL_SECRET, ENVOY_ADMIN_CA));
     let secret = secret.ok_or(RequestError::NoCa)?;
     let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((version, tls)) = &*known

@@ -12,6 +12,15 @@ use super::registered::{SpecType, proto};
 use crate::codec::Codec;
 use crate::schema::derive_schema;
 
+/// Name of the GlobalSecret with the generated token of the administrator.
+pub const ADMIN_USER_TOKEN: &str = "admin-user-token";
+
+/// Name of the GlobalSecret with the CA of Envoy's admin listeners and their clients.
+pub const ENVOY_ADMIN_CA: &str = "envoy-admin-ca";
+
+/// Name of the GlobalSecret with the CA of connections between replicas that share a database or a cluster.
+pub const INTER_CP_CA: &str = "inter-cp-ca";
+
 /// Name of the GlobalSecret with the CA that issues the server certificates of a Raft group.
 pub const CONTROL_PLANE_CA: &str = "kuma-control-plane-ca";
 

@@ -1,6 +1,7 @@
 //! Compares the settings of this control plane with those of Kuma, or with what its resources show of them.
 
 use model::Key;
+use model::kinds::secret::ENVOY_ADMIN_CA;
 use model::kri::display_name;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE};
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, MESH, ZONE};
@@ -95,7 +96,7 @@ fn wrong_site(data: &KumaData, state: &State, settings: &Settings) -> Vec<String
     let text = |path| data.setting(path).and_then(Value::as_str);
     // A global control plane has the resources of zones under other names.
     let has_own = || state.iter().any(|it| it.label(ORIGIN) == Some(ORIGIN_ZONE) && display_name(it) == &*it.key.name);
-    let is_zone = || has_own() || state.get(&Key::global(GLOBAL_SECRET, "envoy-admin-ca")).is_some();
+    let is_zone = || has_own() || state.get(&Key::global(GLOBAL_SECRET, ENVOY_ADMIN_CA)).is_some();
     let is_global = data.is_global().unwrap_or_else(|| !is_zone());
     let mut wrong = Vec::new();
     if is_global != (settings.mode == Mode::Global) {

@@ -11,7 +11,7 @@ use joining::MemberLedger;
 use model::defaults::hostname_generators;
 use model::kinds::config::Config;
 use model::kinds::mesh::Mesh;
-use model::kinds::secret::Secret;
+use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, Secret};
 use model::kinds::zone::Zone;
 use model::labels::Site;
 use model::registry::{CONFIG, GLOBAL_SECRET, HOSTNAME_GENERATOR, MESH, ZONE};
@@ -43,9 +43,9 @@ pub(super) fn build_required(state: &State, settings: &Settings, ahead: &Arc<Key
     let is_global = settings.mode == Mode::Global;
     let federated = settings.site().is_federated_zone();
     if !is_global {
-        missing.authority("envoy-admin-ca", Authority::ENVOY_ADMIN);
+        missing.authority(ENVOY_ADMIN_CA, Authority::ENVOY_ADMIN);
     }
-    missing.authority("inter-cp-ca", Authority::INTER_CP);
+    missing.authority(INTER_CP_CA, Authority::INTER_CP);
     if let Mode::Zone { name, .. } = &settings.mode {
         missing.put(Key::global(ZONE, name), || Ok(Spec::from_typed(Zone::default())?))?;
     }
@@ -168,7 +168,7 @@ impl<'a> Missing<'a> {
 
     /// The signing key of user tokens, and the admin token.
     fn user_key(&mut self, with_admin_token: bool) -> Result<()> {
-        let token = Key::global(GLOBAL_SECRET, "admin-user-token");
+        let token = Key::global(GLOBAL_SECRET, ADMIN_USER_TOKEN);
         let lacks_token = with_admin_token && self.state.get(&token).is_none();
         match self.newest_key(&KeyRing::User) {
             Ok(Some(key)) if lacks_token => self.puts.push(admin_token(token, &key)?),

@@ -8,6 +8,7 @@ use identity::client_tls::{Trust, client_config};
 use identity::client_verifier::{client_verifier, forbid_resumption};
 use identity::token::secret_data;
 use identity::x509::{Authority, CertificatePair, Purpose, issue_for_hosts};
+use model::kinds::secret::INTER_CP_CA;
 use model::registry::GLOBAL_SECRET;
 use model::{Key, Timestamp};
 use rustls::ServerConfig;
@@ -20,7 +21,7 @@ use crate::settings::{Settings, TlsSection};
 
 /// Waits until the store has another CA than `known`, and returns its certificate and key.
 pub(super) async fn next_ca(store: &dyn Store, known: &[u8]) -> Vec<u8> {
-    let key = Key::global(GLOBAL_SECRET, "inter-cp-ca");
+    let key = Key::global(GLOBAL_SECRET, INTER_CP_CA);
     let mut changes = store.watch(None, KindFilter::Only(vec![GLOBAL_SECRET]));
     while changes.next().await.is_some() {
         let ca = store.snapshot().get(&key).map(|secret| secret_data(secret).unwrap_or_default());

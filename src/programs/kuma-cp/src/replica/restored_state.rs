@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use identity::token::KeyRing;
 use model::kinds::dataplane::{Presence, registering_token};
+use model::kinds::secret::ADMIN_USER_TOKEN;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET};
 use model::{Key, Labels, Spec, Timestamp};
 use store::{ReconnectPeriod, State, Store, Txn};
@@ -44,7 +45,7 @@ pub(super) fn revoke_all_tokens(txn: Txn, state: &State) -> Txn {
     let is_credential = |key: &Key| {
         [KeyRing::User, KeyRing::Zone, KeyRing::dataplane(&key.mesh)].iter().any(|ring| ring.has(key))
             || joining::belongs_to_joining(key)
-            || *key == Key::global(GLOBAL_SECRET, "admin-user-token")
+            || *key == Key::global(GLOBAL_SECRET, ADMIN_USER_TOKEN)
     };
     let revoked = state.iter().filter(|it| is_credential(&it.key) || registering_token(it).is_some());
     revoked.map(|resource| resource.key.clone()).fold(txn, Txn::delete)

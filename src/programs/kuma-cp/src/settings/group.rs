@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use model::kinds::config::Config;
+use model::kinds::secret::{ENVOY_ADMIN_CA, INTER_CP_CA};
 use model::registry::{CONFIG, GLOBAL_SECRET, ZONE, ZONE_INSIGHT};
 use model::{Key, Labels, Spec};
 use serde_json::Value;
@@ -145,8 +146,8 @@ impl GroupSettings {
 fn inferred(state: &State) -> Vec<(&'static str, Value)> {
     let has = |secret: &str| state.get(&Key::global(GLOBAL_SECRET, secret)).is_some();
     let zones: Vec<_> = state.list_kind(ZONE).collect();
-    match (zones.as_slice(), has("envoy-admin-ca")) {
-        ([], false) if has("inter-cp-ca") => vec![(MODE, "global".into())],
+    match (zones.as_slice(), has(ENVOY_ADMIN_CA)) {
+        ([], false) if has(INTER_CP_CA) => vec![(MODE, "global".into())],
         ([zone], true) => vec![(MODE, "zone".into()), (ZONE_NAME, zone.key.name.to_string().into())],
         _ => Vec::new(),
     }

@@ -17,6 +17,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use kubernetes_client::{ApiError, Collection, PortForwarder, is_object_name};
 use kubernetes_convert::objects::PodView;
+use model::kinds::secret::ADMIN_USER_TOKEN;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -25,8 +26,6 @@ const SCHEME: &str = "kubernetes://";
 /// The name of the container, and the HTTP port of the API, in the Helm chart.
 const CONTAINER: &str = "control-plane";
 const API_PORT: u16 = 5681;
-/// The Secret with the token of the administrator.
-pub(crate) const ADMIN_TOKEN: &str = "admin-user-token";
 /// Long enough for a Pod to be replaced. After that, a request fails with its last error.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(45);
 /// A Pod on a node that lost power stays ready for a while. After this time the next Pod is tried.
@@ -182,14 +181,14 @@ impl Tunnel {
     }
 
     async fn admin_authorization(&self, forwarder: &PortForwarder) -> Result<Option<HeaderValue>> {
-        let path = format!("/api/v1/namespaces/{}/secrets/{ADMIN_TOKEN}", self.address.namespace);
+        let path = format!("/api/v1/namespaces/{}/secrets/{ADMIN_USER_TOKEN}", self.address.namespace);
         let secret: Value = match forwarder.api().get(&path).await {
             Err(error) if is_forbidden(&error) || error.is_not_found() => return Ok(None),
-            secret => secret.with_context(|| format!("could not read the Secret {ADMIN_TOKEN}"))?,
+            secret => secret.with_context(|| format!("could not read the Secret {ADMIN_USER_TOKEN}"))?,
         };
         let token = secret["data"]["value"].as_str().and_then(|value| BASE64_STANDARD.decode(value).ok());
         let value = token.and_then(|token| HeaderValue::try_from([&b"Bearer "[..], token.trim_ascii()].concat()).ok());
-        value.map(Some).with_context(|| format!("the Secret {ADMIN_TOKEN} has no token in its key `value`"))
+        value.map(Some).with_context(|| format!("the Secret {ADMIN_USER_TOKEN} has no token in its key `value`"))
     }
 
     fn explain(&self, error: &ApiError) -> anyhow::Error {

@@ -4,6 +4,7 @@ mod federation;
 
 use anyhow::{Context, Result, bail};
 use api_types::{ControlPlaneIndex, ResourceTypes, ServedResourceType};
+use model::kinds::secret::{ENVOY_ADMIN_CA, INTER_CP_CA};
 use model::registry::by_name;
 use model::{Form, Kind, Scope};
 use reqwest::Method;
@@ -16,7 +17,7 @@ use crate::pages;
 use crate::resources::{item_path, list_path};
 
 /// Secrets that belong to one control plane and are never exported.
-const OWN_SECRETS: &[&str] = &["envoy-admin-ca", "inter-cp-ca"];
+const OWN_SECRETS: &[&str] = &[ENVOY_ADMIN_CA, INTER_CP_CA];
 
 /// Signing keys of user tokens. They come last, because importing them can make the current token invalid.
 const USER_TOKEN_KEY_PREFIX: &str = "user-token-signing-key";

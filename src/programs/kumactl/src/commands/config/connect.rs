@@ -1,9 +1,10 @@
 //! `kumactl connect`: makes the control plane of a Kubernetes cluster the active one.
 
 use anyhow::{Context, Result, anyhow, bail};
+use model::kinds::secret::ADMIN_USER_TOKEN;
 
 use crate::cli::GlobalFlags;
-use crate::client::{ADMIN_TOKEN, Client, ClusterAddress};
+use crate::client::{Client, ClusterAddress};
 use crate::config::{ApiServer, ConfigFile, ControlPlane, Coordinates};
 
 /// Checks the connection, and saves the control plane under the name of its context. No credential is saved.
@@ -32,7 +33,7 @@ pub(crate) async fn run(namespace: &str, mut file: ConfigFile, global: &GlobalFl
     println!("you are {user}");
     if user == identity::User::anonymous().name {
         println!(
-            "secrets and tokens need the Secret {namespace}/{ADMIN_TOKEN}, which is missing or which you may not read"
+            "secrets and tokens need the Secret {namespace}/{ADMIN_USER_TOKEN}, which is missing or which you may not read"
         );
     }
     Ok(())

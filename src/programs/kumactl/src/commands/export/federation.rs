@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_rollout_label};
 use model::kinds::references::identity_of_authority_secret;
+use model::kinds::secret::ADMIN_USER_TOKEN;
 use model::labels::{COMPUTED, HTTP_ROUTE_OWNER, MESH, ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE, POLICY_ROLE, ZONE};
 use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
@@ -82,8 +83,7 @@ fn is_namespaced_policy(document: &Value) -> bool {
 
 /// Whether a Secret or GlobalSecret signs, revokes or is a token of users, zones or proxies.
 fn controls_any_tokens(name: &str) -> bool {
-    name == "admin-user-token"
-        || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
+    name == ADMIN_USER_TOKEN || ["user-token-", "zone-token-", "dataplane-token-"].iter().any(|it| name.starts_with(it))
 }
 
 fn resource_key(kind: Kind, document: &Value) -> Key {
