@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
 use store::{KindFilter, ReconnectPeriod, Revision, Store};
 use tokio_util::sync::CancellationToken;
@@ -103,9 +102,7 @@ impl ControlPlane {
     /// The proxies that this process refuses.
     pub fn lockouts(&self) -> Vec<model::Unapplied> {
         let state = self.shared.store.snapshot();
-        self.shared
-            .lockouts
-            .report(|key| state.spec(&ProxyId::from_key(key).insight()).is_some_and(DataplaneInsight::is_online))
+        self.shared.lockouts.report(|key| state.is_proxy_online(key))
     }
 
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use identity::token::{JwtError, KeyRing, TokenError, expiry, secret_data, token_id};
 use model::kinds::dataplane::Dataplane;
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
 use model::{Key, Spec, Timestamp, Unapplied, UnappliedReason};
 use server::limits::short_reason;
@@ -113,7 +112,7 @@ impl Lockouts {
         let both = [state.spec::<Dataplane>(&id.dataplane()), spec.get()];
         if let [Some(stored), Some(own)] = both.map(|it| Some(&it?.networking.as_ref()?.address))
             && stored != own
-            && state.spec(&id.insight()).is_some_and(DataplaneInsight::is_online)
+            && state.is_proxy_online(&id.dataplane())
         {
             self.record(state, id.dataplane(), &Lockout::Duplicate { connected: stored.clone(), other: own.clone() });
         }

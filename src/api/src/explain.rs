@@ -4,9 +4,7 @@
 use answers::explain::{ArrivingCall, ExplainError, SampleRequest, ServerSide, find_dataplane};
 use api_types::{DataplaneExplanation, RequestExplanation};
 use futures::future::join_all;
-use inspection::{
-    ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, ONLY_GLOBAL, ProxyInZone, RequestTopic, is_online,
-};
+use inspection::{ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, ONLY_GLOBAL, ProxyInZone, RequestTopic};
 use model::registry::DATAPLANE;
 use status::NoAnswer;
 
@@ -69,7 +67,7 @@ async fn ask_zone_of_proxy<T: ExplainTopic>(
     let (state, mesh) = (call.state().await?, call.param("mesh"));
     call.mesh_or_hint(&state, TITLE)?;
     let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
-    let found = find_dataplane(&all, call.param("name"), |it| is_online(&state, &it.key)).map_err(problem)?;
+    let found = find_dataplane(&all, call.param("name"), |it| state.is_proxy_online(&it.key)).map_err(problem)?;
     let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
     if call.settings().site.zone().is_some() {
         return call.api.inspector.explain(question(found.key.name.to_string())).await.map_err(problem);

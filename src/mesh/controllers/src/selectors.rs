@@ -1,23 +1,14 @@
 //! Selection of dataplanes and services by labels.
 
+use model::Resource;
 use model::kinds::dataplane::Dataplane;
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_service::MeshService;
 use model::labels::WORKLOAD;
 use model::names::dns_1035_label;
-use model::registry::DATAPLANE_INSIGHT;
-use model::{Key, Resource};
-use store::State;
 
 /// The workload of a dataplane; `None` when it is not a valid service name (RFC 1035).
 pub fn workload(dataplane: &Resource) -> Option<&str> {
     dataplane.label(WORKLOAD).filter(|name| dns_1035_label(name).is_empty())
-}
-
-/// Whether the proxy of a dataplane is connected to any replica.
-pub fn is_online(state: &State, dataplane: &Resource) -> bool {
-    let key = Key::new(DATAPLANE_INSIGHT, &dataplane.key.mesh, &dataplane.key.name);
-    state.get(&key).and_then(|r| r.spec::<DataplaneInsight>()).is_some_and(DataplaneInsight::is_online)
 }
 
 /// Whether a service selects a dataplane. Dataplanes without inbounds are never selected.

@@ -62,21 +62,18 @@ pub fn close_dead(pass: &mut Pass, settings: &ControllerSettings, heartbeats: &m
     let former = std::mem::take(&mut heartbeats.generations);
     for resource in &insights {
         let Some(insight) = resource.spec::<DataplaneInsight>() else { continue };
-        let mut closed = None;
-        for (index, subscription) in insight.subscriptions.iter().enumerate().filter(|(_, s)| s.is_online()) {
+        let mut dead = Vec::new();
+        for subscription in insight.subscriptions.iter().filter(|s| s.is_online()) {
             let end = after(heartbeats.last(subscription), settings.dataplane_idle_timeout);
             if end <= pass.now() {
-                closed.get_or_insert_with(|| insight.clone()).subscriptions[index].disconnect_time =
-                    Some(pass.system_time().into());
+                dead.push(subscription);
             } else {
                 pass.wake_at(end.min(after(pass.now(), check_interval(settings))));
                 let place = (resource.key.clone(), subscription.id.clone());
                 heartbeats.generations.extend(former.get(&place).map(|generation| (place, *generation)));
             }
         }
-        if let Some(closed) = closed {
-            write(pass, resource, closed);
-        }
+        close_subscriptions(pass, &resource.key, |open| dead.contains(&open));
     }
 }
 
@@ -101,17 +98,15 @@ pub(crate) fn has_left(insight: &Resource) -> bool {
     insight.and_then(|insight| insight.last_subscription()?.disconnect_time).is_some()
 }
 
-/// Closes the open subscriptions of an insight.
-pub(crate) fn close_all(pass: &mut Pass, key: &Key) {
+/// Closes the selected subscriptions of an insight, if they are open.
+pub(crate) fn close_subscriptions(pass: &mut Pass, key: &Key, is_selected: impl Fn(&DiscoverySubscription) -> bool) {
     let Some(resource) = pass.state().get(key).cloned() else { return };
-    let Some(mut insight) = resource.spec::<DataplaneInsight>().filter(|it| it.is_online()).cloned() else { return };
-    for open in insight.subscriptions.iter_mut().filter(|it| it.is_online()) {
+    let ends = |subscription: &DiscoverySubscription| subscription.is_online() && is_selected(subscription);
+    let affected = resource.spec::<DataplaneInsight>().filter(|it| it.subscriptions.iter().any(ends));
+    let Some(mut insight) = affected.cloned() else { return };
+    for open in insight.subscriptions.iter_mut().filter(|it| ends(it)) {
         open.disconnect_time = Some(pass.system_time().into());
     }
-    write(pass, &resource, insight);
-}
-
-fn write(pass: &mut Pass, resource: &Resource, insight: DataplaneInsight) {
     match Spec::from_typed(insight) {
         Ok(spec) => pass.put(resource.key.clone(), resource.meta.labels.clone(), spec, None),
         Err(error) => pass.report_error(format!("{}: {error}", resource.key)),

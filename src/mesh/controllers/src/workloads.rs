@@ -13,7 +13,6 @@ use model::kri::display_name;
 use model::labels::{ENV, MANAGED_BY, MESH as MESH_LABEL, WORKLOAD as WORKLOAD_LABEL, ZONE};
 
 use super::pass::Pass;
-use super::selectors::is_online;
 use super::settings::ControllerSettings;
 
 const GENERATOR: &str = "workload-generator";
@@ -65,7 +64,7 @@ pub fn reconcile_status(pass: &mut Pass) {
         for dataplane in &named(pass, &key.mesh, display_name(&workload)) {
             let ready = dataplane.spec::<Dataplane>().is_some_and(|d| d.inbounds().iter().any(|i| i.is_ready()));
             counts.total += 1;
-            counts.connected += u32::from(is_online(pass.state(), dataplane));
+            counts.connected += u32::from(pass.state().is_proxy_online(&dataplane.key));
             counts.healthy += u32::from(ready && Presence::from_dataplane(dataplane) == Presence::Serving);
         }
         pass.put_status(&workload.key, WorkloadStatus { dataplane_proxies: counts });

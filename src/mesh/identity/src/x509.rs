@@ -10,7 +10,7 @@ mod server;
 mod server_ca;
 mod workload;
 
-pub use anchor::{authority_key, constrained_anchor};
+pub use anchor::{authority_key, authority_keys, constrained_anchor};
 pub use authority::{Authority, CertificateSubject, generate_authority};
 pub use bundle::{append_to_bundle, first_certificate};
 pub use ca_update::CaUpdate;

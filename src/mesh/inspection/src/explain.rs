@@ -11,7 +11,7 @@ use status::{Question, is_on_proxy};
 use store::State;
 
 use crate::config::read_metadata;
-use crate::inspector::{Inspector, is_online};
+use crate::inspector::Inspector;
 
 /// Asks a zone to explain a topic in a mesh. Dataplanes have their names in the zone.
 #[derive(Debug, Serialize, Deserialize)]
@@ -112,7 +112,7 @@ impl Inspector {
 }
 
 fn list_caveats(state: &State, unapplied: &UnappliedList, dataplane: &Key) -> Vec<Caveat> {
-    let offline = (!is_online(state, dataplane)).then(|| Caveat {
+    let offline = (!state.is_proxy_online(dataplane)).then(|| Caveat {
         reason: CaveatReason::Offline,
         message: format!("{} is offline: it is down, or keeps the configuration that it had", dataplane.name),
     });

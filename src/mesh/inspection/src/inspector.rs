@@ -5,9 +5,7 @@ use std::sync::Arc;
 use controllers::ControllerSettings;
 use history::HistoryReader;
 use model::Key;
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::Site;
-use model::registry::DATAPLANE_INSIGHT;
 use status::StatusService;
 use store::State;
 use xds::view::Mode;
@@ -65,9 +63,4 @@ impl Inspector {
         let resources = state.iter().filter(|resource| MeshView::holds(mesh, &resource.key));
         Arc::new(MeshView::build(mesh, resources, &self.view_settings))
     }
-}
-
-/// Whether the proxy of a Dataplane is connected to any replica, according to its insight.
-pub fn is_online(state: &State, dataplane: &Key) -> bool {
-    state.spec(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.clone() }).is_some_and(DataplaneInsight::is_online)
 }

@@ -40,7 +40,7 @@ pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 pub use envoy_admin::direct_admin::DirectAdmin;
 pub use explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, RequestTopic};
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
-pub use inspector::{Inspector, ONLY_GLOBAL, is_online};
+pub use inspector::{Inspector, ONLY_GLOBAL};
 pub use neighbors::CollectedNeighbors;
 pub use preview::{EffectsError, PreviewQuestion};
 pub use proxy_in_zone::ProxyInZone;

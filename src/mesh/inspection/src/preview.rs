@@ -17,7 +17,7 @@ use zones::flow::{ZoneIdentity, ZonePeer, to_global, to_zone};
 use zones::link::{ProposedCopies, RefusedResource};
 
 use crate::config::read_metadata;
-use crate::inspector::{Inspector, is_online};
+use crate::inspector::Inspector;
 
 /// Asks a zone what these changes of its copies would do to its proxies.
 #[derive(Debug, Serialize, Deserialize)]
@@ -93,8 +93,11 @@ impl Inspector {
         let failing =
             distrusted.iter().map(|domain| format!("calls that fail because a CA of {domain} is no longer trusted"));
         effects.not_covered.extend(failing);
-        let offline_proxies =
-            effect.changed_proxies.iter().filter(|name| !is_online(state, &Key::new(DATAPLANE, mesh, name))).count();
+        let offline_proxies = effect
+            .changed_proxies
+            .iter()
+            .filter(|name| !state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)))
+            .count();
         effects.meshes.push(MeshPreview { zone: String::new(), mesh: mesh.to_owned(), offline_proxies, effect });
         Ok(())
     }

@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::envoy_admin::client::{EnvoyAdmin, EnvoyAdminError};
-use crate::inspector::{Inspector, is_online};
+use crate::inspector::Inspector;
 
 /// With [`READINGS_TIMEOUT`], the longest window ends before the global control plane gives up. A longer one is refused.
 pub const WINDOW_SECONDS_MAX: u8 = 10;
@@ -138,8 +138,12 @@ impl Inspector {
     async fn measure(&self, question: &TrafficQuestion) -> ZoneTraffic {
         let state = self.status.store.snapshot();
         let view = self.mesh_view(&state, &question.mesh);
-        let sample =
-            ProxySample::new(&view, &question.selection, |key| is_online(&state, key), RandomState::new().hash_one(0));
+        let sample = ProxySample::new(
+            &view,
+            &question.selection,
+            |key| state.is_proxy_online(key),
+            RandomState::new().hash_one(0),
+        );
         let window = Duration::from_secs(question.window_seconds.clamp(1, WINDOW_SECONDS_MAX).into());
         // Tasks take the time of a reading at once, even if the blocking threads are busy. They end with the request.
         let (mut tasks, starts, begun) = (JoinSet::new(), Arc::new(Semaphore::new(STARTS_MAX)), Instant::now());

@@ -18,7 +18,7 @@ impl JoinService {
             let state = match anchors.as_ref().zip(pins) {
                 _ if expires <= now => JoinTokenState::Expired,
                 _ if used >= uses => JoinTokenState::Used,
-                Some((anchors, pins)) if !anchors.match_pins(&pins) => JoinTokenState::CaReplaced,
+                Some((anchors, pins)) if anchors.select_pinned(&pins).is_none() => JoinTokenState::CaReplaced,
                 _ => JoinTokenState::Usable,
             };
             items.push(JoinTokenSummary { id: id.to_owned(), grant, state, uses, used, created, expires, creator });

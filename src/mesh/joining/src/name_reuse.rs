@@ -6,8 +6,7 @@ use identity::token::{JoinGrant, JoinedMember};
 use jiff::SignedDuration;
 use join::JoinRefusal;
 use model::kinds::dataplane::Presence;
-use model::kinds::dataplane_insight::DataplaneInsight;
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
+use model::registry::DATAPLANE;
 use model::{Key, Timestamp};
 use store::State;
 
@@ -26,8 +25,9 @@ pub(crate) fn check_name_is_free(
     let (mesh, name) = (holder.grant.mesh(), &holder.name);
     let has_its_address = holder.address == Some(address) && !address.is_loopback();
     let is_successor = holder.grant == *grant || has_its_address || holder.expires <= now;
-    let is_connected = state.spec(&Key::new(DATAPLANE_INSIGHT, mesh, name)).is_some_and(DataplaneInsight::is_online);
-    let is_expected = match state.get(&Key::new(DATAPLANE, mesh, name)) {
+    let key = Key::new(DATAPLANE, mesh, name);
+    let is_connected = state.is_proxy_online(&key);
+    let is_expected = match state.get(&key) {
         Some(dataplane) if Presence::from_dataplane(dataplane) == Presence::Serving => true,
         _ => holder.joined.is_some_and(|joined| now.duration_since(joined).abs() < START_TIMEOUT),
     };

@@ -40,7 +40,7 @@ pub(crate) fn redeem(
     }
     let mut record = JoinTokenRecord::find(state, &join_token_id).ok_or(JoinRefusal::UnknownToken)?;
     // An honest client has checked this, but a thief skips it.
-    if !attempt.anchors.match_pins(&request.token.pins) {
+    if attempt.anchors.select_pinned(&request.token.pins).is_none() {
         return Err(JoinRefusal::CaReplaced);
     }
     let (mesh, name) = (grant.mesh(), grant.zone().unwrap_or(&request.name));

@@ -5,6 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::kinds::dataplane_insight::DataplaneInsight;
+use model::registry::DATAPLANE_INSIGHT;
 use model::{Change, Key, Kind, Meta, Resource, Timestamp};
 
 use crate::feed::ChangeBatch;
@@ -94,6 +96,11 @@ impl State {
     /// The typed spec of the resource with this key; `None` when there is none, or its spec is of another type.
     pub fn spec<T: 'static>(&self, key: &Key) -> Option<&T> {
         self.get(key)?.spec()
+    }
+
+    /// Whether the proxy of a Dataplane is connected to any replica, according to its insight.
+    pub fn is_proxy_online(&self, dataplane: &Key) -> bool {
+        self.spec(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.clone() }).is_some_and(DataplaneInsight::is_online)
     }
 
     /// All resources, ordered by key.

@@ -67,9 +67,7 @@ impl JoinToken {
 
     /// The pinned certificates of a PEM text; `None` if it has none.
     pub fn pinned(&self, pem: &str) -> Option<String> {
-        let mut pinned = certificates(pem);
-        pinned.retain(|certificate| self.pins.contains(&short_hash(certificate.contents())));
-        (!pinned.is_empty()).then(|| TrustAnchors(pinned).to_pem())
+        TrustAnchors(certificates(pem)).select_pinned(&self.pins).map(|pinned| pinned.to_pem())
     }
 }
 
@@ -114,9 +112,10 @@ impl TrustAnchors {
         self.0.iter().all(is_root)
     }
 
-    /// Whether one of them is among the [`JoinToken::pins`].
-    pub fn match_pins(&self, pins: &[String]) -> bool {
-        self.0.iter().any(|anchor| pins.contains(&short_hash(anchor.contents())))
+    /// Those that are among the [`JoinToken::pins`]; `None` if none is.
+    pub fn select_pinned(&self, pins: &[String]) -> Option<Self> {
+        let pinned: Vec<_> = self.0.iter().filter(|it| pins.contains(&short_hash(it.contents()))).cloned().collect();
+        (!pinned.is_empty()).then_some(Self(pinned))
     }
 
     /// The content of a CA file.

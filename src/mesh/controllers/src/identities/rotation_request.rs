@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use identity::x509::authority_key;
+use identity::token::short_hash;
+use identity::x509::authority_keys;
 use model::kinds::config::Config;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::{ROTATING, ROTATION, fulfills, is_managed_copy, time_label};
 use model::registry::{CONFIG, MESH, MESH_TRUST};
 use model::{Key, Labels, Resource, Spec};
-use sha2::{Digest, Sha256};
 use store::{State, Txn};
 
 use super::rotation::{published, requested};
@@ -48,8 +48,5 @@ fn record_key(mesh: &str) -> Key {
 
 /// The hashes of the public keys of its CAs. One bundle can have several.
 fn fingerprints(trust: &Resource) -> impl Iterator<Item = String> {
-    let hash = |key| Sha256::digest(key).first_chunk().copied().map_or(0, u128::from_be_bytes);
-    let bundles = trust.spec::<MeshTrust>().into_iter().flat_map(MeshTrust::pems);
-    let certificates = bundles.flat_map(|pem| pem.split_inclusive("-----END CERTIFICATE-----"));
-    certificates.filter_map(authority_key).map(move |key| format!("{:032x}", hash(key)))
+    trust.spec::<MeshTrust>().into_iter().flat_map(MeshTrust::pems).flat_map(authority_keys).map(short_hash)
 }

@@ -14,7 +14,6 @@ use store::ResourceTimers;
 
 use super::service_status::selected;
 use crate::pass::Pass;
-use crate::selectors::is_online;
 use crate::settings::ControllerSettings;
 use crate::stale_insights::after;
 
@@ -55,7 +54,7 @@ pub(crate) fn reconcile(
     } else {
         pass.work_set().presences.iter().filter_map(|key| state.get(key)).collect()
     };
-    let disconnected: Vec<_> = dataplanes.into_iter().filter(|it| !is_online(state, it)).cloned().collect();
+    let disconnected: Vec<_> = dataplanes.into_iter().filter(|it| !state.is_proxy_online(&it.key)).cloned().collect();
     let mut expired = Vec::new();
     for dataplane in disconnected {
         let insight = Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() };

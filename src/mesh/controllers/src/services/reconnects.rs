@@ -12,7 +12,7 @@ use store::{ReconnectPeriod, State};
 
 use crate::pass::Pass;
 use crate::settings::ControllerSettings;
-use crate::stale_insights::{after, close_all};
+use crate::stale_insights::{after, close_subscriptions};
 
 /// How long after the last reconnect the period ends. `kuma-dp` and zones pause for at most five seconds between attempts.
 const QUIET_TIME: Duration = Duration::from_secs(10);
@@ -89,7 +89,7 @@ fn take_from_service(pass: &mut Pass, period: ReconnectPeriod, dataplanes: &[Arc
     for dataplane in dataplanes {
         tracing::info!(dataplane = %dataplane.key, "the proxy has not reconnected");
         pass.put_status(&dataplane.key, presence.in_status_of(dataplane));
-        close_all(pass, &insight_key(&dataplane.key));
+        close_subscriptions(pass, &insight_key(&dataplane.key), |_| true);
     }
 }
 
@@ -100,7 +100,6 @@ mod tests {
     use store::Txn;
 
     use super::*;
-    use crate::selectors::is_online;
     use crate::{Index, WorkSet};
 
     fn at(second: i64) -> Timestamp {
@@ -144,7 +143,7 @@ mod tests {
             });
             let old = state.get(&Key::new(DATAPLANE, "m", "old")).unwrap();
             assert_eq!((ended, Presence::from_dataplane(old)), (Some(end), presence), "{period:?} {arrivals:?}");
-            assert_eq!(is_online(&state, old), presence == Presence::Serving);
+            assert_eq!(state.is_proxy_online(&old.key), presence == Presence::Serving);
         }
     }
 }

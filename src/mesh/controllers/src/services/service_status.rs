@@ -16,7 +16,7 @@ use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Labels, Resource, Spec};
 
 use super::super::pass::Pass;
-use super::super::selectors::{is_online, selects, serves_all_ports};
+use super::super::selectors::{selects, serves_all_ports};
 use super::super::settings::ControllerSettings;
 use crate::identities::mesh_ca::{self, has_provider};
 
@@ -37,7 +37,7 @@ pub fn reconcile(pass: &mut Pass, settings: &ControllerSettings) {
         let mut proxies = DataplaneProxies::default();
         for dataplane in &selected {
             proxies.total += 1;
-            proxies.connected += u32::from(is_online(pass.state(), dataplane));
+            proxies.connected += u32::from(pass.state().is_proxy_online(&dataplane.key));
             let is_ready = match &ready {
                 Some(ready) => ready.contains(&*dataplane.key.name),
                 None => dataplane.spec::<Dataplane>().is_some_and(|d| serves_all_ports(spec, d)),

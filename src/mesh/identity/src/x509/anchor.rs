@@ -4,6 +4,8 @@
 //! ID, a CA could pose as another trust domain. A name constraint on the anchor prevents that (RFC 5937).
 
 use model::Timestamp;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject as _;
 use x509_parser::prelude::{ASN1Time, FromDer as _, ParsedExtension, X509Certificate};
 
 use super::bundle::first_certificate;
@@ -27,7 +29,16 @@ const NAME_CONSTRAINTS: u8 = 30;
 
 /// The public key of the first certificate of a PEM text, in DER. It is the same for a CA and its anchor.
 pub fn authority_key(pem: &str) -> Option<Vec<u8>> {
-    Some(X509Certificate::from_der(&first_certificate(pem)?).ok()?.1.public_key().raw.to_vec())
+    public_key(&first_certificate(pem)?)
+}
+
+/// The [`authority_key`] of each valid certificate of a PEM text.
+pub fn authority_keys(pem: &str) -> impl Iterator<Item = Vec<u8>> {
+    CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(|der| public_key(&der.ok()?))
+}
+
+fn public_key(certificate: &[u8]) -> Option<Vec<u8>> {
+    Some(X509Certificate::from_der(certificate).ok()?.1.public_key().raw.to_vec())
 }
 
 /// A root certificate (PEM) with the subject, key and validity of the first certificate of `authority_pem`. It vouches only for

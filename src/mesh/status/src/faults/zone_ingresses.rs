@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use controllers::selectors::is_online;
 use identity::token::{JoinGrant, JoinedMember};
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::registry::{DATAPLANE, MESH, MESH_ZONE_ADDRESS};
@@ -36,7 +35,7 @@ pub(super) fn list_missing(state: &State) -> Vec<Unapplied> {
 
 fn is_connected_ingress(state: &State, dataplane: &Resource) -> bool {
     dataplane.spec::<Dataplane>().is_some_and(|spec| spec.has_listener(ListenerType::ZoneIngress))
-        && is_online(state, dataplane)
+        && state.is_proxy_online(&dataplane.key)
 }
 
 #[cfg(test)]
