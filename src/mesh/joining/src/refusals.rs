@@ -17,12 +17,19 @@ use crate::redeem::{JoinAttempt, check_machine_name};
 
 /// A machine tries only once, so its refusal is reported for this long.
 const REPORTED_FOR: Duration = Duration::from_hours(1);
-/// Machines choose their names. Beyond this number, a refusal replaces the oldest one.
+/// Machines choose their names. Beyond this number, a refusal replaces the oldest one, and the report says so.
 const ENTRIES_MAX: usize = 100;
 
 /// The last refusal for each Dataplane or Zone. Clients with an unknown token share one entry for each Mesh, and one for zones.
 #[derive(Debug, Default)]
-pub struct RefusedJoins(Mutex<BTreeMap<Key, Refusal>>);
+pub struct RefusedJoins(Mutex<Refusals>);
+
+#[derive(Debug, Default)]
+struct Refusals {
+    entries: BTreeMap<Key, Refusal>,
+    /// The last one that was removed to make room.
+    evicted: Option<(Key, Refusal)>,
+}
 
 #[derive(Debug)]
 struct Refusal {
@@ -51,30 +58,35 @@ impl RefusedJoins {
             None if is_known || state.get(&mesh).is_some() => mesh,
             None => return,
         };
-        let mut entries = self.lock();
+        let Refusals { entries, evicted } = &mut *self.lock();
         let (address, time) = (attempt.address, attempt.now);
         entries.insert(key, Refusal { address, time, recorded: Instant::now(), cause: cause.clone() });
         if entries.len() > ENTRIES_MAX {
             let oldest = entries.iter().min_by_key(|(_, entry)| entry.recorded).map(|(key, _)| key.clone());
-            entries.retain(|key, _| Some(key) != oldest.as_ref());
+            *evicted = oldest.and_then(|key| entries.remove_entry(&key));
         }
     }
 
     /// The recent refusals, unless a later join from the same address has succeeded at any replica.
     pub fn report(&self, state: &State) -> Vec<Unapplied> {
-        let mut entries = self.lock();
+        let Refusals { entries, evicted } = &mut *self.lock();
         entries.retain(|_, entry| entry.recorded.elapsed() < REPORTED_FOR);
-        let Some(oldest) = entries.values().map(|entry| entry.time).min() else { return Vec::new() };
-        for member in records::members_written_since(state, oldest) {
+        let oldest = entries.values().map(|entry| entry.time).min();
+        for member in oldest.into_iter().flat_map(|oldest| records::members_written_since(state, oldest)) {
             entries.retain(|_, entry| member.address != Some(entry.address) || member.joined <= Some(entry.time));
         }
         let describe = |(key, Refusal { address, time, cause, .. }): (&Key, &Refusal)| {
             Unapplied::new(key, UnappliedReason::JoinRefused, format!("{address} could not join at {time:.0}: {cause}"))
         };
-        entries.iter().map(describe).collect()
+        let more = evicted.iter().filter(|(_, last)| last.recorded.elapsed() < REPORTED_FOR).map(|(key, last)| {
+            let text =
+                format!("more than {ENTRIES_MAX} joins were refused, and those until {:.0} are not listed", last.time);
+            Unapplied::new(key, UnappliedReason::JoinRefused, text)
+        });
+        more.chain(entries.iter().map(describe)).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Refusal>> {
+    fn lock(&self) -> MutexGuard<'_, Refusals> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -176,6 +176,11 @@ fn a_refusal_is_reported_until_its_machine_joins_and_quotes_no_anonymous_client(
     assert_eq!(names(state), ["a", "default"]);
     join(state, &request(&known, "other-name")).unwrap();
     assert_eq!(names(state), ["default"]);
+
+    for count in 2..=102 {
+        refusals.record(state, &request(&known, &format!("vm-{count}")), &attempt(4, NOW), &JoinRefusal::UnknownToken);
+        assert_eq!(refusals.report(state)[0].message.starts_with("more than 100 joins were refused"), count > 100);
+    }
 }
 
 #[test]
