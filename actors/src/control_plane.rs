@@ -13,7 +13,7 @@ use crate::admission::{AdmissionError, follow_token_secrets};
 use crate::ads::AdsService;
 use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
-use crate::health::{self, HealthService};
+use crate::health::{self, HealthService, InstanceState};
 use crate::insights;
 use crate::mesh;
 use crate::propagation::commit_latency::PropagationLatency;
@@ -78,6 +78,19 @@ impl ControlPlane {
     /// When the token does not belong to the proxy, or another process than `agent_id` has registered it.
     pub async fn stops(&self, headers: &HeaderMap, id: &ProxyId, agent_id: &str) -> Result<(), AdmissionError> {
         health::take_from_service(&self.shared, headers, id, agent_id).await
+    }
+
+    /// Whether callers get the instance of the process `agent_id`. `headers` have its token.
+    ///
+    /// # Errors
+    /// When the token does not belong to the proxy.
+    pub async fn instance_state(
+        &self,
+        headers: &HeaderMap,
+        id: &ProxyId,
+        agent_id: &str,
+    ) -> Result<InstanceState, AdmissionError> {
+        health::read_instance_state(&self.shared, headers, id, agent_id).await
     }
 
     /// Checks that the token in `headers` is that of a proxy with a stored Dataplane.

@@ -46,7 +46,7 @@ pub use ads::AdsService;
 pub use arbiters::{Arbiters, RuntimeError};
 pub use control_plane::ControlPlane;
 pub use dns_resolver::{DnsResolver, SystemResolver};
-pub use health::HealthService;
+pub use health::{HealthService, InstanceState};
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
 pub use mesh::addresses::name_of as host_name_of;
 pub use propagation::commit_latency::PropagationLatency;

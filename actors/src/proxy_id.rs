@@ -47,10 +47,6 @@ impl ProxyId {
         Ok(Self { mesh: mesh.into(), name: name.into() })
     }
 
-    pub fn from_key(dataplane: &Key) -> Self {
-        Self { mesh: Arc::clone(&dataplane.mesh), name: Arc::clone(&dataplane.name) }
-    }
-
     pub fn dataplane(&self) -> Key {
         Key { kind: DATAPLANE, mesh: Arc::clone(&self.mesh), name: Arc::clone(&self.name) }
     }

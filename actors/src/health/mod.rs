@@ -2,6 +2,7 @@
 //! is about to stop says so, and gets no new requests.
 
 mod departure;
+mod instance_state;
 mod message;
 mod service;
 mod stop_notice;
@@ -9,6 +10,8 @@ mod update;
 mod watchers;
 
 pub(crate) use departure::{Departure, is_end_of_file};
+pub use instance_state::InstanceState;
+pub(crate) use instance_state::read_instance_state;
 pub use service::HealthService;
 pub(crate) use stop_notice::take_from_service;
 pub(crate) use watchers::{Watchers, follow};

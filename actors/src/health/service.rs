@@ -169,7 +169,7 @@ async fn exchange(
     out: &Out,
 ) -> Result<(), Status> {
     let (id, mut sent) = (reporter.id, None);
-    // Whether the Dataplane took requests after the last report.
+    // Whether the Dataplane has taken requests since the last report.
     let mut was_serving = false;
     let mut start_reports = START_REPORTS_MAX;
     let mut requests = rate_limited(requests, format!("proxy {id}"));
@@ -184,6 +184,10 @@ async fn exchange(
         let Some(dataplane) = stored.spec::<Dataplane>() else {
             return Err(Status::unknown("the dataplane cannot be read"));
         };
+        // A proxy that has only reconnected may send its stop notice before its first report.
+        if reporter.has_started(&stored) && is_serving(dataplane) {
+            (was_serving, start_reports) = (true, 0);
+        }
         // A proxy without health checks is not asked to report.
         if (has_probes(dataplane) || sent.is_some()) && reporter.may_probe(&stored) {
             // The view has an IP address in place of a host name. Until it has one, each report brings another look at it.

@@ -1,6 +1,6 @@
 //! Writes the health of workloads into their Dataplanes.
 
-use model::kinds::dataplane::{Dataplane, Registration, registering_token};
+use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_token};
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
@@ -35,9 +35,15 @@ impl<'a> Reporter<'a> {
     }
 
     /// Whether another process has registered the Dataplane: this one was rejected, replaced, or has not connected yet.
-    fn is_of_other_agent(&self, stored: &Resource) -> bool {
+    pub(super) fn is_of_other_agent(&self, stored: &Resource) -> bool {
         let registration = stored.status::<Registration>().filter(|it| it.is_by_proxy());
         !self.agent_id.is_empty() && registration.is_some_and(|it| it.agent_id != self.agent_id)
+    }
+
+    /// Whether this process is known to have got its configuration. The stored health is then its own.
+    pub(super) fn has_started(&self, stored: &Resource) -> bool {
+        let own = stored.status::<Registration>().filter(|it| !it.agent_id.is_empty() && it.agent_id == self.agent_id);
+        own.is_some_and(|it| it.presence == Presence::Serving)
     }
 
     /// Whether its Envoy may run the probes of a Dataplane. Those of another proxy would tell that one which ports are open here.

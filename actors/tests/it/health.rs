@@ -1,6 +1,6 @@
 //! Proxies that report whether their workloads answer.
 
-use actors::ProxyId;
+use actors::{InstanceState, ProxyId};
 use envoy_types::pb::envoy::config::core::v3::{HealthStatus, Node};
 use envoy_types::pb::envoy::service::health::v3::health_check_request_or_endpoint_health_response::RequestType;
 use envoy_types::pb::envoy::service::health::v3::health_discovery_service_client::HealthDiscoveryServiceClient;
@@ -122,18 +122,19 @@ async fn a_report_from_before_a_stop_notice_does_not_undo_it() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_duplicate_does_not_take_the_connected_proxy_out_of_service() {
-    let world = World::new().await;
+/// A `kuma-dp` process whose inline Dataplane has a probe.
+fn node(agent: &str) -> Node {
     let field = |key: &str, kind| Struct { fields: [(key.to_owned(), protobuf::Value { kind: Some(kind) })].into() };
     let mut document = spec(json!({"port": 8080, "serviceProbe": {"tcp": {}}}));
     (document["type"], document["mesh"], document["name"]) = ("Dataplane".into(), "default".into(), "web".into());
-    let node = |agent: &str| {
-        let mut metadata =
-            field("dynamicMetadata", Kind::StructValue(field("agentId", Kind::StringValue(agent.into()))));
-        metadata.fields.extend(field(RESOURCE, Kind::StringValue(document.to_string())).fields);
-        Node { id: "default.web".to_owned(), metadata: Some(metadata), ..Node::default() }
-    };
+    let mut metadata = field("dynamicMetadata", Kind::StructValue(field("agentId", Kind::StringValue(agent.into()))));
+    metadata.fields.extend(field(RESOURCE, Kind::StringValue(document.to_string())).fields);
+    Node { id: "default.web".to_owned(), metadata: Some(metadata), ..Node::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_duplicate_does_not_take_the_connected_proxy_out_of_service() {
+    let world = World::new().await;
     let mut proxy = Proxy::with(world.channel().await, None, &[], &[]).await;
     proxy.node = Some(node("first"));
     proxy.begin().await;
@@ -298,4 +299,35 @@ async fn a_proxy_reports_often_until_it_is_in_service() {
         assert_eq!((interval.seconds, interval.nanos), expected);
         proxy.report(HealthStatus::Healthy).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_process_is_in_service_from_its_healthy_report_until_its_stop_notice() {
+    let world = World::with(actors::ActorSettings { health: Some(Default::default()), ..settings() }).await;
+    let (id, headers) = (ProxyId::parse("default.web").unwrap(), http::HeaderMap::new());
+    let state = async |agent| world.control_plane.instance_state(&headers, &id, agent).await.unwrap();
+    let mut proxy = Proxy::with(world.channel().await, None, &[], &[]).await;
+    proxy.node = Some(node("first"));
+    proxy.begin().await;
+    proxy.next_clusters().await;
+    let listeners = proxy.next().await;
+    proxy.answer(&listeners, None).await;
+    world.until_serving("web").await;
+    let unprobed = InstanceState::OutOfService(vec![("10.0.0.1".to_owned(), 8080)]);
+    assert_eq!(state("first").await, unprobed);
+
+    let mut reporter = Reporter::for_node(&world, node("first"), "").await;
+    reporter.asked().await;
+    reporter.report(HealthStatus::Healthy).await;
+    world.until_stored(|state| state_of(state, "web") == Some(InboundState::Ready)).await;
+    assert_eq!(state("first").await, InstanceState::InService);
+    assert_eq!(state("restarted").await, InstanceState::OutOfService(Vec::new()));
+
+    let mut reconnected = Reporter::for_node(&world, node("first"), "").await;
+    reconnected.asked().await;
+    world.control_plane.stops(&headers, &id, "first").await.unwrap();
+    reconnected.report(HealthStatus::Healthy).await;
+    drop(reconnected.requests);
+    assert_eq!(reconnected.specifiers.message().await.unwrap(), None, "it is not asked to report more often");
+    assert_eq!(state("first").await, unprobed);
 }

@@ -69,6 +69,14 @@ fn probed(dataplane: &Dataplane) -> impl Iterator<Item = &Inbound> {
     inbounds.filter(|inbound| inbound.service_probe.is_some())
 }
 
+/// The addresses of the workload whose probes keep an inbound out of service, as host and port.
+pub fn pending_probes(dataplane: &Dataplane) -> Vec<(String, u16)> {
+    let served = inbounds(dataplane);
+    let pending = probed(dataplane).filter(|inbound| !inbound.is_ready() && inbound.state != InboundState::Ignored);
+    let pending = pending.filter_map(|inbound| served.iter().find(|served| served.section == inbound.section_name()));
+    pending.map(|served| (served.workload_address.clone(), served.workload_port)).collect()
+}
+
 pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &HealthSettings) -> HealthCheckSpecifier {
     let admin_port = u16::try_from(metadata.admin_port).unwrap_or_default();
     let admin = match metadata.admin_socket_path.as_str() {
@@ -76,7 +84,10 @@ pub fn specifier(dataplane: &Dataplane, metadata: &ProxyMetadata, settings: &Hea
         path => pipe(path),
     };
     let ready = HealthChecker::HttpHealthCheck(HttpHealthCheck { path: "/ready".to_owned(), ..Default::default() });
-    let own = cluster(ENVOY_ADMIN.to_owned(), admin, check(&ServiceProbe::default(), settings, ready));
+    // The first check fails, because Envoy still starts. Frequent reports are of no use if they repeat that result.
+    let no_traffic_interval = settings.no_traffic_interval.min(settings.report_interval);
+    let own = check(&ServiceProbe::default(), &HealthSettings { no_traffic_interval, ..*settings }, ready);
+    let own = cluster(ENVOY_ADMIN.to_owned(), admin, own);
     let redirection = redirection_of(dataplane, metadata);
     let is_redirected = redirection.enabled(dataplane.address());
     let served = inbounds(dataplane);

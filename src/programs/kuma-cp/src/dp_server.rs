@@ -2,8 +2,8 @@
 
 mod bootstrap;
 pub(crate) mod ca_update;
+mod lifecycle;
 mod server_name;
-mod stop_notice;
 mod token_check;
 
 use std::sync::Arc;
@@ -37,10 +37,11 @@ pub(crate) fn router(bootstrap: Arc<BootstrapService>, proxies: Router) -> Route
         .fallback(not_found)
 }
 
-/// The routes of connected proxies: their gRPC services, and the notice of those that stop.
+/// The routes of connected proxies: their gRPC services, and the requests of those that start or stop.
 pub(crate) fn connected_routes(proxies: ControlPlane, grpc: Router) -> Router {
     Router::new()
-        .route("/stopping", post(stop_notice::answer))
+        .route("/service-check", post(lifecycle::check_service))
+        .route("/stopping", post(lifecycle::take_stop_notice))
         .route("/token-check", post(token_check::answer))
         .with_state(proxies)
         .merge(grpc)

@@ -15,8 +15,8 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
 use crate::control_plane::{
-    AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
-    ads_cluster,
+    AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, ServiceCheck, StopNotice,
+    VirtualRangesFile, ads_cluster,
 };
 use crate::credentials::{CredentialSources, EnvoySecrets};
 use crate::dataplane::{self, DataplaneResource};
@@ -384,11 +384,29 @@ impl Proxy {
         let log_stop = stop.clone();
         components
             .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
+        self.add_readiness(components, admin, readiness)
+    }
 
-        let port = u16::try_from(settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
+    fn add_readiness(
+        &self,
+        components: &mut Components,
+        admin: Option<&AdminAddress>,
+        readiness: &Arc<Readiness>,
+    ) -> Result<()> {
+        let port = u16::try_from(self.settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
         let in_kubernetes = std::env::var_os("POD_NAME").is_some();
         let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
-        components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), address, stop));
+        let (mut routes, stop) = (axum::Router::new(), components.stop_token());
+        // A Pod is put into service because it is ready.
+        if let Some(admin) = admin.filter(|_| !in_kubernetes) {
+            let agent_id = self.stop_notice.as_ref().map(|notice| notice.agent_id.clone()).unwrap_or_default();
+            let check =
+                Arc::new(ServiceCheck { client: self.client.clone(), agent_id, is_redirected: self.is_redirected });
+            let envoy = AdminClient::new(admin, ADMIN_TIMEOUT)?;
+            routes = Arc::clone(&check).routes();
+            components.add("service-check", check.gate(Arc::clone(readiness), envoy, stop.clone()));
+        }
+        components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), routes, address, stop));
         Ok(())
     }
 

@@ -15,7 +15,7 @@ const UNKNOWN_STOP: &str = "could not tell the control plane that this proxy sto
 /// The notice that a proxy is about to stop.
 pub(crate) struct StopNotice {
     client: ProxyClient,
-    agent_id: String,
+    pub(crate) agent_id: String,
 }
 
 impl StopNotice {

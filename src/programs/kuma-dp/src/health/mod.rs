@@ -3,7 +3,7 @@
 mod allowed_probes;
 mod envoy_state;
 mod http_probe;
-mod probe_connection;
+pub(crate) mod probe_connection;
 pub(crate) mod probes;
 pub(crate) mod readiness;
 pub(crate) mod server;

@@ -19,19 +19,19 @@ const KEPT_PORTS_MAX: usize = 512;
 
 /// Opens connections to the workload.
 #[derive(Clone, Debug)]
-pub(super) struct Dialer {
+pub(crate) struct Dialer {
     /// The address of the workload.
     pub(super) address: IpAddr,
     kept_ports: Arc<Semaphore>,
 }
 
 impl Dialer {
-    pub(super) fn new(address: IpAddr) -> Self {
+    pub(crate) fn new(address: IpAddr) -> Self {
         Self { address, kept_ports: Arc::new(Semaphore::new(KEPT_PORTS_MAX)) }
     }
 
     /// Connects from the source address that is not redirected.
-    pub(super) async fn connect(&self, port: u16) -> io::Result<Connection> {
+    pub(crate) async fn connect(&self, port: u16) -> io::Result<Connection> {
         let workload = SocketAddr::new(self.address, port);
         let source = if workload.is_ipv6() { Ipv6Addr::from(6).into() } else { Ipv4Addr::new(127, 0, 0, 6).into() };
         let socket = if workload.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
@@ -45,7 +45,7 @@ impl Dialer {
 }
 
 /// It ends only when it is dropped. After a shutdown, its port would be kept in spite of the reset.
-pub(super) struct Connection(TcpStream);
+pub(crate) struct Connection(TcpStream);
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {

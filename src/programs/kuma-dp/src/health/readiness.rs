@@ -32,6 +32,8 @@ pub(crate) struct Readiness {
     terminating: AtomicBool,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
+    /// True while the control plane is about to put the instance into service.
+    waits_for_service: AtomicBool,
     /// Set when Envoy's admin interface is on a Unix socket and can be asked.
     envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
@@ -52,6 +54,7 @@ impl Readiness {
             waiting_since: watch::Sender::new(Instant::now()),
             terminating: AtomicBool::new(false),
             waits_for_dns: AtomicBool::new(dns_enabled),
+            waits_for_service: AtomicBool::new(false),
             envoy,
             outage: watch::Sender::default(),
         })
@@ -73,6 +76,10 @@ impl Readiness {
     /// The DNS server has its configuration.
     pub(crate) fn dns_configured(&self) {
         self.waits_for_dns.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn set_waits_for_service(&self, waits: bool) {
+        self.waits_for_service.store(waits, Ordering::Release);
     }
 
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
@@ -123,6 +130,8 @@ impl Readiness {
         };
         if !answer.0.is_success() {
             self.waiting_since.send_replace(Instant::now());
+        } else if self.waits_for_service.load(Ordering::Acquire) {
+            return not_ready("NOT_IN_SERVICE");
         } else if self.waits_for_dns.load(Ordering::Acquire) {
             if self.waiting_since.borrow().elapsed() < DNS_GATE_MAX {
                 return not_ready("NOT_READY");
@@ -164,17 +173,23 @@ pub(crate) fn bind_address(
     SocketAddr::new(ip, port)
 }
 
-/// Serves `/ready` until `stop`.
+/// Serves `/ready` and the `other` routes until `stop`.
 ///
 /// # Errors
 /// When the port cannot be bound.
-pub(crate) async fn serve(readiness: Arc<Readiness>, address: SocketAddr, stop: CancellationToken) -> Result<()> {
+pub(crate) async fn serve(
+    readiness: Arc<Readiness>,
+    other: Router,
+    address: SocketAddr,
+    stop: CancellationToken,
+) -> Result<()> {
     let server = server::bind("readiness", address).await.with_context(|| {
         format!("could not listen on {address} for readiness (KUMA_READINESS_PORT); is the port taken?")
     })?;
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
-        .with_state(readiness);
+        .with_state(readiness)
+        .merge(other);
     server.run(app, stop).await;
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use http::StatusCode;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -18,14 +19,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a ready Envoy says about itself.
+/// What is known about a proxy that is ready.
 struct EnvoyFacts {
     listeners: Vec<SocketAddr>,
     spiffe_id: Option<String>,
-    /// Why its replica gets no changes.
-    outage: Option<String>,
-    /// How often it has reported the health of the application, if it checks that.
-    health_reports: Option<u64>,
+    /// What does not work, or could not be verified.
+    limits: Vec<String>,
+    is_application_up: bool,
 }
 
 /// Prints one line of the report.
@@ -44,7 +44,7 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
     line("Address", &format!("{}{remark}", proxy.address));
     let by_replica = "the replica on this machine; `kumactl inspect dataplanes` shows whether that is online";
     line("Control plane", if proxy.has_replica() { by_replica } else { "connected" });
-    let mut limits = Vec::from_iter(envoy.outage);
+    let mut limits = envoy.limits;
     if let Some((host, port)) = proxy.advertised() {
         line(
             "Zone ingress",
@@ -59,7 +59,7 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
         line("Identity", envoy.spiffe_id.as_deref().unwrap_or(none));
     }
     if let (Some(application), Some(port)) = (proxy.application(), proxy.port()) {
-        limits.extend(describe_application(proxy, application, port).await);
+        limits.extend(describe_application(proxy, application, port, envoy.is_application_up).await);
     } else if proxy.port().is_some_and(|port| !envoy.listeners.contains(&(proxy.address, port).into())) {
         limits.push("its port opens only when the mesh has a MeshIdentity and a service for it".to_owned());
     }
@@ -86,17 +86,11 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
     Ok(())
 }
 
-/// Callers get the instance only after a health report, so this also waits for one that Envoy has sent while ready.
 async fn wait(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Result<EnvoyFacts> {
-    let (start, mut reports_at_first) = (Instant::now(), None);
+    let start = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let observed = observe(state, proxy).await.and_then(|envoy| {
-            let has_reported =
-                envoy.health_reports.is_none_or(|reports| reports != *reports_at_first.get_or_insert(reports));
-            ensure!(has_reported, "Envoy has not reported the health of the application yet");
-            Ok(envoy)
-        });
+        let observed = observe(state, proxy).await;
         if observed.is_ok() || start.elapsed() >= timeout {
             return observed;
         }
@@ -104,8 +98,8 @@ async fn wait(state: &StateDir, proxy: &JoinedProxy, timeout: Duration) -> Resul
 }
 
 /// Prints the lines about the application. Returns why it gets no calls, if so.
-async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port: u16) -> Option<String> {
-    let (is_up, workload) = (accepts(application).await, proxy.workload());
+async fn describe_application(proxy: &JoinedProxy, application: SocketAddr, port: u16, is_up: bool) -> Option<String> {
+    let workload = proxy.workload();
     let protocol = proxy.flags.protocol.as_deref().unwrap_or("tcp; HTTP policies need --protocol");
     line(
         "Application",
@@ -161,9 +155,19 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         let names = certificate["cert_chain"][0]["subject_alt_names"].as_array()?;
         names.iter().filter_map(|name| name["uri"].as_str()).find(|uri| uri.starts_with("spiffe://")).map(printable)
     });
-    let is_probing = proxy.application().is_some() && statistic(&admin, "hds_delegate.requests").await? > 0;
-    let health_reports = is_probing.then_some(statistic(&admin, "hds_delegate.responses").await?);
-    Ok(EnvoyFacts { listeners, spiffe_id, outage, health_reports })
+    let is_application_up = match proxy.application() {
+        Some(application) => accepts(application).await,
+        None => false,
+    };
+    let mut limits = Vec::from_iter(outage);
+    // `/ready` has not waited for this if the application has started after the proxy.
+    if is_application_up {
+        let answer = client.get(format!("http://{readiness}/in-service")).send().await?;
+        let (status, why) = (answer.status(), printable(&answer.text().await?));
+        ensure!(status != StatusCode::SERVICE_UNAVAILABLE, why);
+        limits.extend((status == StatusCode::NOT_IMPLEMENTED).then_some(why));
+    }
+    Ok(EnvoyFacts { listeners, spiffe_id, limits, is_application_up })
 }
 
 /// The value of a counter or gauge; 0 if Envoy has none of this name.

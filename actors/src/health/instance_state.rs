@@ -1,0 +1,43 @@
+//! Tells a proxy that starts whether callers get its instance yet. It reports that it is ready only then.
+
+use std::sync::Arc;
+
+use http::HeaderMap;
+use model::Timestamp;
+use model::kinds::dataplane::Presence;
+use xds::health::pending_probes;
+
+use super::update::Reporter;
+use crate::admission::{AdmissionError, PresentedToken, admit_reporter};
+use crate::context::SharedContext;
+use crate::proxy_id::ProxyId;
+
+/// Whether the start of a proxy is complete in the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InstanceState {
+    /// It has its configuration, and its probes have passed.
+    InService,
+    /// Not yet. The probes of these hosts and ports, if any, have not passed.
+    OutOfService(Vec<(String, u16)>),
+    /// The store has no quorum, or is unreachable.
+    Unknown,
+}
+
+pub(crate) async fn read_instance_state(
+    shared: &SharedContext,
+    headers: &HeaderMap,
+    id: &ProxyId,
+    agent_id: &str,
+) -> Result<InstanceState, AdmissionError> {
+    let token = PresentedToken::from_headers(headers, Timestamp::now())?;
+    let (_, grants) = admit_reporter(shared, Arc::clone(&token), id)?;
+    let reporter = Reporter::new(id, &token, grants, agent_id);
+    let Ok(state) = shared.store.caught_up().await else { return Ok(InstanceState::Unknown) };
+    // What is stored about the previous process says nothing about this one.
+    let own = state.get(&id.dataplane()).filter(|it| !reporter.is_of_other_agent(it) && reporter.may_probe(it));
+    let Some(stored) = own else { return Ok(InstanceState::OutOfService(Vec::new())) };
+    reporter.check(shared, &state, stored)?;
+    let probes = shared.settings.health.and(stored.spec()).map(pending_probes).unwrap_or_default();
+    let is_in_service = probes.is_empty() && Presence::from_dataplane(stored) == Presence::Serving;
+    Ok(if is_in_service { InstanceState::InService } else { InstanceState::OutOfService(probes) })
+}
