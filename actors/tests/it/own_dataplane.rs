@@ -98,13 +98,24 @@ async fn a_token_without_a_name_neither_changes_nor_deletes_the_dataplane_of_a_u
     proxy.close().await;
     world.until_stored(|state| state.get(&key()).is_none()).await;
     let of_user = Txn::new().put(key(), stored.meta.labels.clone(), stored.spec.clone());
-    let version = world.store.commit(of_user).await.unwrap().revision.0;
+    world.store.commit(of_user).await.unwrap();
+    // Its version also changes with its presence, if a stream lasts until that is written.
+    let read = || {
+        let stored = world.store.snapshot().get(&key()).cloned().unwrap();
+        (
+            stored.spec.clone(),
+            stored.meta.labels.clone(),
+            stored.meta.owner.clone(),
+            registering_token(&stored).is_some(),
+        )
+    };
+    let before = read();
 
     let refusal = connect(&world, &token, Some(&document.replace("8080", "9000"))).await.refused_or_served().await;
     assert!(refusal.unwrap().message().contains("a user has stored another Dataplane"));
     assert!(connect(&world, &token, Some(&document)).await.refused_or_served().await.is_none());
     until_deregistrations_are_done(&world, &token).await;
-    assert_eq!(world.store.snapshot().get(&key()).unwrap().meta.version, version);
+    assert_eq!(read(), before);
 }
 
 #[tokio::test(flavor = "multi_thread")]

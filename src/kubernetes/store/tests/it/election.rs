@@ -3,16 +3,23 @@
 use std::time::Duration;
 
 use http::Method;
-use kubernetes_store::KubernetesStore;
+use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::registry::CONFIG;
 use model::{Key, Labels, Spec};
 use serde_json::json;
 use store::{CommitError, GuardFailure, Leadership, Store, Txn};
 use test_cluster::SharedCluster;
 
-use crate::cluster::Fixture;
+use crate::cluster::{Fixture, SYSTEM};
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kuma-system/leases/cp-leader-lease";
+
+async fn open(fixture: &Fixture, identity: &str, lease_s: u64) -> KubernetesStore {
+    let lease_duration = Duration::from_secs(lease_s);
+    let election =
+        ElectionSettings { identity: identity.to_owned(), lease_duration, renew_deadline: lease_duration * 4 / 5 };
+    KubernetesStore::open(fixture.api().await, SYSTEM, election).await.unwrap()
+}
 
 async fn until(store: &KubernetesStore, leads: bool) -> Leadership {
     let mut leadership = store.leadership();
@@ -28,9 +35,10 @@ fn the_lease_decides_who_leads() {
 }
 
 async fn one_leads_and_another_follows_when_it_ends(fixture: &Fixture) {
-    let first = fixture.open("test").await;
+    // The Lease does not expire, however slow the API server is.
+    let first = open(fixture, "test", 600).await;
     let term = until(&first, true).await.term;
-    let second = fixture.open("second").await;
+    let second = open(fixture, "second", 600).await;
     assert_eq!(*second.leadership().borrow(), Leadership { term, leads: false });
     first.close().await;
     assert!(!first.leadership().borrow().leads);
@@ -41,7 +49,7 @@ async fn one_leads_and_another_follows_when_it_ends(fixture: &Fixture) {
 }
 
 async fn a_leader_that_lost_the_lease_writes_nothing_any_more(fixture: &Fixture) {
-    let store = fixture.open("test").await;
+    let store = open(fixture, "test", 10).await;
     let term = until(&store, true).await.term;
     // Somebody who does not renew it either.
     fixture.request(Method::PATCH, LEASE, json!({"spec": {"holderIdentity": "thief", "leaseTransitions": term}})).await;
