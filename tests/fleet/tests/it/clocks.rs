@@ -12,7 +12,7 @@ const HOURS: i64 = 7200;
 const YEARS: i64 = 90_000_000;
 
 /// The variables with which a program takes the error of its clock from [`set_clock`]; `None` if the test is skipped.
-fn fake_clock(machine: &FleetMachine) -> Option<String> {
+pub(crate) fn fake_clock(machine: &FleetMachine) -> Option<String> {
     let library = machine.run("faketime -m -f +0 printenv LD_PRELOAD");
     if library.code != 0 {
         test_support::skip("needs faketime");
@@ -22,7 +22,7 @@ fn fake_clock(machine: &FleetMachine) -> Option<String> {
     Some(format!("LD_PRELOAD='{}' {options}", library.stdout))
 }
 
-fn set_clock(machine: &FleetMachine, ahead_s: i64) {
+pub(crate) fn set_clock(machine: &FleetMachine, ahead_s: i64) {
     machine.sh(&format!("echo {ahead_s:+} >clock.new; mv clock.new clock"));
 }
 

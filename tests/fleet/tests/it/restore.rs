@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use fleet::{CallKind, Fleet, FleetMachine, seconds, until};
 
+use crate::clocks::{fake_clock, set_clock};
 use crate::lockouts::check_says;
 use crate::machines::{SERVER, join, standalone, token};
 
@@ -69,6 +70,44 @@ fn a_restore_fails_no_call_to_instances_services_and_zones_that_are_newer_than_t
         traffic.assert_lossless("across three restores", started, length);
     }
     assert!(west.sh("kumactl get members").contains("payments") && global.sh("kumactl get members").contains("west"));
+}
+
+#[test]
+fn a_rolled_back_disk_fails_no_call_to_an_instance_that_was_replaced_since() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (zone, caller) = (fleet.machine("east"), fleet.machine("caller"));
+    let Some(variables) = fake_clock(&zone) else { return };
+    // The snapshot gets older than five minutes, while the clock stays within what certificates and tokens tolerate.
+    set_clock(&zone, -25);
+    fleet.global(1, "");
+    fleet.zone("east", 1, &variables);
+    join_server(&fleet, &zone, "old", "orders");
+    join(&caller, &token(&zone, "--workload client"), "--outbound 20001=orders:8080");
+    let traffic = caller.traffic(CallKind::Post, 20001);
+    zone.kill("cp");
+    zone.sh("cp -a .kuma snapshot");
+    zone.start_again("cp");
+    zone.wait_for_control_plane();
+
+    join_server(&fleet, &zone, "new", "orders");
+    until("the caller has the new instance", || caller.call(20001).is_ok_and(|instance| instance == "new"));
+    fleet.machine("old").sh("kuma-dp leave");
+    fleet.power_off(&["old"]);
+
+    let started = Instant::now();
+    zone.kill("cp");
+    zone.sh("rm -r .kuma; mv snapshot .kuma");
+    set_clock(&zone, 280);
+    // The caller reconnects first, when the store has only the old instance.
+    fleet.cut("east", "new");
+    zone.start_again("cp");
+    zone.wait_for_control_plane();
+    check_says(&zone, &["WaitingForReconnects"]);
+    traffic.assert_lossless("before the new instance reconnects", started, started.elapsed() + seconds(10));
+    fleet.heal();
+    fleet.isolate("old");
+    until("the control plane has stopped waiting", || !zone.run("kumactl check").text.contains("WaitingForReconnects"));
+    traffic.assert_lossless("across the rollback", started, started.elapsed() + seconds(5));
 }
 
 #[test]

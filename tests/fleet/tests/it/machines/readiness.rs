@@ -1,0 +1,27 @@
+//! A proxy says that it is ready only when callers get its instance, and still starts without its application.
+
+use fleet::{Fleet, until};
+
+use super::{SERVER, join, standalone, token};
+
+#[test]
+fn a_ready_proxy_is_in_service_unless_its_application_is_missing() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (cp, vm) = (standalone(&fleet), fleet.machine("vm"));
+    let join_token = token(&cp, "--workload orders");
+    let is_in_service =
+        || cp.api("/meshes/default/dataplanes/vm.example")["networking"]["inbound"][0]["health"]["ready"] == true;
+    assert!(join(&vm, &join_token, SERVER).contains("Ready, but it gets no calls"));
+    assert!(vm.sh("curl -s 127.0.0.1:9902/in-service").starts_with("the application does not listen"));
+
+    vm.stop("dp");
+    vm.serve("0.0.0.0:8081");
+    assert!(join(&vm, &join_token, SERVER).contains("\nReady.") && is_in_service());
+
+    vm.stop("dp");
+    assert!(!is_in_service());
+    vm.start_again("dp");
+    println!("ready after {:?}", until("the proxy is ready", || vm.is_ready()));
+    assert!(is_in_service());
+    vm.sh("curl -f 127.0.0.1:9902/in-service");
+}
