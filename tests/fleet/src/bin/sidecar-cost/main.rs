@@ -1,23 +1,36 @@
 //! Measures what two sidecars add to a call: latency, and CPU time. Compares them with a direct call, and with two Envoys that
 //! only forward plain HTTP. Needs root, and prints the table of `docs/concepts/sidecar.md`.
+//!
+//! With `--before DIRECTORY SERVICES...`, it compares the programs beside it with those of an earlier version instead.
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+mod measure;
+mod versions;
+
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use fleet::resources::orders_in;
 use fleet::{Fleet, FleetMachine, until};
 use serde_json::json;
 
-const ROUNDS: usize = 3;
-/// Each round is longer than the age of a connection between sidecars, so that renewals count.
-const ROUND: Duration = Duration::from_secs(16);
-const REQUESTS_PER_SECOND: u32 = 500;
-const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: orders\r\n\r\n";
-/// The body of each response.
-const SERVER: &str = "server";
+use crate::measure::{SERVER, read_envoy_cpu_time, send_requests};
 
-fn main() {
+const ROUNDS: usize = 3;
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
+        [] => compare_paths(),
+        [flag, directory, sizes @ ..] if flag == "--before" && !sizes.is_empty() => {
+            for services in sizes {
+                versions::compare(&std::fs::canonicalize(directory)?, services.parse()?);
+            }
+        }
+        _ => return Err("usage: sidecar-cost [--before DIRECTORY SERVICES...]".into()),
+    }
+    Ok(())
+}
+
+fn compare_paths() {
     let Some(fleet) = Fleet::new() else { std::process::exit(1) };
     fleet.zones(&["east"]);
     let (server, client) = (fleet.server("east", SERVER), fleet.client("east", "client", &[orders_in("east")]));
@@ -70,29 +83,4 @@ fn start_minimal_envoy(machine: &FleetMachine, upstream: SocketAddr) {
     }});
     machine.write("minimal.json", &bootstrap.to_string());
     machine.start("minimal", "envoy -c minimal.json --disable-hot-restart");
-}
-
-/// Sends the requests of one round on one connection, and returns their latencies.
-fn send_requests(address: SocketAddr) -> Vec<Duration> {
-    let mut connection = TcpStream::connect(address).expect("the port is open");
-    let (started, mut latencies, mut buffer) = (Instant::now(), Vec::new(), [0; 4096]);
-    for due in (0..).map(|index| Duration::from_secs(index) / REQUESTS_PER_SECOND).take_while(|due| *due < ROUND) {
-        std::thread::sleep(due.saturating_sub(started.elapsed()));
-        let (sent, mut response) = (Instant::now(), Vec::new());
-        connection.write_all(REQUEST).expect("the connection stays open");
-        while !response.ends_with(format!("\r\n\r\n{SERVER}").as_bytes()) {
-            let length = connection.read(&mut buffer).expect("the connection stays open");
-            response.extend(&buffer[..length]);
-            assert!(length > 0 && response.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&response));
-        }
-        latencies.push(sent.elapsed());
-    }
-    latencies
-}
-
-/// The time that all threads of the machine's Envoys have run.
-fn read_envoy_cpu_time(machine: &FleetMachine) -> Duration {
-    let script =
-        "for pid in $(pgrep --ns $$ --nslist net -x envoy); do cut -d' ' -f1 /proc/$pid/task/*/schedstat; done";
-    machine.sh(script).lines().map(|nanos| Duration::from_nanos(nanos.parse().expect("Linux writes a number"))).sum()
 }
