@@ -1,4 +1,4 @@
-"""server.py http|grpc: a server on port 7001, with the defaults of its library."""
+"""server.py http|grpc [PORT]: a server, by default on port 7001, with the defaults of its library."""
 
 import asyncio
 import concurrent.futures
@@ -11,7 +11,7 @@ import time
 import grpc
 from aiohttp import web
 
-PORT = 7001
+PORT = int(sys.argv[2]) if sys.argv[2:] else 7001
 BLOCK = b"x" * (1 << 16)
 routes = web.RouteTableDef()
 counts = {}

@@ -31,6 +31,7 @@ pub struct FleetMachine {
     ip: Ipv4Addr,
     home: PathBuf,
     daemons: RefCell<BTreeMap<String, Daemon>>,
+    variables: RefCell<BTreeMap<String, String>>,
 }
 
 /// The result of a command.
@@ -58,7 +59,14 @@ impl FleetMachine {
         for (program, path) in programs.into_iter().chain([("envoy", sandbox.envoy().to_owned())]) {
             symlink(path, home.join("bin").join(program)).expect("the sandbox is writable");
         }
-        let machine = Self { namespace, name: name.to_owned(), ip, home, daemons: RefCell::default() };
+        let machine = Self {
+            namespace,
+            name: name.to_owned(),
+            ip,
+            home,
+            daemons: RefCell::default(),
+            variables: RefCell::default(),
+        };
         machine.sh(&format!(
             "{PRIVATE_DIRECTORIES}
             rm -f /etc/resolv.conf /etc/hosts
@@ -83,6 +91,11 @@ impl FleetMachine {
     /// Its home directory. Those of other machines are at `../<name>`, and its `/var/lib` is at `lib`.
     pub fn home(&self) -> &Path {
         &self.home
+    }
+
+    /// Sets an environment variable for all later commands and daemons.
+    pub fn export(&self, name: &str, value: &str) {
+        self.variables.borrow_mut().insert(name.to_owned(), value.to_owned());
     }
 
     /// Runs a Bash script until its first error.
@@ -177,6 +190,7 @@ impl FleetMachine {
         let inherited = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin:{inherited}", self.home.display());
         command.env_clear().env("HOME", &self.home).env("TMPDIR", &self.home).env("PATH", path);
+        command.envs(&*self.variables.borrow());
         command
     }
 

@@ -1,5 +1,7 @@
 //! Without a policy, real programs behave behind sidecars as they do without them (`docs/concepts/sidecar.md`).
 
 mod calls;
+mod changes;
 mod failures;
+mod policy_samples;
 mod servers;

@@ -6,11 +6,11 @@ use fleet::{Fleet, FleetMachine, seconds, until, within};
 
 use crate::machines::{join, share_programs, standalone, token};
 
-const SERVER: &str = include_str!("../../../applications/server.py");
+pub(super) const SERVER: &str = include_str!("../../../applications/server.py");
 const CLIENT: &str = include_str!("../../../applications/client.py");
 
 /// The database `template1` is only for clients at 127.0.0.1.
-const POSTGRES: &str = "cd /run; install -d -o nobody data
+pub(super) const POSTGRES: &str = "cd /run; install -d -o nobody data
     as='setpriv --reuid nobody --regid nogroup --clear-groups'
     $as initdb --no-sync -U postgres -D data
     printf 'host template1 all 127.0.0.1/32 trust\\nhost postgres all 0.0.0.0/0 trust\\n' >data/pg_hba.conf
@@ -87,7 +87,7 @@ impl Applications {
 }
 
 /// Like [`Fleet::new`], but also requires the programs of these tests.
-fn create_fleet() -> Option<Fleet> {
+pub(super) fn create_fleet() -> Option<Fleet> {
     let fleet = Fleet::new()?;
     if fleet.router().run("python3 -c 'import aiohttp, grpc'; type curl postgres redis-server").code != 0 {
         test_support::skip("needs PostgreSQL, Redis, curl, and Debian's python3-aiohttp and python3-grpcio");

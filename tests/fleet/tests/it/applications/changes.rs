@@ -1,0 +1,193 @@
+//! A change or a reload closes only the connections that it forbids, and applies to those that stay open.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use fleet::resources::{orders_in, resource};
+use fleet::{Fleet, FleetMachine, until};
+use model::Kind;
+use model::registry::{KINDS, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
+use serde_json::{Value, json};
+
+use super::policy_samples::{permission, rewrite_to, specs};
+use super::servers::{POSTGRES, SERVER, create_fleet};
+use crate::machines::{join, share_programs, token};
+
+const HOLDER: &str = include_str!("../../../applications/holder.py");
+
+/// The name and protocol of each port of `orders`, with its number at the proxy and at the application.
+const PORTS: [(&str, &str, u16, u16); 5] = [
+    ("db", "tcp", 8001, 7001),
+    ("web", "http", 8002, 7002),
+    ("rpc", "grpc", 8003, 7003),
+    ("spare", "tcp", 8004, 7001),
+    ("unused", "tcp", 8005, 7001),
+];
+
+/// The connections of the client. The last one takes the passthrough.
+const LONG_LIVED: [&str; 4] = [
+    "transaction/orders.svc.west.mesh.local:8001",
+    "websocket/orders.svc.west.mesh.local:8002",
+    "grpc_stream/orders.svc.west.mesh.local:8003",
+    "transaction/server.example:7001",
+];
+const NEIGHBOR_TCP: &str = "transaction/127.0.0.1:20001";
+const NEIGHBOR_HTTP: &str = "keep_alive/127.0.0.1:20002";
+const NEIGHBOR_ID: &str = "spiffe://default.west.mesh.local/workload/client";
+
+#[test]
+fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
+    let Some(mesh) = BusyMesh::start() else { return };
+    for &kind in KINDS.iter().filter(|kind| kind.is_policy) {
+        let [first, second] = [1, 2].map(|version| specs(kind.name, version, mesh.server.ip()));
+        mesh.change(&format!("a new {}", kind.name), || mesh.apply(kind, &first));
+        mesh.change(&format!("a changed {}", kind.name), || mesh.apply(kind, &second));
+        mesh.change(&format!("a deleted {}", kind.name), || mesh.delete(kind, second.len()));
+    }
+
+    mesh.change("a second caller", || mesh.apply(MESH_TRAFFIC_PERMISSION, &[permission("allow", NEIGHBOR_ID)]));
+    let tcp = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
+    let http = HeldConnection::open(&mesh.neighbor, NEIGHBOR_HTTP, "200 /mirror/old");
+    mesh.change("a route", || mesh.apply(MESH_HTTP_ROUTE, &[rewrite_to("/mirror/new")]));
+    assert_eq!([tcp.send(), http.send()], ["open", "200 /mirror/new"]);
+    mesh.change("the removal of the second caller", || mesh.delete(MESH_TRAFFIC_PERMISSION, 1));
+    assert_ne!(tcp.send(), "open");
+    let denied = http.send();
+    // The status is 503 if the sidecars have just renewed their connection, because the handshake is refused.
+    assert!(denied.starts_with("403") || denied.starts_with("503"), "{denied}");
+
+    // RELOAD
+
+    // Envoy cannot apply this deny to one caller, so the connections of the client may end too.
+    let whole_zone = permission("allow", "spiffe://default.west.mesh.local/workload");
+    mesh.apply(MESH_TRAFFIC_PERMISSION, std::slice::from_ref(&whole_zone));
+    let tcp = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
+    mesh.apply(MESH_TRAFFIC_PERMISSION, &[whole_zone, permission("deny", NEIGHBOR_ID)]);
+    until("the connection of the denied caller ends", || tcp.send() != "open");
+
+    assert!(mesh.faults.borrow().is_empty(), "{:#?}", mesh.faults.borrow());
+}
+
+/// A connection of `holder.py`.
+struct HeldConnection {
+    machine: Rc<FleetMachine>,
+    path: String,
+}
+
+impl HeldConnection {
+    /// Opens connections until one gives the expected answer.
+    fn open(machine: &Rc<FleetMachine>, target: &str, expected: &str) -> Self {
+        thread_local!(static OPENED: Cell<u32> = const { Cell::new(0) });
+        let mut connection = Self { machine: Rc::clone(machine), path: String::new() };
+        let attempt = || {
+            connection.path = format!("/{target}/{}", OPENED.replace(OPENED.get() + 1));
+            machine.get(7000, &connection.path)
+        };
+        test_support::poll_blocking(target, test_support::WAIT_TIMEOUT, attempt, |it| it.as_deref() == Some(expected))
+            .unwrap();
+        connection
+    }
+
+    fn send(&self) -> String {
+        self.machine.sh(&format!("curl -sSf -m 60 127.0.0.1:7000{}", self.path))
+    }
+}
+
+/// `client` in the zone `east` has connections to `server` in `west`. `neighbor` is in `west`, and has no permission at first.
+struct BusyMesh {
+    fleet: Fleet,
+    client: Rc<FleetMachine>,
+    server: Rc<FleetMachine>,
+    neighbor: Rc<FleetMachine>,
+    connections: RefCell<[HeldConnection; 4]>,
+    /// The steps that have failed. The test goes on, so that one run names all.
+    faults: RefCell<Vec<String>>,
+}
+
+impl BusyMesh {
+    fn start() -> Option<Self> {
+        let fleet = create_fleet()?;
+        let [client, ingress, server, neighbor] =
+            ["client", "ingress", "server", "neighbor"].map(|name| fleet.machine(name));
+        server.write("server.py", SERVER);
+        server.write("db.sh", POSTGRES);
+        server.start("db", "bash -e db.sh");
+        server.start("web", "python3 server.py http 7002");
+        server.start("rpc", "python3 server.py grpc 7003");
+        for caller in [&client, &neighbor] {
+            caller.write("holder.py", HOLDER);
+            caller.start("holder", "python3 holder.py");
+        }
+        let only_east = permission("allow", "spiffe://default.east.mesh.local/workload");
+        fleet.zones(&["east", "west"]).apply(&[resource("MeshTrafficPermission", "allow", only_east)]);
+
+        for proxy in [&client, &ingress, &server] {
+            proxy.export("KUMA_DATAPLANE_DRAIN_TIME", "1s");
+        }
+        let inbounds = PORTS.map(
+            |(name, protocol, port, own)| json!({"name": name, "protocol": protocol, "port": port, "servicePort": own}),
+        );
+        fleet.server_with("west", "server", &inbounds);
+        fleet.ingress("west", "ingress");
+        let mut backends = [orders_in("west"), orders_in("west")];
+        (backends[0]["port"], backends[1]["port"]) = (json!(8001), json!(8002));
+        fleet.client("west", "neighbor", &backends);
+        share_programs(&client);
+        join(
+            &client,
+            &token(&fleet.machine("east"), "--workload client"),
+            "--transparent-proxy --binary-path /run/envoy",
+        );
+        client.sh("ln -s lib/kuma-dp/work work");
+        until("all proxies are ready", || [&ingress, &server, &neighbor].iter().all(|proxy| proxy.is_ready()));
+        let connections = LONG_LIVED.map(|target| HeldConnection::open(&client, target, "open")).into();
+        Some(Self { fleet, client, server, neighbor, connections, faults: RefCell::default() })
+    }
+
+    /// Writes the policies `a-0`, `a-1` and so on, and waits until the proxies run them.
+    fn apply(&self, kind: Kind, specs: &[Value]) {
+        let policies =
+            specs.iter().enumerate().map(|(index, spec)| resource(kind.name, &format!("a-{index}"), spec.clone()));
+        let global = self.fleet.machine("global");
+        global.apply(&policies.collect::<Vec<_>>());
+        global.sh("kumactl wait -f apply.yaml");
+    }
+
+    fn delete(&self, kind: Kind, count: usize) {
+        for index in 0..count {
+            let url = format!("127.0.0.1:5681/meshes/default/{}/a-{index}", kind.path);
+            let delete = format!("curl -sSf -X DELETE -o /dev/null -w '%header{{kuma-revision}}' {url}");
+            self.fleet.machine("global").sh(&format!("kumactl wait --revision $({delete})"));
+        }
+    }
+
+    /// Makes a change, lets the proxies close what they drain because of it, and checks the connections of the client.
+    fn change(&self, what: &str, write: impl FnOnce()) {
+        const UPDATES: &str = "(cds|lds|rds|sds|runtime|config_discovery).*update_success";
+        let before = self.sum_statistics(UPDATES);
+        write();
+        if self.sum_statistics(UPDATES) == before {
+            self.faults.borrow_mut().push(format!("{what} has changed no proxy"));
+        }
+        until(&format!("nothing drains after {what}"), || self.sum_statistics("_manager.*(draining|warming)") == 0);
+        self.check_connections(what);
+    }
+
+    fn check_connections(&self, what: &str) {
+        for (connection, target) in self.connections.borrow_mut().iter_mut().zip(LONG_LIVED) {
+            let answer = connection.send();
+            if answer != "open" {
+                println!("{what} has closed {target}: {answer}");
+                self.faults.borrow_mut().push(format!("{what} has closed {target}"));
+                *connection = HeldConnection::open(&self.client, target, "open");
+            }
+        }
+    }
+
+    /// The sum over the proxies that the connections of the client pass.
+    fn sum_statistics(&self, filter: &str) -> u64 {
+        let read = |name| self.fleet.machine(name).admin(&format!("/stats?usedonly&filter={filter}"));
+        let lines = ["client", "ingress", "server"].map(read).concat();
+        lines.lines().filter_map(|line| line.rsplit_once(": ")?.1.parse::<u64>().ok()).sum()
+    }
+}
