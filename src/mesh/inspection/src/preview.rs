@@ -17,7 +17,7 @@ use zones::flow::{ZoneIdentity, ZonePeer, to_global, to_zone};
 use zones::link::{ProposedCopies, RefusedResource};
 
 use crate::config::read_metadata;
-use crate::inspector::{Inspector, is_online};
+use crate::inspector::Inspector;
 
 /// Asks a zone what these changes of its copies would do to its proxies.
 #[derive(Debug, Serialize, Deserialize)]
@@ -83,7 +83,7 @@ impl Inspector {
         effects: &mut ZoneEffects,
     ) -> Result<(), EffectsError> {
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
-        let is_connected = |name: &str| is_online(state, &Key::new(DATAPLANE, mesh, name));
+        let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
         let MeshComparison { effect, unapplied, distrusted } =
             compare(&self.mesh_view(state, mesh), changes, metadata, is_connected)?;
         for (item, proxy) in unapplied {
