@@ -6,7 +6,7 @@ mod http_filters;
 mod listener;
 mod origin;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::matches::Match;
@@ -53,6 +53,8 @@ pub struct SecretResource {
 pub struct CallerRules {
     pub allow: Vec<Match>,
     pub deny: Vec<Match>,
+    /// The domains whose certificates are accepted; `None` if SPIRE decides that.
+    pub trust_domains: Option<BTreeSet<String>>,
 }
 
 /// The resources of one proxy. Adding a resource replaces one with the same name.

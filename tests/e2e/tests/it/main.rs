@@ -20,6 +20,7 @@ mod mesh_wide_policies;
 mod monitoring;
 mod nack;
 mod observe;
+mod open_connections;
 mod openapi;
 mod permission;
 mod postgres;

@@ -14,13 +14,14 @@ use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry;
 use policy::InboundRule;
 
+use crate::generators::tls::SecretSource;
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
 use crate::names::stat_name;
-use crate::resource_set::{Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
+use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
 pub(crate) use matcher::{action, on_match};
 
@@ -33,9 +34,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 fn edit(edit: &mut Edit<'_>) {
-    if edit.proxy.identity.is_none() {
-        return;
-    }
+    let Some(identity) = edit.proxy.identity else { return };
     let for_all_ports = edit.rules.for_all_ports();
     for listener in edit.set.listeners.values_mut() {
         let rules: Vec<_> = if matches!(listener.origin, Origin::Inbound | Origin::Egress) {
@@ -57,7 +56,9 @@ fn edit(edit: &mut Edit<'_>) {
         }
         protect(listener, &permissions);
         if listener.chains.iter().any(Chain::terminates_tls) {
-            edit.set.callers.insert(listener.name().to_owned(), permissions.caller_rules());
+            let trust_domains = (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
+            let rules = CallerRules { trust_domains, ..permissions.caller_rules() };
+            edit.set.callers.insert(listener.name().to_owned(), rules);
         }
     }
 }

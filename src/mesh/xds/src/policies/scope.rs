@@ -130,7 +130,7 @@ impl ProxyTraits<'_> {
                 let address = if is_ipv6(self.address) { "::" } else { "0.0.0.0" };
                 Self { address, inbounds, passthrough, ..self.anonymous() }
             }
-            Part::OtherPorts => Self { inbounds, passthrough, ..self.anonymous() },
+            Part::OtherPorts => Self { inbounds, passthrough, trust_domains, ..self.anonymous() },
             Part::Documents => Self { name: "", address: "", ..*self },
         }
     }

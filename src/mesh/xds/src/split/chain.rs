@@ -83,20 +83,21 @@ impl<'a> ChainSplit<'a> {
             self.identities = AcceptedIdentities::take(&mut chain, part_of(&self.name, ACCEPTED_IDENTITIES));
             self.grants = Some(grants);
         }
-        let (mut slots, mut optional) = (0..self.count_slots(), ContentHash::default());
+        let mut slots = 0..self.count_slots();
+        let mut handshake = self.identities.as_ref().map(|accepted| accepted.hash).unwrap_or_default();
         for filter in filters {
             if !matches!(filter, NetworkFilter::Other(_)) {
                 chain.filters.extend(slots.by_ref().map(|slot| self.fill_slot(slot, pack(&SetFilterState::default()))));
             }
             chain.filters.push(match filter {
-                NetworkFilter::Hcm(hcm) => self.move_http(hcm, optional),
+                NetworkFilter::Hcm(hcm) => self.move_http(hcm, handshake),
                 NetworkFilter::TcpProxy(proxy) => self.move_filter("tcp", pack::<TcpProxy>(&proxy), None),
                 NetworkFilter::Other(filter) => match config_of(&filter) {
                     Some(config) if self.callers.is_some() && is_packed::<Rbac>(config) => {
                         self.move_filter("permissions", config.clone(), None)
                     }
                     Some(config) if is_optional(config) && !slots.is_empty() => {
-                        optional = optional.mix(ContentHash::from_content(&config.value));
+                        handshake = handshake.mix(ContentHash::from_content(&config.value));
                         self.fill_slot(slots.next().unwrap_or_default(), config.clone())
                     }
                     Some(_) | None => filter,
@@ -121,8 +122,8 @@ impl<'a> ChainSplit<'a> {
         self.discover(&format!("filter{slot}"), config, ExtensionConfigSource { type_urls, ..Default::default() })
     }
 
-    /// `optional` is a hash of the filters before it whose results routes may read.
-    fn move_http(&mut self, mut hcm: Box<HttpConnectionManager>, optional: ContentHash) -> Filter {
+    /// `handshake` is a hash of what applies only when a connection is opened: accepted identities, and optional filters.
+    fn move_http(&mut self, mut hcm: Box<HttpConnectionManager>, handshake: ContentHash) -> Filter {
         let Some(mut routes) = http::take_routes(&mut hcm, &self.name) else { return NetworkFilter::Hcm(hcm).pack() };
         if self.callers.is_some() {
             http::move_permissions(&mut hcm, &mut routes);
@@ -133,7 +134,7 @@ impl<'a> ChainSplit<'a> {
         let filter = if self.has_moved_http {
             http::limit_connection_age(&mut hcm);
             if self.origin == Origin::Inbound {
-                http::renew_outdated_connections(&mut hcm, &mut routes, optional);
+                http::renew_outdated_connections(&mut hcm, &mut routes, handshake);
             }
             self.move_filter("http", pack(&*hcm), Some(pack(&http::build_fallback(&hcm))))
         } else {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 use super::chain::MARK_DENIALS;
-use super::revocation::{list_covering, overlaps};
+use super::revocation::{intersect, list_covering};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::filter::ConfigType;
 use crate::envoy::listener::{FilterChain, Listener};
-use crate::names::{is_system, takes_calls};
+use crate::names::{PASSTHROUGH_INBOUND, is_system, takes_calls};
 use crate::proxy_config::{ChainGrants, ContentHash, ProxyConfig, ProxyResource, ResourceType};
 
 /// Connections of a listener that a change closes.
@@ -75,7 +75,7 @@ pub fn list_replaced_listeners(configs: [&ProxyConfig; 2]) -> impl Iterator<Item
 fn compare_grants(old: &ChainGrants, new: &ChainGrants) -> Option<ClosureCause> {
     let is_covered = |callers| list_covering(&old.chain_key, callers).any(|(key, _)| new.callers.contains_key(&key));
     let lost = old.callers.values().filter(|callers| !is_covered(callers));
-    let is_narrowed = lost.map(|lost| new.callers.values().any(|kept| overlaps(lost, kept))).max()?;
+    let is_narrowed = lost.map(|lost| new.callers.values().any(|kept| intersect(lost, kept).is_some())).max()?;
     Some(if is_narrowed { ClosureCause::Narrowed } else { ClosureCause::Revoked })
 }
 
@@ -85,14 +85,17 @@ fn compare_listeners(old: ProxyResource<'_>, new: Option<ProxyResource<'_>>) -> 
     let closure = |cause, chain: &str| Closure { cause, listener: Arc::clone(name), chain: chain.to_owned() };
     let Some(new) = new else { return vec![closure(ClosureCause::Removed, "")] };
     let [(old_rest, old_chains), (new_rest, new_chains)] = [old, new].map(take_chains);
-    let inspects_tls = |rest: &Listener| rest.continue_on_listener_filters_timeout;
-    if takes_calls(name) && inspects_tls(&old_rest) != inspects_tls(&new_rest) {
+    let is_permissive = |rest: &Listener| rest.continue_on_listener_filters_timeout;
+    if takes_calls(name) && is_permissive(&old_rest) != is_permissive(&new_rest) {
         return vec![closure(ClosureCause::Tls, "")];
     }
     if old_rest != new_rest {
         return vec![closure(ClosureCause::Listener, "")];
     }
+    let has_port = |chain: &FilterChain| chain.filter_chain_match.iter().any(|it| it.destination_port.is_some());
     let drained = old_chains.iter().filter_map(|(key, old)| match new_chains.get(key) {
+        // The inbound of that port takes its connections.
+        None if name.starts_with(PASSTHROUGH_INBOUND) && has_port(old) => None,
         None => Some(closure(ClosureCause::Removed, &old.name)),
         Some(new) => (old != new).then(|| closure(compare_chains(old, new), &old.name)),
     });

@@ -89,9 +89,9 @@ pub(super) fn limit_connection_age(hcm: &mut HttpConnectionManager) {
 pub(super) fn renew_outdated_connections(
     hcm: &mut HttpConnectionManager,
     routes: &mut RouteConfiguration,
-    other_filters: ContentHash,
+    handshake: ContentHash,
 ) {
-    let name = format!("kuma.filters.http.renew.{}", ContentHash::from_content(&canonical(hcm)).mix(other_filters));
+    let name = format!("kuma.filters.http.renew.{}", ContentHash::from_content(&canonical(hcm)).mix(handshake));
     let script = "function envoy_on_request(handle) handle:streamInfo():drainConnectionUponCompletion() end \
                   function envoy_on_response(handle) end";
     routes.typed_per_filter_config.insert(name.clone(), pack(&FilterConfig { disabled: true, ..Default::default() }));

@@ -19,7 +19,7 @@ pub(crate) struct AcceptedIdentities {
     name: Arc<str>,
     /// An encoded secret without CAs.
     fields: Bytes,
-    hash: ContentHash,
+    pub(super) hash: ContentHash,
 }
 
 impl AcceptedIdentities {

@@ -39,9 +39,13 @@ pub(super) fn collect_grants(
     let denied: Vec<_> = rules.deny.iter().filter_map(|callers| normalize(callers, server_name)).collect();
     let mut allowed: Vec<_> = rules.allow.iter().filter_map(|callers| normalize(callers, server_name)).collect();
     allowed.retain(|callers| !denied.iter().any(|denial| subsumes(denial, callers)));
-    let partial = denied.iter().filter(|denial| allowed.iter().any(|callers| overlaps(denial, callers)));
+    let partial = denied.iter().filter(|denial| allowed.iter().any(|callers| intersect(denial, callers).is_some()));
     let denials = partial.map(|denial| key_of("", denial)).collect::<BTreeSet<_>>().into_iter().collect();
-    // `spiffe://domain` must also keep the connections that look for the key of `spiffe://domain/`.
+    if let Some(domains) = &rules.trust_domains {
+        let trusted: Vec<_> = domains.iter().map(|domain| prefix(&format!("{EVERYONE}{domain}/"))).collect();
+        allowed = allowed.iter().flat_map(|callers| trusted.iter().filter_map(|domain| intersect(callers, domain))).collect();
+    }
+    // `…/ns/shop` must also keep the connections that look for the key of `…/ns/shop/`.
     let with_slash = allowed.iter().filter(|callers| !is_exact(callers) && !id_of(callers).ends_with('/'));
     allowed.extend(
         with_slash.map(|it| Match { sni: it.sni.clone(), ..prefix(&format!("{}/", id_of(it))) }).collect::<Vec<_>>(),
@@ -71,10 +75,11 @@ pub(super) fn list_covering(chain_key: &str, callers: &Match) -> impl Iterator<I
     all.map(move |callers| (key_of(chain_key, &callers), callers))
 }
 
-/// Whether a caller can match both.
-pub(super) fn overlaps(a: &Match, b: &Match) -> bool {
-    let [any_a, any_b] = [a, b].map(|callers| Match { sni: None, ..callers.clone() });
-    (subsumes(&any_a, &any_b) || subsumes(&any_b, &any_a)) && (a.sni.is_none() || b.sni.is_none() || a.sni == b.sni)
+/// The callers that match both; `None` if there are none.
+pub(super) fn intersect(a: &Match, b: &Match) -> Option<Match> {
+    let sni = a.sni.as_ref().or(b.sni.as_ref());
+    let mut narrower = [a, b].into_iter().map(|it| Match { spiffe_id: it.spiffe_id.clone(), sni: sni.cloned() });
+    narrower.find(|both| subsumes(a, both) && subsumes(b, both))
 }
 
 /// The filter. It closes a connection that one of these grants has allowed, and that no runtime key covers any more.

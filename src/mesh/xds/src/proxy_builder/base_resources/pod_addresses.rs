@@ -66,7 +66,7 @@ impl ProxyContext<'_> {
             set.listeners.retain(|name, _| name.starts_with(PASSTHROUGH_INBOUND));
             self.finish(Part::OtherPorts, &self.traits(), set)
         };
-        let key = self.key(Part::OtherPorts, (inputs, ports, self.ports_without_source_address()));
+        let key = self.key(Part::OtherPorts, (inputs, ports, &self.trust_domains, self.ports_without_source_address()));
         Some(Keyed::renew(former, key, |key| self.shared().other_ports.get_or_make(key, generate)))
     }
 

@@ -27,6 +27,12 @@ fn external(name: &str, protocol: &str) -> Value {
         "endpoints": [{"address": "10.0.0.5", "port": 443}]}})
 }
 
+fn trust_in(domain: &str) -> Value {
+    let mut trust = trust(domain);
+    (trust["name"], trust["spec"]["trustDomain"]) = (json!(domain), json!(domain));
+    trust
+}
+
 fn inbound(kind: &str, conf: &Value) -> Value {
     json!({"type": kind, "name": "p", "spec": {"targetRef": {"kind": "Dataplane"}, "rules": [{"default": conf}]}})
 }
@@ -45,7 +51,7 @@ fn permission(words: &str) -> Value {
 
 fn world_with(resources: &[Value]) -> World {
     let mut world = policies::mesh();
-    for resource in [web(), external("bank", "tcp")].iter().chain(resources) {
+    for resource in [web(), external("bank", "tcp"), trust_in("td"), trust_in("other")].iter().chain(resources) {
         world.put(resource);
     }
     world
@@ -86,7 +92,7 @@ fn permissions_close_only_what_runtime_keys_cannot_keep() {
     for (before, after, expected) in [
         ("td/a", "td/a td/b", &[][..]),
         ("td/a", "td*", &[]),
-        ("td/ns/shop/sa/a", "td/ns/shop/*", &[]),
+        ("td/ns/shop/sa/a", "td/ns/shop*", &[]),
         ("td* td/a", "td*", &[]),
         ("td*", "*", &[]),
         ("td/a", "td/a !td/b", &[]),
@@ -103,6 +109,14 @@ fn permissions_close_only_what_runtime_keys_cannot_keep() {
 }
 
 #[test]
+fn callers_lose_their_connections_with_the_trust_in_their_domain() {
+    for (allowed, expected) in [("*", &[Revoked][..]), ("other/a", &[Revoked]), ("td*", &[])] {
+        let mut world = world_with(&[permission(allowed)]);
+        assert_eq!(causes_of(&mut world, |world| world.delete(&trust_in("other"))), expected, "{allowed}");
+    }
+}
+
+#[test]
 fn other_changes_name_their_cause() {
     let edited = |mut resource: Value, pointer: &str, value: &str| {
         *resource.pointer_mut(pointer).unwrap() = json!(value);
@@ -115,7 +129,7 @@ fn other_changes_name_their_cause() {
     };
     for (resource, expected) in [
         (edited(web(), "/labels/app", "other"), &[][..]),
-        (edited(edited(trust("west"), "/name", "west"), "/spec/trustDomain", "west"), &[]),
+        (trust_in("west"), &[]),
         (service("new", "db", "241.0.0.9"), &[]),
         (external("new", "http"), &[]),
         (patch("lua.v3.Lua"), &[]),
@@ -150,14 +164,14 @@ fn no_chain_with_a_separate_connection_manager_outlives_a_change_of_its_listener
 }
 
 #[test]
-fn the_parts_of_inbounds() {
+fn the_parts_of_an_inbound() {
     let mut shown = to_json(&world_with(&[permission("td/a")]).split_config("web")).unwrap();
     shown.remove(ResourceType::Cluster.type_url());
     for resources in shown.values_mut() {
         resources
             .as_object_mut()
             .unwrap()
-            .retain(|name, _| name.starts_with("self_inbound") || name == "system_grants");
+            .retain(|name, _| name.starts_with(HTTP_INBOUND) || name == "system_grants");
     }
-    expect_test::expect_file!["golden/split_inbounds.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
+    expect_test::expect_file!["golden/split_inbound.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
 }

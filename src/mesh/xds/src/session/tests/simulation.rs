@@ -341,7 +341,10 @@ fn check_has_newest(net: &Net, config: &ProxyConfig) {
 /// What a proxy must run of `config` at the end: everything but what it refused, and nothing else.
 fn check_outcome(net: &Net, config: &ProxyConfig, revision: u64, has_bad: bool) {
     check_has_newest(net, config);
-    assert_eq!(net.envoy.warming(), Vec::<Arc<str>>::new(), "warm for ever");
+    // A listener waits for parts that no longer exist if its successor is rejected.
+    let mut warming = net.envoy.warming();
+    warming.retain(|name| !net.session.rejections().any(|it| it.ty == Listener && it.name == *name));
+    assert_eq!(warming, Vec::<Arc<str>>::new(), "warm for ever");
     if !has_bad {
         assert_eq!(net.session.rejections().count(), 0);
         assert_eq!(net.envoy.dead_ends(), []);

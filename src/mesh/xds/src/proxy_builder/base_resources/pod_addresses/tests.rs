@@ -43,10 +43,9 @@ fn a_new_pod_among_5000_changes_one_small_resource() {
         after.resources(ExtensionConfig).iter().map(|it| it.bytes().len()).sum::<usize>()
     );
     assert!(matches!(changed[..], [(ExtensionConfig, ..10_000)]), "{changed:?}");
-    assert!(
-        world.config("db").unwrap().resources(ExtensionConfig).is_same(after.resources(ExtensionConfig)),
-        "it is shared"
-    );
+    let of_db = world.config("db").unwrap().resources(ExtensionConfig).clone();
+    let of_web = after.resources(ExtensionConfig);
+    assert!(of_db.with_values(of_web.values()).is_same(of_web), "it is shared");
 
     let mut unready = pod(5001);
     unready["spec"]["networking"]["inbound"][0]["state"] = json!("NotReady");
