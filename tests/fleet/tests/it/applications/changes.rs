@@ -65,7 +65,9 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     mesh.apply(MESH_TRAFFIC_PERMISSION, &[whole_zone, permission("deny", NEIGHBOR_ID)]);
     until("the connection of the denied caller ends", || tcp.send() != "open");
 
-    assert!(mesh.faults.borrow().is_empty(), "{:#?}", mesh.faults.borrow());
+    // Another passthrough mode needs other filter chains, and `kumactl diff` warns about that.
+    let known = ["new", "deleted"].map(|step| format!("a {step} MeshPassthrough has closed {}", LONG_LIVED[3]));
+    assert_eq!(*mesh.faults.borrow(), known);
 }
 
 /// A connection of `holder.py`.

@@ -39,8 +39,8 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
             json!({"backends": [{"type": "Prometheus", "prometheus": {"port": 5670, "path": either("/a", "/b")}}]}),
         ),
         "MeshPassthrough" => {
-            let matches =
-                [7001, many].map(|port| json!({"type": "IP", "value": outside, "port": port, "protocol": "tcp"}));
+            let matches = [outside.to_string(), format!("192.0.2.{version}")]
+                .map(|ip| json!({"type": "IP", "value": ip, "port": 7001, "protocol": "tcp"}));
             whole_proxy(json!({"passthroughMode": "Matched", "appendMatch": matches}))
         }
         "MeshProxyPatch" => {
