@@ -48,10 +48,17 @@ configure() {
     if has_systemd; then systemctl daemon-reload; fi
 }
 
-# Traffic continues while a control plane restarts, but not while a proxy does. So that is left to the operator.
-restart() {
-    [ -z "$(proxies ' (deleted)')" ] ||
-        echo "Proxies keep running the previous release. Restart them, one machine at a time: systemctl restart 'kuma-dp*'"
+# A proxy that cannot reload keeps serving. A restart would interrupt its calls, so that is left to the operator.
+reload_proxies() {
+    for process in $(proxies ' (deleted)'); do
+        # Only the main process takes the request.
+        if [ ! -e "/proc/$process" ] || grep -qszxE -e '--successor|redirect|wait' "/proc/$process/cmdline"; then continue; fi
+        "$tree/bin/kuma-dp" reload --pid "$process" ||
+            echo "Warning: the proxy in process $process keeps running the previous release. Reload or restart it later." >&2
+    done
+}
+
+restart_control_plane() {
     is_our_control_plane || return 0
     case $(property ActiveState) in
         inactive | failed | deactivating) return ;;
@@ -92,7 +99,10 @@ disable() {
 
 case $1 in
     configure) configure ;;
-    restart) restart ;;
+    restart)
+        restart_control_plane
+        reload_proxies
+        ;;
     check-unused) check_unused ;;
     disable) disable ;;
     *) fail "unknown command: $1" ;;

@@ -99,7 +99,7 @@ check_sandbox() {
 }
 
 check_upgrade() {
-    say "an upgrade restarts only the control plane, keeps its settings, and loses no call"
+    say "an upgrade restarts the control plane with its settings, reloads the proxies, and loses no call"
     local control_plane proxy
     # Each connection from before the permission would deny one more call.
     systemctl restart 'kuma-dp*'
@@ -107,7 +107,14 @@ check_upgrade() {
     control_plane=$(show MainPID kuma-cp) proxy=$(show MainPID kuma-dp)
     echo '# changed' >>/etc/kuma/kuma-cp.yaml
     until [ -e /run/upgraded ]; do call || true; sleep 0.1; done >/run/calls 2>&1 &
-    prints 'Proxies keep running' install_release
+    prints 'The proxy runs.*The proxy runs' install_release
+    systemctl reload 'kuma-dp*'
+    local envoy
+    envoy=$(find /usr -path '*/libexec/kuma/envoy')
+    mv "$envoy" "$envoy.good" && cp /bin/false "$envoy"
+    refuses failed systemctl reload kuma-dp
+    mv "$envoy.good" "$envoy"
+    eventually 'previous version keeps serving' journalctl --unit kuma-dp
     touch /run/upgraded && wait
     prints '^hello$' sort -u /run/calls
     [ "$(show MainPID kuma-cp)" != "$control_plane" ]

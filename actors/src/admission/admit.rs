@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use identity::token::STANDBY_KEY_HASH;
 use jiff::SignedDuration;
 use model::Timestamp;
+use model::kinds::dataplane::registering_token;
+use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity::{self, path_template};
 use model::labels::WORKLOAD;
 use model::registry::MESH_IDENTITY;
@@ -66,10 +69,7 @@ pub(crate) async fn admit(
     }
     let raw = first.metadata()?;
     let metadata = ProxyMetadata::parse(&raw.clone().map_or(Value::Null, Value::Object))?;
-    let inline = match &metadata.dataplane_resource {
-        Some(text) => Some(InlineDataplane::parse(text)?),
-        None => None,
-    };
+    let inline = metadata.dataplane_resource.as_deref().map(InlineDataplane::parse).transpose()?;
     if !matches!(&*metadata.proxy_type, "" | "dataplane") {
         return Err(AdmissionError::ProxyType(metadata.proxy_type));
     }
@@ -89,6 +89,12 @@ pub(crate) async fn admit(
         inline.check_limits(&shared.settings)?;
     }
     let raw = raw.ok_or(AdmissionError::NoMetadata)?;
+    let (metadata, raw_metadata) = (Arc::new(metadata), Arc::new(raw));
+    if let Some(key_hash) = &credential.standby_key_hash {
+        let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash)?;
+        let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
+        return Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred: None, token });
+    }
     // The state holds former versions of all resources while the stream waits.
     drop(state);
     if let Some(inline) = &inline {
@@ -116,7 +122,35 @@ pub(crate) async fn admit(
         Registered { grants, dataplane, deferred: None }
     };
     let (token, deferred) = (StreamToken { id: slot.id.clone(), token: credential }, deferred.map(Arc::new));
-    Ok(Admitted { slot, metadata: Arc::new(metadata), raw_metadata: Arc::new(raw), grants, dataplane, deferred, token })
+    Ok(Admitted { slot, metadata, raw_metadata, grants, dataplane, deferred, token })
+}
+
+/// A standby stream writes nothing. It is checked against the store, because the main stream may be at another replica.
+fn check_standby(
+    shared: &SharedContext,
+    state: &State,
+    id: &ProxyId,
+    inline: Option<&InlineDataplane>,
+    grants: &Grants,
+    key_hash: &str,
+) -> Result<OwnDataplane, AdmissionError> {
+    let settings = &shared.settings;
+    let stored = state.get(&id.dataplane()).ok_or_else(|| AdmissionError::NotFound(id.clone()))?;
+    let metadata = state.spec::<DataplaneInsight>(&id.insight()).and_then(|insight| insight.metadata.as_ref());
+    let expected = metadata.and_then(|metadata| metadata.get("dynamicMetadata")?.get(STANDBY_KEY_HASH)?.as_str());
+    if expected != Some(key_hash) || matches!(settings.authentication, Authentication::ServiceAccount(_)) {
+        return Err(AdmissionError::ForeignStandby(id.clone()));
+    }
+    grants.check_stored(state, settings, id, stored)?;
+    let own = match inline {
+        Some(inline) => {
+            let (labels, spec) = (inline.stored_labels(settings), inline.stored_spec(settings, Some(stored))?);
+            let token_ids = registering_token(stored).map(str::to_owned).into_iter().collect();
+            OwnDataplane::brought(grants, labels, spec, token_ids, state.revision())
+        }
+        None => OwnDataplane::stored(grants),
+    };
+    if own.is(stored) { Ok(own) } else { Err(AdmissionError::ChangedStandby(id.clone())) }
 }
 
 /// Admits the Envoy of an ingress to the replica on its machine. The group checks it when the replica connects.

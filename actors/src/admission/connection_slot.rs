@@ -1,4 +1,4 @@
-//! Connection slots: a proxy has one stream at a time.
+//! Connection slots: a proxy has one stream at a time, besides the standby streams of a reload.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,7 @@ pub(crate) struct ConnectionSlot {
     pub(crate) id: ProxyId,
     /// Number of the stream in this process.
     pub(crate) stream: u64,
+    pub(crate) is_standby: bool,
     /// New views that affect the proxy.
     pub(crate) offers: ViewReceiver,
     /// How the stream ended.
@@ -48,15 +49,19 @@ impl ConnectionSlot {
             }
         };
         let offers = tokio::time::timeout(HANDOVER_TIMEOUT, joined).await.ok()?;
-        Some(Self {
-            id,
-            stream,
-            offers,
-            departure: Departure::default(),
-            publisher,
-            shared: Arc::clone(shared),
-            registered: None,
-        })
+        Some(Self::new(shared, id, stream, offers, false))
+    }
+
+    /// A slot for an Envoy that starts or drains during a reload. It gets all changes, but counts in no status or insight.
+    pub(crate) fn standby(shared: &Arc<SharedContext>, id: ProxyId) -> Self {
+        let stream = shared.next_stream();
+        let offers = shared.publisher(&id.mesh).join_as_standby(&id.name, stream);
+        Self::new(shared, id, stream, offers, true)
+    }
+
+    fn new(shared: &Arc<SharedContext>, id: ProxyId, stream: u64, offers: ViewReceiver, is_standby: bool) -> Self {
+        let (publisher, shared) = (shared.publisher(&id.mesh), Arc::clone(shared));
+        Self { id, stream, is_standby, offers, departure: Departure::default(), publisher, shared, registered: None }
     }
 
     pub(crate) fn publisher(&self) -> &Arc<MeshPublisher> {

@@ -83,6 +83,12 @@ pub enum AdmissionError {
     /// The proxy is already connected.
     #[error("there is already an active stream from this node, try again later")]
     Duplicate,
+    /// A standby stream from another `kuma-dp run` than the one that has connected last.
+    #[error("this kuma-dp is not the one that has last connected as {0}, so it cannot reload")]
+    ForeignStandby(ProxyId),
+    /// A standby stream with another Dataplane than the registered one.
+    #[error("the Dataplane {0} differs from the registered one, and a reload cannot change it: restart the proxy")]
+    ChangedStandby(ProxyId),
     /// The client is gone.
     #[error("the stream was closed while it waited for its admission")]
     Closed,

@@ -5,7 +5,9 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use http::HeaderMap;
-use identity::token::{DataplaneClaims, KeyRing, TokenError, Validator, secret_data, token_id};
+use identity::token::{
+    DataplaneClaims, KeyRing, STANDBY_HEADER, TokenError, Validator, secret_data, short_hash, token_id,
+};
 use model::{Key, Resource, Timestamp};
 use store::{State, Txn};
 use xds::ContentHash;
@@ -19,6 +21,8 @@ use crate::settings::ActorSettings;
 pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
     pub(crate) text: String,
+    /// The hash of the key that a standby stream has sent with it.
+    pub(super) standby_key_hash: Option<String>,
     /// It must be valid at this time.
     presented: Timestamp,
     verified: Mutex<Option<Verified>>,
@@ -49,8 +53,15 @@ impl PresentedToken {
     pub(crate) fn from_headers(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
         let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
         let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
+        let standby_key_hash = headers.get(STANDBY_HEADER).map(short_hash);
         match values.count() {
-            0 => Ok(Arc::new(Self { text, presented, verified: Mutex::default(), id: OnceLock::new() })),
+            0 => Ok(Arc::new(Self {
+                text,
+                standby_key_hash,
+                presented,
+                verified: Mutex::default(),
+                id: OnceLock::new(),
+            })),
             more => Err(AdmissionError::Credentials(more + 1)),
         }
     }

@@ -109,7 +109,7 @@ where
             admitted.slot.id.record_in_span();
             admitted.slot.departure.peer = Some(client.peer());
             let counted = StreamCounts { _token: token, _authenticated: client.authenticated_stream() };
-            info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, "connected");
+            info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, standby = admitted.slot.is_standby.then_some(true), "connected");
             let delivery = peer.delivery(&shared, &admitted.slot.id, &first, &out);
             DataplaneActor::start(&shared, admitted, first, requests, out, counted, delivery);
         }

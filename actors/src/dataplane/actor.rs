@@ -120,12 +120,10 @@ impl DataplaneActor {
             let clock_jumps = WatchStream::from_changes(background::watch_clock_jumps());
             ctx.add_stream(WhenWoken::new(clock_jumps.map(|()| ClockJumped)));
             metrics::gauge!("xds_streams_active").increment(1.0);
-            actor_shared.insights.connected(StreamInsight::open(
-                &actor_shared.settings,
-                &admitted,
-                is_resumed,
-                Timestamp::now(),
-            ));
+            if !admitted.slot.is_standby {
+                let insight = StreamInsight::open(&actor_shared.settings, &admitted, is_resumed, Timestamp::now());
+                actor_shared.insights.connected(insight);
+            }
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {

@@ -79,12 +79,20 @@ pub(crate) struct MeshPublisher {
     mesh: Arc<str>,
     newest: watch::Sender<Option<Arc<PublishedView>>>,
     subscribers: Mutex<Subscribers<watch::Sender<Option<Arc<PublishedView>>>>>,
+    /// By the number of their stream. It is locked after `subscribers`.
+    standbys: Mutex<BTreeMap<u64, Standby>>,
     pub(crate) left: Notify,
     pub(crate) registrations: Arc<RegistrationBurst>,
     /// Notified when the propagation of a revision may have changed.
     moved: Arc<Notify>,
     /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
     exclusions: Mutex<BTreeMap<Arc<str>, Exclusions>>,
+}
+
+#[derive(Debug)]
+struct Standby {
+    proxy: Arc<str>,
+    offers: watch::Sender<Option<Arc<PublishedView>>>,
 }
 
 /// The policies that a proxy has rejected. Another proxy that takes its name, with another token, must get them.
@@ -103,6 +111,7 @@ impl MeshPublisher {
             mesh,
             newest: watch::Sender::new(None),
             subscribers: Mutex::default(),
+            standbys: Mutex::default(),
             left: Notify::new(),
             registrations: Arc::default(),
             moved,
@@ -157,6 +166,8 @@ impl MeshPublisher {
                 let others = subscribers.iter().filter(|(name, _)| !published.touched.contains(name));
                 others.for_each(|(_, subscriber)| offer(&subscriber.offers));
             }
+            let is_affected = |it: &&Standby| published.rebuilt.is_some() || published.touched.contains(&it.proxy);
+            self.standbys().values().filter(is_affected).for_each(|standby| offer(&standby.offers));
             subscribers.publish(changes, Instant::now(), offer)
         };
         self.moved.notify_waiters();
@@ -203,7 +214,12 @@ impl MeshPublisher {
     }
 
     /// Remembers the policies that the proxy runs without.
-    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
+    pub(crate) fn exclude(&self, slot: &ConnectionSlot, token: TokenHash, excluded: &ExcludedPolicies) {
+        // Otherwise the second attempt of a failed reload would succeed, without the policy.
+        if slot.is_standby {
+            return;
+        }
+        let proxy = &slot.id.name;
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);
@@ -246,7 +262,19 @@ impl MeshPublisher {
         subscribers.join(Arc::clone(name), stream, offers, Instant::now()).then_some(receiver)
     }
 
+    fn standbys(&self) -> MutexGuard<'_, BTreeMap<u64, Standby>> {
+        self.standbys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn join_as_standby(&self, name: &Arc<str>, stream: u64) -> ViewReceiver {
+        let mut standbys = self.standbys();
+        let (offers, receiver) = watch::channel(self.newest());
+        standbys.insert(stream, Standby { proxy: Arc::clone(name), offers });
+        receiver
+    }
+
     pub(crate) fn leave(&self, name: &str, stream: u64) {
+        self.standbys().remove(&stream);
         self.subscribers().leave(name, stream);
         self.left.notify_waiters();
         self.moved.notify_waiters();

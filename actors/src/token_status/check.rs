@@ -48,6 +48,8 @@ pub(crate) fn record_refusal(shared: &SharedContext, token: &PresentedToken, nod
         error,
         AdmissionError::Closed
             | AdmissionError::Duplicate
+            | AdmissionError::ForeignStandby(_)
+            | AdmissionError::ChangedStandby(_)
             | AdmissionError::Registration(RegistrationError::Contended | RegistrationError::Store(_))
     );
     let has_token = matches!(shared.settings.authentication, Authentication::Token { .. });

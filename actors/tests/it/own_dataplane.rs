@@ -6,7 +6,7 @@ use actors::ActorSettings;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::RsaPrivateKey;
-use identity::token::{DataplaneClaims, secret_data, token_id};
+use identity::token::{DataplaneClaims, STANDBY_HEADER, STANDBY_KEY_HASH, secret_data, short_hash, token_id};
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
 use model::{Key, Spec, Timestamp, Unapplied};
@@ -14,7 +14,7 @@ use serde_json::json;
 use store::{Store, Txn};
 
 use crate::admission::{RESOURCE, world_with_tokens};
-use crate::world::{Proxy, World, dataplane_document, dataplane_spec, settings};
+use crate::world::{INSIGHT, Proxy, World, dataplane_document, dataplane_spec, settings};
 
 fn claims(name: &str) -> DataplaneClaims {
     DataplaneClaims { name: name.into(), mesh: "default".into(), ..Default::default() }
@@ -50,6 +50,39 @@ async fn register_elsewhere(world: &World, token_id: String) {
     let status = Spec::from_typed(Registration { token_id, ..Registration::default() }).unwrap();
     let txn = Txn::new().put(key(), labels, DATAPLANE.codec.admit(spec).unwrap()).put_status(key(), status);
     world.store.commit(txn).await.unwrap();
+}
+
+async fn connect_standby(world: &World, token: &str, key: &'static str, document: &str) -> Proxy {
+    let channel =
+        tower::ServiceExt::map_request(world.channel().await, |mut request: http::Request<tonic::body::Body>| {
+            request.headers_mut().insert(STANDBY_HEADER, http::HeaderValue::from_static(key));
+            request
+        });
+    let mut proxy = Proxy::with(channel, Some("default.web"), &[(RESOURCE, document)], &[token]).await;
+    proxy.begin().await;
+    proxy
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_stream_needs_the_key_the_token_and_the_dataplane_of_the_proxy() {
+    let (world, issue) = world_with_tokens(settings()).await;
+    let (token, document) = (issue(claims("web")), dataplane_document("web", &[]));
+    let mut main = Proxy::with(world.channel().await, Some("default.web"), &[(RESOURCE, &document)], &[&token]).await;
+    main.set_dynamic_metadata(STANDBY_KEY_HASH, &short_hash("key"));
+    main.begin().await;
+    world.until_stored(|state| state.get(&Key { kind: INSIGHT, ..key() }).is_some()).await;
+    for (token, key, document, reason) in [
+        (&token, "guess", &document, "not the one that has last connected"),
+        (&issue(claims("other")), "key", &document, "authentication failed"),
+        (&token, "key", &dataplane_document("web", &[("team", "a")]), "a reload cannot change it"),
+    ] {
+        let refusal = connect_standby(&world, token, key, document).await.end().await;
+        assert!(refusal.message().contains(reason), "{refusal}");
+    }
+    let mut standby = connect_standby(&world, &issue(claims("web")), "key", &document).await;
+    standby.next_clusters().await;
+    register_elsewhere(&world, "other".to_owned()).await;
+    assert!(standby.end().await.message().contains("registered by another proxy"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

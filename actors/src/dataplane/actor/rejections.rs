@@ -63,7 +63,7 @@ impl DataplaneActor {
         });
         if self.exclusions.end_search(exclusions) || is_new {
             self.offer_newest(ctx);
-            self.slot.publisher().exclude(&self.slot.id.name, self.token_hash, &self.exclusions);
+            self.slot.publisher().exclude(&self.slot, self.token_hash, &self.exclusions);
             if !self.exclusions.excluded().is_empty() {
                 info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
@@ -78,7 +78,7 @@ impl DataplaneActor {
             return;
         }
         if self.exclusions.accepted() {
-            self.slot.publisher().exclude(&self.slot.id.name, self.token_hash, &self.exclusions);
+            self.slot.publisher().exclude(&self.slot, self.token_hash, &self.exclusions);
             self.diagnose_rejections(ctx);
             self.report();
         } else if self.exclusions.try_again() {

@@ -124,6 +124,8 @@ impl<'a> Proxy<'a> {
     fn summary(self, reports: &ProxyReports<'_>) -> ProxySummary {
         let Self { stored, dataplane, insight } = self;
         let (status, message) = reports.health(stored);
+        let outdated = insight.filter(|_| status == ProxyHealth::Online).and_then(status::describe_outdated);
+        let message = outdated.unwrap_or(message);
         let label = |name: &str| dataplane.and_then(|it| it.label(name)).unwrap_or_default().to_owned();
         let stream = insight.and_then(DataplaneInsight::last_subscription);
         let (version, mtls) = (stream.and_then(|it| it.version.as_ref()), insight.and_then(|it| it.mtls.as_ref()));

@@ -83,6 +83,10 @@ codes! {
         "the version of a `kuma-dp` is not supported by its control plane",
         "upgrade and restart the proxy",
         "operate/upgrade.md";
+    OUTDATED_PROXY = Warning "OutdatedProxy":
+        "a proxy runs an older `kuma-dp` or Envoy than the release of the control plane",
+        "install the release on its machine and run `systemctl reload kuma-dp`, or restart its Pod",
+        "operate/upgrade.md#find-outdated-proxies";
     DISK_SPACE_LOW = Warning "DiskSpaceLow":
         "the disk of a replica is almost full; the replica exits when it cannot store a write",
         "free some space on the disk of `store.raft.dataDir`, or enlarge it",

@@ -52,6 +52,7 @@ mod store_probe;
 mod zone_answers;
 mod zone_vitals;
 
+pub use check::versions::describe_outdated;
 pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
 pub use faults::collect::is_on_proxy;

@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 use crate::control_plane::{connector, explain};
+use crate::generation::Generation;
 use crate::log::RepeatFilter;
 use crate::settings::{ControlPlane, Settings};
 
@@ -157,7 +158,8 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> 
         let why = format!("{failure:#}");
         if logged.allows(&why) {
             tracing::warn!(retry_every = ?wait, "could not fetch bootstrap configuration: {why}");
-            logging::SystemdState::Waiting.report(&format!("Waiting for the control plane: {why}"));
+            Generation::current()
+                .report_status(logging::SystemdState::Waiting, format!("Waiting for the control plane: {why}"));
         }
         number += 1;
         tokio::time::sleep(wait).await;

@@ -1,11 +1,11 @@
 //! The Dataplane that kuma-dp registers: read, rendered, parsed.
 
 use std::collections::BTreeMap;
-use std::io::Read;
 
 use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 
+use crate::generation::Generation;
 use crate::settings::Settings;
 
 /// Go's zero time, which kuma-dp sends where a resource has none yet.
@@ -20,7 +20,7 @@ pub(crate) struct DataplaneResource {
     pub(crate) json: String,
     /// `networking.address`, as far as it is a text.
     pub(crate) address: Option<String>,
-    /// The random id with which this process registers it.
+    /// The random id with which this proxy registers it.
     pub(crate) agent_id: String,
 }
 
@@ -31,9 +31,7 @@ pub(crate) struct DataplaneResource {
 pub(crate) fn load(settings: &Settings) -> Result<Option<DataplaneResource>> {
     let runtime = &settings.dataplane_runtime;
     let template = if runtime.resource_path == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("error while reading provided file: standard input")?;
-        text
+        Generation::current().read_input().context("error while reading provided file")?
     } else if !runtime.resource_path.is_empty() {
         std::fs::read_to_string(&runtime.resource_path)
             .with_context(|| format!("error while reading provided file: {}", runtime.resource_path))?
@@ -81,7 +79,13 @@ fn parse(template: &str, variables: &BTreeMap<String, String>) -> Result<Datapla
     if let Value::Object(head) = &mut rest {
         head.extend(fields);
     }
-    Ok(DataplaneResource { mesh, name, json: rest.to_string(), address, agent_id: uuid::Uuid::new_v4().to_string() })
+    Ok(DataplaneResource {
+        mesh,
+        name,
+        json: rest.to_string(),
+        address,
+        agent_id: Generation::current().inheritance.agent_id.clone(),
+    })
 }
 
 fn text_field(fields: &mut Map<String, Value>, name: &str) -> Result<String> {

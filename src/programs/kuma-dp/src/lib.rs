@@ -9,11 +9,13 @@
 //! | `credentials` | the token and the CA of the control plane: hidden from the process list, passed to Envoy when their files change |
 //! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
 //! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
+//! | `generation` | the role of this process during a reload, and the sockets that it inherits |
 //! | `health` | readiness of the proxy, and probes of the application |
 //! | `joining` | `join` and `leave`: preconditions, the state directory, the user, the systemd unit, iptables rules and the process that updates them, renewal of the token |
 //! | `machine` | information about the host, and files that only their owner can read |
 //! | `metrics` | the merged metrics of Envoy and the application |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
+//! | `reload` | signals, and the replacement of the agent and Envoy while they serve |
 //! | `settings` | flags, environment and configuration file |
 
 mod access_log;
@@ -24,6 +26,7 @@ mod dataplane;
 mod dns;
 mod dynamic_config;
 mod envoy;
+mod generation;
 mod go_duration;
 mod health;
 mod http;
@@ -33,6 +36,7 @@ mod log;
 mod machine;
 mod metrics;
 mod otel;
+mod reload;
 mod run;
 mod settings;
 mod wait;
@@ -78,8 +82,17 @@ fn execute(cli: Cli) -> anyhow::Result<()> {
     match cli.command {
         Command::Run(flags) => match flags.state_dir.clone() {
             Some(directory) => runtime.block_on(joining::agent::run(&directory, *flags, &cli.log.log_level)),
-            None => runtime.block_on(run::run(*flags, &cli.log.log_level, run::RenewalLink::default())),
+            None => {
+                let proxy =
+                    async |flags| Box::pin(run::run(flags, &cli.log.log_level, run::RenewalLink::default())).await;
+                runtime.block_on(reload::supervise(*flags, std::env::args_os().skip(1).collect(), proxy))
+            }
         },
+        Command::Reload(flags) => {
+            let process =
+                flags.pid.map_or_else(|| joining::agent::find_process(flags.state.state_dir.as_deref()), Ok)?;
+            runtime.block_on(reload::command::run(process, flags.timeout))
+        }
         Command::Join(flags) => runtime.block_on(joining::join_command::run(*flags, &cli.log.log_level)),
         Command::Leave(flags) => runtime.block_on(joining::leave_command::run(&flags)),
         Command::Redirect(flags) => runtime.block_on(joining::rule_updates::run(&flags)),

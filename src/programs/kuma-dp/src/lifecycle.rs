@@ -6,43 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use background::Backoff;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::control_plane::StopNotice;
 use crate::envoy::admin::AdminClient;
+use crate::envoy::connections;
+use crate::generation::{Generation, Phase};
 use crate::health::readiness::Readiness;
-
-/// The signals that kuma-dp listens to.
-pub(crate) struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-    drain: Signal,
-}
-
-impl Signals {
-    /// Starts listening.
-    ///
-    /// # Errors
-    /// When the system refuses.
-    pub(crate) fn listen() -> Result<Self> {
-        let listen = |kind| signal(kind).context("could not listen to signals");
-        Ok(Self {
-            terminate: listen(SignalKind::terminate())?,
-            interrupt: listen(SignalKind::interrupt())?,
-            drain: listen(SignalKind::user_defined2())?,
-        })
-    }
-
-    /// Waits for SIGTERM or SIGINT.
-    pub(crate) async fn stop(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
-        }
-    }
-}
 
 /// What draining needs.
 pub(crate) struct Drain {
@@ -68,6 +39,17 @@ impl Components {
     /// Adds a part that must run as long as kuma-dp does.
     pub(crate) fn add(&mut self, name: &'static str, part: impl Future<Output = Result<()>> + Send + 'static) {
         self.running.spawn(async move { (name, background::named(name, part).await) });
+    }
+
+    /// Adds a part that only the serving generation runs. It gets the token that stops it.
+    pub(crate) fn add_serving<P>(
+        &mut self,
+        name: &'static str,
+        part: impl FnOnce(CancellationToken) -> P + Send + 'static,
+    ) where
+        P: Future<Output = Result<()>> + Send + 'static,
+    {
+        self.add(name, Generation::current().while_serving(self.stop_token(), part));
     }
 
     /// Adds a part that is started again, after a growing pause, when it fails.
@@ -103,10 +85,10 @@ impl Components {
     ///
     /// # Errors
     /// The first failure of a part.
-    pub(crate) async fn run(mut self, mut signals: Signals, drain: Drain) -> Result<()> {
+    pub(crate) async fn run(mut self, drain: Drain) -> Result<()> {
         let first = tokio::select! {
             ended = self.running.join_next() => ended.map(outcome),
-            () = until_drained(&mut signals, &drain) => None,
+            () = until_drained(&drain) => None,
         };
         self.stop.cancel();
         let mut result = first.unwrap_or(Ok(()));
@@ -120,7 +102,7 @@ impl Components {
         };
         tokio::select! {
             result = rest => result,
-            () = signals.stop() => anyhow::bail!("stopped by a second signal"),
+            () = Generation::current().stop_signal() => anyhow::bail!("stopped by a second signal"),
         }
     }
 }
@@ -137,21 +119,16 @@ fn outcome(ended: Result<(&'static str, Result<()>), tokio::task::JoinError>) ->
 }
 
 /// Waits for a stop signal and drains; SIGUSR2 before it drains the inbound listeners already.
-async fn until_drained(signals: &mut Signals, drain: &Drain) {
-    let mut listeners_drained = false;
-    loop {
-        tokio::select! {
-            _ = signals.terminate.recv() => break,
-            _ = signals.interrupt.recv() => break,
-            _ = signals.drain.recv() => {
-                if !std::mem::replace(&mut listeners_drained, true)
-                    && let Some(admin) = &drain.admin
-                    && let Err(error) = admin.post("/drain_listeners?inboundonly&graceful&skip_exit").await
-                {
-                    tracing::error!(error = format!("{error:#}"), "could not drain Envoy's listeners");
-                }
-            }
+async fn until_drained(drain: &Drain) {
+    let generation = Generation::current();
+    let listeners_drained = generation.drain_inbounds.run_until_cancelled(generation.stop_signal()).await.is_none();
+    if listeners_drained {
+        if let Some(admin) = &drain.admin
+            && let Err(error) = admin.post("/drain_listeners?inboundonly&graceful&skip_exit").await
+        {
+            tracing::error!(error = format!("{error:#}"), "could not drain Envoy's listeners");
         }
+        generation.stop_signal().await;
     }
     tracing::info!("stopping gracefully");
     drain.readiness.terminate();
@@ -160,7 +137,9 @@ async fn until_drained(signals: &mut Signals, drain: &Drain) {
         None => Ok(()),
     };
     // Envoy's own reports say the same after its next health check.
-    if let Some(stop_notice) = &drain.stop_notice {
+    if let Some(stop_notice) = &drain.stop_notice
+        && generation.phase() == Phase::Serving
+    {
         stop_notice.send().await;
     }
     if let Err(error) = failed {
@@ -174,48 +153,14 @@ async fn until_drained(signals: &mut Signals, drain: &Drain) {
     tracing::info!(drain_time = ?drain.time, "draining Envoy connections");
     tokio::select! {
         () = tokio::time::sleep(drain.time) => {}
-        () = idle(admin) => tracing::info!("no connection is left"),
-        () = signals.stop() => tracing::info!("second signal: stopping without waiting for open connections"),
+        () = connections::until_none(admin) => tracing::info!("no connection is left"),
+        () = generation.stop_signal() => tracing::info!("second signal: stopping without waiting for open connections"),
     }
-}
-
-/// How many looks in a row must find no connection before draining ends early.
-const IDLE_LOOKS: u32 = 3;
-
-/// Ends when Envoy has had no downstream connection for a few seconds.
-async fn idle(admin: &AdminClient) {
-    let mut ticks = tokio::time::interval(Duration::from_secs(1));
-    let mut idle_looks = 0;
-    while idle_looks < IDLE_LOOKS {
-        ticks.tick().await;
-        let stats = match admin.get("/stats?filter=^listener\\..*downstream_cx_active$").await {
-            Ok(answer) => answer.text().await.unwrap_or_default(),
-            Err(_) => String::new(),
-        };
-        idle_looks = if active_connections(&stats) == Some(0) { idle_looks + 1 } else { 0 };
-    }
-}
-
-/// The sum over all listeners but Envoy's own; `None` when there is no figure.
-fn active_connections(stats: &str) -> Option<u64> {
-    stats
-        .lines()
-        .filter(|line| !line.contains("listener.admin.") && !line.contains("system_"))
-        .filter_map(|line| line.rsplit_once(": ")?.1.trim().parse::<u64>().ok())
-        .reduce(|a, b| a + b)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn connections_are_summed_over_listeners() {
-        let stats = "listener.admin.downstream_cx_active: 1\nlistener.a.downstream_cx_active: 2\n\
-                     listener.b.downstream_cx_active: 3\nlistener.system_dynamicconfig.downstream_cx_active: 1\n";
-        assert_eq!(active_connections(stats), Some(5));
-        assert_eq!(active_connections(""), None);
-    }
 
     fn drain() -> Drain {
         let readiness = Arc::new(Readiness::new(false, None).unwrap());
@@ -231,7 +176,7 @@ mod tests {
             Ok(())
         });
         components.add("bad", async { anyhow::bail!("broken") });
-        let error = components.run(Signals::listen().unwrap(), drain()).await.unwrap_err();
+        let error = components.run(drain()).await.unwrap_err();
         assert_eq!(format!("{error:#}"), "bad terminated with an error: broken");
     }
 
@@ -239,7 +184,7 @@ mod tests {
     async fn a_part_that_finishes_ends_all_well() {
         let mut components = Components::default();
         components.add("envoy", async { Ok(()) });
-        components.run(Signals::listen().unwrap(), drain()).await.unwrap();
+        components.run(drain()).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
@@ -256,6 +201,6 @@ mod tests {
             seen.wait_for(|n| *n == 3).await?;
             Ok(())
         });
-        components.run(Signals::listen().unwrap(), drain()).await.unwrap();
+        components.run(drain()).await.unwrap();
     }
 }

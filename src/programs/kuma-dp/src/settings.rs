@@ -61,6 +61,8 @@ pub(crate) struct Dataplane {
     pub(crate) proxy_type: String,
     #[serde(serialize_with = "span")]
     pub(crate) drain_time: Duration,
+    #[serde(serialize_with = "span")]
+    pub(crate) reload_drain_time: Duration,
     pub(crate) readiness_port: u32,
     #[serde(serialize_with = "span")]
     pub(crate) resilient_component_base_backoff: Duration,
@@ -121,6 +123,7 @@ impl Default for Settings {
                 name: String::new(),
                 proxy_type: "dataplane".to_owned(),
                 drain_time: Duration::from_secs(30),
+                reload_drain_time: Duration::from_hours(1),
                 readiness_port: 9902,
                 resilient_component_base_backoff: Duration::from_secs(5),
                 resilient_component_max_backoff: Duration::from_secs(60),

@@ -6,3 +6,4 @@ pub(crate) mod proxies;
 mod run;
 #[cfg(test)]
 mod tests;
+pub(crate) mod versions;

@@ -10,6 +10,7 @@ use model::{Kind, Resource};
 use store::State;
 
 use super::item::Report;
+use super::versions::describe_outdated;
 
 /// A proxy that has not acknowledged its configuration for longer is an error. Warming clusters takes less.
 const STUCK_MS: u64 = 60_000;
@@ -59,6 +60,9 @@ pub(super) fn check_stored(report: &mut Report, state: &State) {
         if let Some(version) = incompatible_version(insight) {
             let item = CheckItem::new("", format!("its control plane does not support kuma-dp {version}"));
             report.add(codes::INCOMPATIBLE_PROXY, item.about(DATAPLANE, &insight.key.mesh, &insight.key.name));
+        } else if let Some(message) = insight.spec().and_then(describe_outdated) {
+            let item = CheckItem::new("", message).about(DATAPLANE, &insight.key.mesh, &insight.key.name);
+            report.add(codes::OUTDATED_PROXY, item);
         }
     }
 }

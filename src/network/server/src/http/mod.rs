@@ -27,5 +27,5 @@ pub use open_connections::OpenConnections;
 pub use queued::{pool_error_response, run_in_pool};
 pub use server::HttpServer;
 pub use settings::{Http2Settings, HttpServerSettings, HttpVersions};
-pub use sockets::listen;
+pub use sockets::{hold_other_loopback, listen};
 pub use timed_stream::ClientTimeouts;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpSocket;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
@@ -42,6 +42,14 @@ impl HttpServer {
     pub async fn bind(address: SocketAddr, settings: HttpServerSettings) -> io::Result<Self> {
         let listener = sockets::listen(address)?;
         let other_loopback = sockets::hold_other_loopback(listener.local_addr()?)?;
+        Ok(Self { other_loopback, ..Self::from_listener(listener, settings)? })
+    }
+
+    /// Uses a socket that listens already.
+    ///
+    /// # Errors
+    /// If its options cannot be set.
+    pub fn from_listener(listener: TcpListener, settings: HttpServerSettings) -> io::Result<Self> {
         // Accepted connections inherit this option.
         let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
         if let Err(error) = SockRef::from(&listener).set_tcp_keepalive(&keepalive) {
@@ -58,7 +66,7 @@ impl HttpServer {
             HttpVersions::Http1And2(http2) => http2.receive_buffers,
         };
         let listener = LimitedListener::new(listener, settings.gate.clone(), buffers)?;
-        Ok(Self { listener, other_loopback, settings })
+        Ok(Self { listener, other_loopback: None, settings })
     }
 
     /// The name in logs.

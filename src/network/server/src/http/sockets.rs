@@ -24,7 +24,10 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// For a server on one loopback address: occupies its port on the other one, where connections are refused.
-pub(crate) fn hold_other_loopback(address: SocketAddr) -> io::Result<Option<TcpSocket>> {
+///
+/// # Errors
+/// If the port is in use there.
+pub fn hold_other_loopback(address: SocketAddr) -> io::Result<Option<TcpSocket>> {
     let other = match address.ip() {
         IpAddr::V4(Ipv4Addr::LOCALHOST) => Ipv6Addr::LOCALHOST.into(),
         IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST.into(),

@@ -1,6 +1,7 @@
 //! The server's sockets.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,6 +21,7 @@ use super::records::SharedRecords;
 use super::resolv_conf::DNS_PORT;
 use super::upstream::{Recipient, Transport, Upstreams, read_framed, write_framed};
 use super::waiting::WaitingQueries;
+use crate::generation::sockets;
 use crate::settings::{Dns, TransparentProxy};
 
 /// The largest query that is taken over UDP.
@@ -87,11 +89,11 @@ impl DnsServer {
         let (mut udp, mut tcp) = (Vec::new(), Vec::new());
         for address in addresses {
             let advice = || format!("could not listen on {address} for DNS (--dns-proxy-port); is the port taken?");
-            let listener = bind(*address, Type::STREAM).and_then(|socket| TcpListener::from_std(socket.into()));
+            let listener = open(*address, Type::STREAM).and_then(|socket| TcpListener::from_std(socket.into()));
             let listener = listener.with_context(advice)?;
             // Port 0 is for tests: UDP takes the port that TCP got.
             let socket =
-                bind(listener.local_addr()?, Type::DGRAM).and_then(|socket| UdpSocket::from_std(socket.into()));
+                open(listener.local_addr()?, Type::DGRAM).and_then(|socket| UdpSocket::from_std(socket.into()));
             udp.push(Arc::new(socket.with_context(advice)?));
             tcp.push(LimitedListener::new(listener, gate.clone(), ReceiveBuffers::Small)?);
         }
@@ -117,6 +119,11 @@ impl DnsServer {
             () = stop.cancelled() => Ok(()),
         }
     }
+}
+
+fn open(address: SocketAddr, kind: Type) -> std::io::Result<OwnedFd> {
+    let scheme = if kind == Type::STREAM { "tcp" } else { "udp" };
+    sockets::inherit_or_bind(&format!("{scheme}://{address}"), || Ok(bind(address, kind)?.into()))
 }
 
 /// Binds a socket to one family: `[::]` must leave IPv4 to the socket at `0.0.0.0`.

@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 pub(crate) mod binary;
 pub(crate) mod connection_limit;
+pub(crate) mod connections;
 mod environment;
 mod log;
 pub(crate) mod process;

@@ -38,6 +38,8 @@ pub(crate) struct Invocation {
     pub(crate) further_variables: String,
     /// Whether Envoy gets the capability `CAP_NET_RAW`.
     pub(crate) has_net_raw: bool,
+    /// The arguments for hot restarts. Without any, they are disabled.
+    pub(crate) hot_restart: Option<Vec<OsString>>,
 }
 
 impl Invocation {
@@ -50,10 +52,9 @@ impl Invocation {
             self.drain_time.as_secs().to_string().into(),
             "--drain-strategy".into(),
             "immediate".into(),
-            "--disable-hot-restart".into(),
-            "--log-level".into(),
-            self.log_level.clone().into(),
         ];
+        arguments.extend(self.hot_restart.clone().unwrap_or_else(|| vec!["--disable-hot-restart".into()]));
+        arguments.extend(["--log-level".into(), self.log_level.clone().into()]);
         if !self.component_log_level.is_empty() {
             arguments.extend(["--component-log-level".into(), self.component_log_level.clone().into()]);
         }
@@ -196,6 +197,7 @@ mod tests {
             concurrency: 0,
             further_variables: String::new(),
             has_net_raw: false,
+            hot_restart: None,
         };
         let text = |invocation: &Invocation| invocation.arguments().join(" ".as_ref()).into_string().unwrap();
         assert_eq!(

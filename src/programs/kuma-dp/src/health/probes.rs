@@ -55,12 +55,12 @@ struct ProbeProxy {
 ///
 /// # Errors
 /// When the address is invalid, or the port is taken.
-pub(crate) async fn start(settings: &Settings, address: Option<&str>) -> Result<Option<AbortOnDropHandle<bool>>> {
+pub(crate) fn start(settings: &Settings, address: Option<&str>) -> Result<Option<AbortOnDropHandle<Result<()>>>> {
     let port = u16::try_from(settings.application_probe_proxy_port).context("KUMA_APPLICATION_PROBE_PROXY_PORT")?;
     let Some(address) = address.filter(|_| port != 0) else { return Ok(None) };
     let dialer = Dialer::new(address.parse().context("the address of the dataplane")?);
     // This also binds IPv6.
-    let server = super::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).await.with_context(|| {
+    let server = super::server::bind("probes", (Ipv4Addr::UNSPECIFIED, port).into()).with_context(|| {
         format!("could not listen on port {port} for probes (KUMA_APPLICATION_PROBE_PROXY_PORT); is it taken?")
     })?;
     Ok(Some(AbortOnDropHandle::new(tokio::spawn(background::named(
@@ -69,9 +69,9 @@ pub(crate) async fn start(settings: &Settings, address: Option<&str>) -> Result<
     )))))
 }
 
-async fn serve(server: HttpServer, dialer: Dialer, probes: Probes) -> bool {
+async fn serve(server: HttpServer, dialer: Dialer, probes: Probes) -> Result<()> {
     let proxy = Arc::new(ProbeProxy { dialer, probes, logged: std::sync::Mutex::default() });
-    server.run(Router::new().fallback(answer).with_state(proxy), CancellationToken::new()).await
+    super::server::serve(server, Router::new().fallback(answer).with_state(proxy), CancellationToken::new()).await
 }
 
 async fn answer(State(proxy): State<Arc<ProbeProxy>>, request: Request) -> Response {
@@ -214,7 +214,7 @@ mod tests {
             .route("/to", get(async |uri: http::Uri| axum::response::Redirect::to(uri.query().unwrap_or("/to"))))
             .route("/bad", get(async || StatusCode::IM_A_TEAPOT));
         tokio::spawn(async move { axum::serve(workload, app).await });
-        let server = crate::health::server::bind("probes", ([127, 0, 0, 1], 0).into()).await.unwrap();
+        let server = crate::health::server::bind("probes", ([127, 0, 0, 1], 0).into()).unwrap();
         let base = format!("http://{}", server.address().unwrap());
         tokio::spawn(serve(server, Dialer::new(Ipv4Addr::LOCALHOST.into()), Probes::read(&probes(port))));
         (base, port)

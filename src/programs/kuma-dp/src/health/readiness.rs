@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::envoy_state::{EnvoyState, ReadyAnswer};
 use super::server;
 use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::generation::{Generation, Phase};
 use crate::machine::is_ipv6;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
@@ -67,7 +68,6 @@ impl Readiness {
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Release);
-        SystemdState::Stopping.report("Draining");
     }
 
     /// The DNS server has its configuration.
@@ -80,10 +80,15 @@ impl Readiness {
         self.outage.send_replace(why);
     }
 
+    pub(crate) async fn is_ready(&self) -> bool {
+        self.state().await.0.is_success()
+    }
+
     /// Keeps the status in systemd current until the proxy terminates.
     pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
-        while SystemdState::is_watched() {
-            let mut is_ready = self.state().await.0.is_success();
+        let generation = Generation::current();
+        while SystemdState::is_watched() || generation.phase() == Phase::Starting {
+            let mut is_ready = self.is_ready().await;
             // `state` asks Envoy only on a Unix socket.
             if let (None, Some(admin)) = (&self.envoy, admin) {
                 is_ready &= admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success());
@@ -98,7 +103,7 @@ impl Readiness {
                 (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
-            state.report(&text);
+            generation.report_status(state, text);
             tokio::time::sleep(state.check_interval()).await;
         }
     }
@@ -169,14 +174,13 @@ pub(crate) fn bind_address(
 /// # Errors
 /// When the port cannot be bound.
 pub(crate) async fn serve(readiness: Arc<Readiness>, address: SocketAddr, stop: CancellationToken) -> Result<()> {
-    let server = server::bind("readiness", address).await.with_context(|| {
+    let server = server::bind("readiness", address).with_context(|| {
         format!("could not listen on {address} for readiness (KUMA_READINESS_PORT); is the port taken?")
     })?;
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
         .with_state(readiness);
-    server.run(app, stop).await;
-    Ok(())
+    server::serve(server, app, stop).await
 }
 
 #[cfg(test)]

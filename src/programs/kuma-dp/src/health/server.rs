@@ -2,10 +2,16 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
+use axum::Router;
 use server::http::{ClientTimeouts, HttpServer, HttpServerSettings, HttpVersions, OpenConnections};
 use server::limits::{Gate, GateLimits};
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::generation::{Generation, sockets};
 
 /// At most this many connections are open at the same time.
 const CONNECTIONS_MAX: usize = 256;
@@ -16,11 +22,11 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long open requests may take when the agent stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Binds the port. `name` stands in logs and metrics.
+/// Binds the port, or shares it with the previous generation. `name` stands in logs and metrics.
 ///
 /// # Errors
 /// If the port cannot be bound.
-pub(crate) async fn bind(name: &'static str, address: SocketAddr) -> io::Result<HttpServer> {
+pub(crate) fn bind(name: &'static str, address: SocketAddr) -> io::Result<HttpServer> {
     let limits = GateLimits {
         connections: CONNECTIONS_MAX,
         anonymous: CONNECTIONS_MAX,
@@ -38,7 +44,23 @@ pub(crate) async fn bind(name: &'static str, address: SocketAddr) -> io::Result<
         connections: OpenConnections::default(),
         gate: Gate::new(name, limits),
     };
-    HttpServer::bind(address, settings).await
+    let socket = sockets::inherit_or_bind(&format!("tcp://{address}"), || {
+        let listener = server::http::listen(address)?;
+        if let Some(other) = server::http::hold_other_loopback(listener.local_addr()?)? {
+            sockets::keep(&format!("tcp://{}", other.local_addr()?), other.as_fd().try_clone_to_owned()?);
+        }
+        Ok(listener.into_std()?.into())
+    })?;
+    HttpServer::from_listener(TcpListener::from_std(socket.into())?, settings)
+}
+
+/// Answers while this generation serves, and returns at `stop`.
+pub(super) async fn serve(server: HttpServer, routes: Router, stop: CancellationToken) -> anyhow::Result<()> {
+    let run = |stop| async {
+        server.run(routes, stop).await;
+        Ok(())
+    };
+    Generation::current().while_serving(stop, run).await
 }
 
 #[cfg(test)]
@@ -52,7 +74,7 @@ mod tests {
 
     #[tokio::test]
     async fn idle_clients_give_way_to_new_ones() {
-        let server = bind("test", ([127, 0, 0, 1], 0).into()).await.unwrap();
+        let server = bind("test", ([127, 0, 0, 1], 0).into()).unwrap();
         let address = server.address().unwrap();
         tokio::spawn(server.run(Router::new(), CancellationToken::new()));
         let mut idle = Vec::new();

@@ -1,5 +1,6 @@
 //! Runs and stops a joined proxy: `kuma-dp run` with the settings of a state directory, and the renewal of its token.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -7,19 +8,21 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use join::Membership;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::proxy::JoinedProxy;
 use super::state::{INCOMPLETE, StateDir};
 use super::systemd::SystemdUnit;
 use super::{account, network, rule_updates};
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
+use crate::generation::Generation;
 use crate::machine::net_raw;
 use crate::machine::private_files::PRIVATE;
 use crate::run::RenewalLink;
@@ -36,8 +39,8 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Whatever keeps the proxy from running.
 pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> Result<()> {
     let state = StateDir::open(Some(directory))?;
-    let _lock = state.lock_proxy()?;
-    let mut proxy = state.proxy()?.context(INCOMPLETE)?;
+    let _lock = (!flags.successor).then(|| state.lock_proxy()).transpose()?;
+    let proxy = state.proxy()?.context(INCOMPLETE)?;
     if let Some(user) = state.user()? {
         if proxy.flags.transparent_proxy {
             rule_updates::start(&state, &proxy, &user, log_level).await?;
@@ -45,6 +48,18 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         let switch_user = || account::switch_to(&user);
         if proxy.flags.preserve_source_address { net_raw::keep_during(switch_user) } else { switch_user() }?;
     }
+    let arguments: Vec<OsString> = match flags.state_dir {
+        Some(_) => std::env::args_os().skip(1).collect(),
+        // This is `kuma-dp join --foreground`.
+        None => {
+            vec!["run".into(), format!("--log-level={log_level}").into(), "--state-dir".into(), state.path().into()]
+        }
+    };
+    let generation = async |flags| Box::pin(run_generation(&state, proxy, flags, log_level)).await;
+    Box::pin(crate::reload::supervise(flags, arguments, generation)).await
+}
+
+async fn run_generation(state: &StateDir, mut proxy: JoinedProxy, flags: RunFlags, log_level: &str) -> Result<()> {
     let membership = state.membership()?.context(INCOMPLETE)?;
     if !network::is_own(proxy.address) {
         let former = proxy.address;
@@ -53,12 +68,12 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         proxy.address = network::own_address(&membership.addresses).await?;
         tracing::info!(%former, address = %proxy.address, "the address of this machine has changed");
     }
-    let mut flags = complete(flags, &state, &proxy, &membership);
+    let mut flags = complete(flags, state, &proxy, &membership);
     if log_level == "info" {
         // Envoy's start alone would fill several screens.
         flags.envoy_log_level.get_or_insert("warn".to_owned());
     }
-    let (state, url) = (&state, &watch::Sender::new(membership.urls("https")));
+    let url = &watch::Sender::new(membership.urls("https"));
     let virtual_ranges = proxy.flags.redirect_mesh_only.then(|| state.virtual_ranges());
     let link = RenewalLink { url: Some(url.subscribe()), replicas_changed: Arc::default(), virtual_ranges };
     let outdated = Arc::clone(&link.replicas_changed);
@@ -73,9 +88,14 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
         }
         state.save_membership(&renewed)
     };
+    let renew = async |stop: CancellationToken| {
+        let ended = stop.run_until_cancelled(Box::pin(join::keep_renewed(load, save, &outdated))).await;
+        ensure!(ended.is_none(), "the renewal of the token has ended");
+        Ok(())
+    };
     tokio::select! {
         ended = Box::pin(crate::run::run(flags, log_level, link)) => ended,
-        () = join::keep_renewed(load, save, &outdated) => anyhow::bail!("the renewal of the token has ended"),
+        failed = Generation::current().while_serving(CancellationToken::new(), renew) => failed,
     }
 }
 
@@ -103,6 +123,14 @@ fn complete(mut flags: RunFlags, state: &StateDir, proxy: &JoinedProxy, membersh
     flags.readiness_port.get_or_insert(proxy.readiness_port.into());
     flags.replica |= proxy.has_replica();
     flags
+}
+
+/// The main process of the proxy of a state directory.
+pub(crate) fn find_process(directory: Option<&Path>) -> Result<i32> {
+    let state = StateDir::open(directory).map_err(|error| anyhow!("{error:#}. For another proxy, use --pid"))?;
+    let process =
+        state.running_proxy()?.with_context(|| format!("the proxy of {} does not run", state.path().display()))?;
+    Ok(process.as_raw())
 }
 
 /// Drains and stops the proxy of a state directory, however it was started.

@@ -159,6 +159,8 @@ User={user}
 EnvironmentFile=
 {optional}ExecStart=
 ExecStart={program} run --state-dir {directory}
+ExecReload=
+ExecReload={program} reload --pid $MAINPID
 ReadWritePaths={directory}
 "
     ))

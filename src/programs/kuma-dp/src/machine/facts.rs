@@ -56,6 +56,11 @@ pub(crate) fn socket_path(work_dir: &str, stem: &str) -> String {
     path
 }
 
+/// Whether this is a sidecar on Kubernetes.
+pub(crate) fn is_in_pod() -> bool {
+    std::env::var_os("POD_NAME").is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,6 +20,7 @@ use super::channel::Channel;
 use super::config::{Backend, SharedPlan, Signal};
 use super::export::export;
 use super::grpc::{self, Body, Code, Failure};
+use crate::generation::{Generation, Phase};
 use crate::machine::private_files;
 use crate::metrics::Scraper;
 
@@ -109,7 +110,10 @@ async fn serve(backend: &Backend, channel: &Arc<Channel>, stop: &CancellationTok
         };
         tokio::spawn(serve_connection(stream, Arc::clone(&backend), Arc::clone(channel), stop.clone()));
     }
-    std::fs::remove_file(socket).ok();
+    // After a reload, the path has the socket of the successor.
+    if Generation::current().phase() == Phase::Serving {
+        std::fs::remove_file(socket).ok();
+    }
     Ok(())
 }
 

@@ -47,6 +47,8 @@ const VARIABLES: &[(&str, Target, &str)] = &[
         "Only `dataplane` is valid."),
     ("KUMA_DATAPLANE_DRAIN_TIME", Span(|s| &mut s.dataplane.drain_time),
         "How long connections are drained at shutdown."),
+    ("KUMA_DATAPLANE_RELOAD_DRAIN_TIME", Span(|s| &mut s.dataplane.reload_drain_time),
+        "How long open connections may stay in the previous process after a reload."),
     ("KUMA_READINESS_PORT", Number(|s| &mut s.dataplane.readiness_port),
         "Port of `/ready`."),
     ("KUMA_DATAPLANE_RESILIENT_COMPONENT_BASE_BACKOFF", Span(|s| &mut s.dataplane.resilient_component_base_backoff),

@@ -7,8 +7,7 @@ use command_docs::{DocsCommand, Documented};
 use model::go::boolean;
 
 use super::Settings;
-use super::join_flags::{JoinFlags, LeaveFlags, RedirectFlags};
-use crate::credentials::command_line;
+use super::join_flags::{JoinFlags, LeaveFlags, RedirectFlags, StateFlags};
 use crate::go_duration;
 
 /// kuma-dp: runs a data plane proxy beside a workload.
@@ -55,6 +54,11 @@ pub(crate) enum Command {
     Run(Box<RunFlags>),
     /// Add this machine to a mesh with a join token, and start its proxy
     Join(Box<JoinFlags>),
+    /// Replace a running proxy by the kuma-dp and Envoy that are installed now, without failed calls
+    ///
+    /// Open connections stay in the previous process, for at most --reload-drain-time of `kuma-dp run`. If the new version
+    /// does not become ready, the previous one keeps serving and this command fails.
+    Reload(ReloadFlags),
     /// Remove this machine from its mesh, and undo all that join has done
     Leave(LeaveFlags),
     /// Installs the iptables rules of a joined proxy, for its systemd unit
@@ -82,6 +86,19 @@ pub(crate) enum Command {
     },
     #[command(flatten)]
     Docs(DocsCommand),
+}
+
+/// `kuma-dp reload`.
+#[derive(Debug, Args)]
+pub(crate) struct ReloadFlags {
+    #[command(flatten)]
+    pub(crate) state: StateFlags,
+    /// Process ID of `kuma-dp run`, for a proxy that has not joined
+    #[arg(long, conflicts_with = "state_dir")]
+    pub(crate) pid: Option<i32>,
+    /// How long the new version may take to become ready
+    #[arg(long, default_value = "2m", value_parser = go_duration::parse)]
+    pub(crate) timeout: Duration,
 }
 
 /// `kuma-dp wait`.
@@ -132,6 +149,10 @@ run_flags! {
     #[arg(long)] proxy_type: Option<String>,
     /// How long connections are drained at shutdown
     #[arg(long, value_parser = go_duration::parse)] drain_time: Option<Duration>,
+    /// How long open connections may stay in the previous process after a reload
+    #[arg(long, value_parser = go_duration::parse)] reload_drain_time: Option<Duration>,
+    /// A reload has started this process
+    #[arg(long, hide = true)] successor: bool,
     /// Binary path of the Envoy executable
     #[arg(long)] binary_path: Option<String>,
     /// Directory in which Envoy's configuration and sockets are stored
@@ -185,7 +206,7 @@ impl RunFlags {
     /// Lays the flags over the settings.
     ///
     /// # Errors
-    /// A `--dataplane-var` that is not `k=v`, or a token that cannot be read.
+    /// A `--dataplane-var` that is not `k=v`.
     pub(crate) fn apply(self, settings: &mut Settings) -> anyhow::Result<()> {
         fn set<T>(field: &mut T, flag: Option<T>) {
             if let Some(value) = flag {
@@ -201,12 +222,12 @@ impl RunFlags {
         set(&mut dp.proxy_type, self.proxy_type);
         set(&mut dp.readiness_port, self.readiness_port);
         set(&mut dp.drain_time, self.drain_time);
+        set(&mut dp.reload_drain_time, self.reload_drain_time);
         set(&mut runtime.binary_path, self.binary_path);
         set(&mut runtime.work_dir, self.work_dir);
         set(&mut runtime.concurrency, self.concurrency);
         set(&mut runtime.dataplane_token_path, self.dataplane_token_file);
-        let token = self.dataplane_token_fd.map(command_line::take_token).transpose()?;
-        set(&mut runtime.dataplane_token, token.or(self.dataplane_token));
+        set(&mut runtime.dataplane_token, self.dataplane_token);
         set(&mut runtime.resource, self.dataplane);
         set(&mut runtime.resource_path, self.dataplane_file);
         set(&mut runtime.envoy_log_level, self.envoy_log_level);

@@ -1,8 +1,6 @@
 //! What kuma-dp needs to know of transparent proxying: the part of the installer's configuration
 //! that is told to the control plane.
 
-use std::io::Read;
-
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -76,9 +74,7 @@ impl TransparentProxy {
         let mut merged = serde_json::to_value(Self::default())?;
         for file in files {
             let text = if file == "-" {
-                let mut text = String::new();
-                std::io::stdin().read_to_string(&mut text).context("could not read standard input")?;
-                text
+                crate::generation::Generation::current().read_input()?
             } else {
                 std::fs::read_to_string(file).with_context(|| {
                     format!(

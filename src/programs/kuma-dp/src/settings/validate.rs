@@ -67,6 +67,9 @@ impl Settings {
                 violations.push(".Name must be non-empty".to_owned());
             }
         }
+        if dataplane.reload_drain_time.is_zero() {
+            violations.push("--reload-drain-time must be positive".to_owned());
+        }
         if dataplane.drain_time.is_zero() {
             violations.push(".DrainTime must be positive".to_owned());
         }

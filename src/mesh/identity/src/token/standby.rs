@@ -1,0 +1,8 @@
+//! During a reload a proxy has several Envoys. One represents it, and the others get their configuration on standby streams.
+//! A random key proves that they belong to the same `kuma-dp run`. They need a dataplane token too.
+
+/// The header with the key, which makes an xDS stream a standby stream.
+pub const STANDBY_HEADER: &str = "kuma-standby-key";
+
+/// The entry of a proxy's `dynamicMetadata` with the [`short_hash`](super::short_hash) of its key. Everybody can read that.
+pub const STANDBY_KEY_HASH: &str = "standbyKeyHash";

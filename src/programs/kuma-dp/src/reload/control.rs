@@ -1,0 +1,86 @@
+//! The socket at which a supervisor takes requests to reload.
+//!
+//! It is abstract, so that it can be found from the process id alone, and its name ends at random, so that nobody can occupy it.
+//! Everybody can connect to such a socket or create a similar one, so both sides ask the kernel who the other is.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use nix::unistd::geteuid;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::{mpsc, oneshot};
+
+const PREFIX: &str = "kuma-dp/reload";
+const LINE_LEN_MAX: u64 = 1 << 20;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// One line of JSON. Later releases send it to earlier ones.
+#[derive(Serialize, Deserialize)]
+pub(super) struct ReloadRequest {
+    /// How long the new generation may take to become ready.
+    pub(super) timeout: Duration,
+}
+
+/// Lines for the operator, or the reason of the failure.
+pub(super) type Outcome = Result<Vec<String>, String>;
+
+/// Passes on the requests of root and of our own user.
+pub(super) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender<Outcome>)>) {
+    let listener = match UnixListener::bind(format!("\0{PREFIX}/{}/{}", std::process::id(), uuid::Uuid::new_v4())) {
+        Ok(listener) => listener,
+        Err(error) => return tracing::warn!(%error, "could not listen for `kuma-dp reload`"),
+    };
+    loop {
+        let Ok((mut stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        if !stream.peer_cred().is_ok_and(|peer| may_reload(peer.uid(), geteuid().as_raw())) {
+            continue;
+        }
+        let requests = requests.clone();
+        tokio::spawn(async move {
+            let (reply, outcome) = oneshot::channel();
+            requests.send((read_line(&mut stream).await.ok()?, reply)).await.ok()?;
+            write_line(&mut stream, &outcome.await.ok()?).await.ok()
+        });
+    }
+}
+
+fn may_reload(user: u32, owner: u32) -> bool {
+    user == 0 || user == owner
+}
+
+/// Asks the supervisor with this process id, and waits for the end of the reload.
+pub(super) async fn request(process: i32, request: &ReloadRequest) -> Result<Outcome> {
+    let sockets = std::fs::read("/proc/net/unix").context("could not read /proc/net/unix")?;
+    let (sockets, prefix) = (String::from_utf8_lossy(&sockets), format!("{PREFIX}/{process}/"));
+    for name in sockets.lines().filter_map(|line| Some(line.rsplit_once(" @")?.1)).filter(|it| it.starts_with(&prefix))
+    {
+        let Ok(mut stream) = UnixStream::connect(format!("\0{name}")).await else { continue };
+        let peer = stream.peer_cred()?;
+        if peer.pid() != Some(process) {
+            continue;
+        }
+        if !may_reload(geteuid().as_raw(), peer.uid()) {
+            bail!("process {process} belongs to another user: run this command as that user, or as root");
+        }
+        write_line(&mut stream, request).await?;
+        return read_line(&mut stream).await.context("the proxy has exited during the reload; see its log");
+    }
+    bail!(
+        "process {process} is not the main process of a proxy that can reload; if it runs an older release, restart it"
+    )
+}
+
+async fn read_line<T: serde::de::DeserializeOwned>(stream: &mut UnixStream) -> Result<T> {
+    let mut line = String::new();
+    BufReader::new(stream.take(LINE_LEN_MAX)).read_line(&mut line).await?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+pub(super) async fn write_line(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> Result<()> {
+    Ok(stream.write_all((serde_json::to_string(message)? + "\n").as_bytes()).await?)
+}
