@@ -11,6 +11,7 @@ use http::uri::PathAndQuery;
 use store::MemoryStore;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tracing::{error, info, warn};
@@ -65,6 +66,7 @@ pub struct IngressReplica {
     /// Increases with each entry that this process applies.
     position: u64,
     is_unsaved: bool,
+    standby_key: Option<AsciiMetadataValue>,
 }
 
 impl std::fmt::Debug for IngressReplica {
@@ -88,7 +90,7 @@ impl IngressReplica {
         let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
         shared.spawn(background::named("insight writer", crate::insights::write(Arc::clone(&shared))));
         let (envoys, log) = (watch::Sender::new(None), LogFile::at(log_file));
-        let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false };
+        let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false, standby_key: None };
         if let Err(error) = replica.replay() {
             warn!(file = %replica.log.path.display(), %error, "could not read the log of the replica");
         }
@@ -100,6 +102,11 @@ impl IngressReplica {
             None => info!("the replica is empty, and waits for the control plane"),
         }
         Ok(replica)
+    }
+
+    /// For an Envoy that starts or drains during a reload: follows on a standby stream, and leaves the log to the serving replica.
+    pub fn set_standby_key(&mut self, key: AsciiMetadataValue) {
+        self.standby_key = Some(key);
     }
 
     fn replay(&mut self) -> Result<(), Box<dyn std::error::Error>> {
@@ -151,7 +158,7 @@ impl IngressReplica {
     async fn replicate(&mut self, dialer: &dyn GroupDialer, envoy: &EnvoyStream) -> Result<Infallible, Status> {
         let (start, mut progress) = (self.position, envoy.progress.clone());
         let reports = watch::Sender::new(ProgressReport::default());
-        let mut entries = open_stream(dialer, envoy, reports.subscribe()).await?;
+        let mut entries = open_stream(dialer, envoy, self.standby_key.clone(), reports.subscribe()).await?;
         loop {
             tokio::select! {
                 entry = entries.message() => {
@@ -189,7 +196,7 @@ impl IngressReplica {
 
     /// Writes the last entry, or the whole state. A full disk is reported, and does not keep changes from Envoy.
     fn save(&mut self, entry: Option<&[u8]>) {
-        let Some(state) = &self.state else { return };
+        let (Some(state), None) = (&self.state, &self.standby_key) else { return };
         let snapshot = || state.snapshot().map_err(std::io::Error::from);
         let saved = match entry {
             Some(json) => self.log.append(json, snapshot),
@@ -206,6 +213,7 @@ impl IngressReplica {
 async fn open_stream(
     dialer: &dyn GroupDialer,
     envoy: &EnvoyStream,
+    standby_key: Option<AsciiMetadataValue>,
     reports: watch::Receiver<ProgressReport>,
 ) -> Result<Streaming<WireEntry>, Status> {
     let (channel, token) = dialer.dial().await.map_err(|error| Status::unavailable(error.to_string()))?;
@@ -215,6 +223,9 @@ async fn open_stream(
     if let Some(token) = token {
         let token = token.parse().map_err(|_| Status::unauthenticated("the dataplane token is malformed"))?;
         request.metadata_mut().insert("authorization", token);
+    }
+    if let Some(key) = standby_key {
+        request.metadata_mut().insert(identity::token::STANDBY_HEADER, key);
     }
     let mut client = tonic::client::Grpc::new(channel).max_decoding_message_size(usize::MAX);
     client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;

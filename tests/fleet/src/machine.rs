@@ -140,8 +140,12 @@ impl FleetMachine {
     #[track_caller]
     pub fn signal(&self, daemon: &str, signal: Signal) {
         assert!(self.is_running(daemon), "{}: {daemon} does not run:\n{}", self.name, self.log(daemon));
-        let pid = Pid::from_raw(self.daemons.borrow()[daemon].child.id().cast_signed());
-        kill(pid, signal).expect("a child can be signalled");
+        kill(self.pid(daemon), signal).expect("a child can be signalled");
+    }
+
+    /// The process of a daemon.
+    pub fn pid(&self, daemon: &str) -> Pid {
+        Pid::from_raw(self.daemons.borrow()[daemon].child.id().cast_signed())
     }
 
     /// Whether the daemon was started and has not exited.

@@ -94,6 +94,9 @@ pub(crate) struct RunFlags {
 /// Apart from the directory, these are the settings of `kuma-dp`.
 #[derive(Debug, Args)]
 pub(crate) struct IngressReplicaFlags {
+    /// Name of the socket for Envoy, in the data directory
+    #[arg(long, default_value = "ads.sock")]
+    pub(crate) socket: String,
     #[arg(long)]
     pub(crate) data_dir: PathBuf,
     #[arg(long)]

@@ -32,8 +32,12 @@ fn an_ingress_restarts_while_all_voters_are_down() {
     until("everything is applied", || west.run("kumactl check").code == 0);
     assert!(west.sh("kumactl inspect dataplane edge --type config-dump").contains("orders"));
 
+    let (reload, reloaded) = (format!("kuma-dp reload --pid {}", edge.pid("dp")), Instant::now());
+    edge.sh(&reload);
+    until("the new replica follows", || follows(&west));
     fleet.power_off(&voters);
-    traffic.assert_lossless("no voter runs", Instant::now(), seconds(5));
+    edge.sh(&reload);
+    traffic.assert_lossless("it reloads with and without voters", reloaded, reloaded.elapsed() + seconds(5));
     let returns = |what: &str| {
         edge.start_again("dp");
         within(seconds(20), what, || edge.is_ready() && caller.call(20001).is_ok());

@@ -1,6 +1,7 @@
 //! Machines join with one command, renew their tokens, and leave.
 
 mod redirection;
+mod reload;
 mod replacement;
 mod source_address;
 

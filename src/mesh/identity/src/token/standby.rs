@@ -4,5 +4,8 @@
 /// The header with the key, which makes an xDS stream a standby stream.
 pub const STANDBY_HEADER: &str = "kuma-standby-key";
 
+/// The variable with which `kuma-dp` passes the key to the replica of an ingress.
+pub const STANDBY_KEY_VARIABLE: &str = "KUMA_STANDBY_KEY";
+
 /// The entry of a proxy's `dynamicMetadata` with the [`short_hash`](super::short_hash) of its key. Everybody can read that.
 pub const STANDBY_KEY_HASH: &str = "standbyKeyHash";

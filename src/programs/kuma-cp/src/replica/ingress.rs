@@ -5,7 +5,7 @@
 
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actors::{GroupDialer, IngressReplica};
 use anyhow::{Context, Result, anyhow};
@@ -20,6 +20,9 @@ use crate::cli::IngressReplicaFlags;
 
 /// A silent control plane is pinged after this time, and left if it does not answer.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// After a reload, the previous replica may still have the lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
 /// # Errors
 /// The data directory is unusable, or the control plane serves no replica to this proxy.
@@ -38,11 +41,23 @@ pub(crate) async fn run(flags: IngressReplicaFlags) -> Result<()> {
     let lock = std::fs::File::open(directory).with_context(unusable)?;
     // The socket checks no token, and the log has the private keys of the proxy.
     lock.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).with_context(unusable)?;
-    lock.try_lock().context("another kuma-dp has the same --work-dir").with_context(unusable)?;
-    let socket = directory.join("ads.sock");
+    let standby_key = std::env::var(identity::token::STANDBY_KEY_VARIABLE).ok();
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    while standby_key.is_none()
+        && let Err(error) = lock.try_lock()
+    {
+        if Instant::now() > deadline {
+            return Err(error).context("another kuma-dp has the same --work-dir").with_context(unusable);
+        }
+        tokio::time::sleep(LOCK_PAUSE).await;
+    }
+    let socket = directory.join(&flags.socket);
     drop(std::fs::remove_file(&socket));
     let listener = UnixListener::bind(&socket).with_context(unusable)?;
-    let replica = IngressReplica::open(directory.join("log"))?;
+    let mut replica = IngressReplica::open(directory.join("log"))?;
+    if let Some(key) = standby_key {
+        replica.set_standby_key(key.parse()?);
+    }
     let connections =
         futures::stream::poll_fn(move |cx| listener.poll_accept(cx).map_ok(|(stream, _)| stream).map(Some));
     tokio::spawn(background::named(
