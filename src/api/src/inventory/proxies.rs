@@ -2,7 +2,7 @@
 
 use answers::explain::{find_dataplane, host_port};
 use answers::namespaced_name;
-use api_types::{ProxyDetails, ProxyPort, ProxySummary, UnappliedStatus};
+use api_types::{ProxyHealth, ProxyDetails, ProxyPort, ProxySummary, UnappliedStatus};
 use model::kinds::dataplane::{Dataplane, ListenerType, Networking};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
