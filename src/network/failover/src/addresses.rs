@@ -79,9 +79,9 @@ impl AddressList {
         self
     }
 
-    /// All IP addresses, each with its host. Names that do not resolve are left out.
-    pub async fn sockets(&self) -> Vec<(SocketAddr, String)> {
-        self.resolve().await.0.iter().map(|target| (target.socket, target.host().to_owned())).collect()
+    /// Whether one of the URLs is that of the target.
+    pub(crate) fn has(&self, target: &Target) -> bool {
+        self.urls.contains(&target.url)
     }
 
     /// All IP addresses, and the names that did not resolve.

@@ -27,12 +27,37 @@ pub async fn connect_stream(
     addresses: &AddressList,
     tls: Option<ClientConfig>,
 ) -> Result<Box<dyn ByteStream>, Unreachable> {
-    let tls = &tls.map(|config| TlsConnector::from(Arc::new(config)));
-    let (targets, failures) = addresses.resolve().await;
-    let connect = |target| async move {
-        open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectFailure::from_error(&error))
-    };
-    Ok(race(targets, failures, connect).await?.0)
+    StreamDialer::default().connect(addresses, tls).await
+}
+
+/// For a client that reconnects: a name keeps its last IP addresses while DNS fails.
+#[derive(Debug, Default)]
+pub struct StreamDialer {
+    known: Vec<Target>,
+}
+
+impl StreamDialer {
+    /// Like [`connect_stream`].
+    ///
+    /// # Errors
+    /// If no address completes the handshake.
+    pub async fn connect(
+        &mut self,
+        addresses: &AddressList,
+        tls: Option<ClientConfig>,
+    ) -> Result<Box<dyn ByteStream>, Unreachable> {
+        let tls = &tls.map(|config| TlsConnector::from(Arc::new(config)));
+        let (resolved, failures) = addresses.resolve().await;
+        self.known.retain(|known| addresses.has(known) && resolved.iter().all(|target| target.url != known.url));
+        if !self.known.is_empty() {
+            self.known.rotate_left(1);
+        }
+        self.known.splice(..0, resolved);
+        let connect = |target| async move {
+            open(target, tls.as_ref()).await.map(Reached::Healthy).map_err(|error| ConnectFailure::from_error(&error))
+        };
+        Ok(race(self.known.clone(), failures, connect).await?.0)
+    }
 }
 
 /// A connection whose handshake is complete.

@@ -5,13 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use failover::Connector;
 use reqwest::{Method, RequestBuilder};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
-use crate::control_plane::{connector, explain};
+use crate::control_plane::{XdsServer, connector, explain};
 use crate::log::RepeatFilter;
 use crate::settings::{ControlPlane, Settings};
 
@@ -25,13 +24,7 @@ const NOT_FOUND_ADVICE: &str = "Dataplane entity not found. If you are running o
 const WRONG_PORT_ADVICE: &str = "there is no /bootstrap at this address. Double check --cp-address: it has to be the dataplane server of kuma-cp \
      (port 5678 by default), not its HTTP API (port 5681).";
 
-/// The first wait of Envoy before it connects to its control plane again. Later ones are longer.
-const RECONNECT_WAIT_FIRST: &str = "0.5s";
-/// The longest such wait. With Envoy's default of 30 s, a proxy would go without changes for that long after a restart of
-/// the control plane.
-const RECONNECT_WAIT_MAX: &str = "5s";
-
-/// What is sent, in Kuma's field names.
+/// What is sent, in Kuma's field names. It has no `dataplaneTokenPath`, for which a control plane may choose another gRPC client.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Request {
@@ -40,8 +33,6 @@ pub(crate) struct Request {
     pub(crate) proxy_type: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) dataplane_token: String,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    pub(crate) dataplane_token_path: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) dataplane_resource: String,
     pub(crate) version: Value,
@@ -90,10 +81,11 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
 /// The response of the control plane.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Bootstrap {
-    /// Envoy's bootstrap.
+    /// Envoy's bootstrap, without a way to reach the control plane.
     pub(crate) value: Value,
     /// The address of the dataplane.
     pub(crate) dataplane_address: String,
+    pub(crate) server: XdsServer,
 }
 
 #[derive(Deserialize)]
@@ -117,9 +109,11 @@ struct Networking {
 }
 
 /// Why an attempt failed.
-enum Failure {
+pub(crate) enum Failure {
     /// Try again.
     Passing(anyhow::Error),
+    /// The Dataplane does not exist, but may be created soon.
+    NotFound,
     /// It will not get better.
     Final(anyhow::Error),
 }
@@ -133,11 +127,20 @@ pub(crate) async fn fetch(settings: &Settings, request: impl AsyncFn() -> Result
     let control_plane = &settings.control_plane;
     retry(control_plane, async |number| {
         let request = request().await.map_err(Failure::Final)?;
-        let connector = connector(control_plane, &request.ca_cert).map_err(Failure::Final)?;
-        attempt(&connector.for_attempt(number), &request).await
+        attempt(control_plane, &request, number).await
     })
     .await
     .context("Failed to fetch Envoy bootstrap config.")
+}
+
+/// Asks once, for a proxy that can start without an answer.
+pub(crate) async fn fetch_once(
+    settings: &Settings,
+    request: &Request,
+    timeout: Duration,
+) -> Result<Bootstrap, Failure> {
+    let answer = tokio::time::timeout(timeout, attempt(&settings.control_plane, request, 0)).await;
+    answer.unwrap_or_else(|_| Err(Failure::Passing(anyhow!("the control plane did not answer within {timeout:?}"))))
 }
 
 async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> Result<T, Failure>) -> Result<T> {
@@ -148,6 +151,7 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> 
             Ok(answer) => return Ok(answer),
             Err(Failure::Final(error)) => return Err(error),
             Err(Failure::Passing(error)) => error,
+            Err(Failure::NotFound) => anyhow!(NOT_FOUND_ADVICE),
         };
         let left = if limit.is_zero() { Duration::MAX } else { limit.saturating_sub(started.elapsed()) };
         if left.is_zero() {
@@ -164,7 +168,8 @@ async fn retry<T>(control_plane: &ControlPlane, attempt: impl AsyncFn(usize) -> 
     }
 }
 
-async fn attempt(connector: &Connector, request: &Request) -> Result<Bootstrap, Failure> {
+async fn attempt(control_plane: &ControlPlane, request: &Request, number: usize) -> Result<Bootstrap, Failure> {
+    let connector = connector(control_plane, &request.ca_cert).map_err(Failure::Final)?.for_attempt(number);
     let passing = |e: reqwest::Error| Failure::Passing(anyhow!(e));
     let build = |post: RequestBuilder| post.header("accept", "application/json").json(request).timeout(ATTEMPT_TIMEOUT);
     let response =
@@ -172,11 +177,11 @@ async fn attempt(connector: &Connector, request: &Request) -> Result<Bootstrap, 
     let status = response.status();
     let body = response.bytes().await.map_err(passing)?;
     if status.as_u16() == 200 {
-        return decode(&body).map_err(Failure::Passing);
+        return decode(&body, control_plane).map_err(Failure::Passing);
     }
     let text = String::from_utf8_lossy(&body);
     if status.as_u16() == 404 && text.is_empty() {
-        return Err(Failure::Passing(anyhow!(NOT_FOUND_ADVICE)));
+        return Err(Failure::NotFound);
     }
     if status.as_u16() == 404 && text.trim() == "404: Page Not Found" {
         return Err(Failure::Passing(anyhow!(WRONG_PORT_ADVICE)));
@@ -188,26 +193,14 @@ async fn attempt(connector: &Connector, request: &Request) -> Result<Bootstrap, 
     Err(Failure::Passing(anyhow!("unexpected status code: {}", status.as_u16())))
 }
 
-fn decode(body: &[u8]) -> Result<Bootstrap> {
+fn decode(body: &[u8], control_plane: &ControlPlane) -> Result<Bootstrap> {
     let response: Response = serde_json::from_slice(body).context("the control plane's answer is not a bootstrap")?;
     let yaml = STANDARD.decode(response.bootstrap).context("the bootstrap is not valid base64")?;
     let yaml = String::from_utf8(yaml).context("the bootstrap is not valid UTF-8")?;
     let mut value = serde_saphyr::from_str(&yaml).context("the bootstrap is not valid YAML")?;
-    reconnect_soon(&mut value);
+    let server = XdsServer::take(&mut value, control_plane)?;
     let dataplane_address = response.kuma_sidecar_configuration.networking.address;
-    Ok(Bootstrap { value, dataplane_address })
-}
-
-/// Limits the time until Envoy connects again, unless the control plane says something about it. Google's client,
-/// which is used with tokens that are replaced, has no such setting.
-fn reconnect_soon(bootstrap: &mut Value) {
-    let services = bootstrap.pointer_mut("/dynamicResources/adsConfig/grpcServices").and_then(Value::as_array_mut);
-    for service in services.into_iter().flatten() {
-        if let Some(client) = service.get_mut("envoyGrpc").and_then(Value::as_object_mut) {
-            let wait = json!({"baseInterval": RECONNECT_WAIT_FIRST, "maxInterval": RECONNECT_WAIT_MAX});
-            client.entry("retryPolicy").or_insert(json!({"retryBackOff": wait}));
-        }
-    }
+    Ok(Bootstrap { value, dataplane_address, server })
 }
 
 /// The constant parts of a request that come straight from the settings.
@@ -254,24 +247,5 @@ mod tests {
         let limited = ControlPlane { retry_max_duration: Duration::from_mins(5), ..default.clone() };
         assert_eq!(retry(&limited, attempt).await.unwrap_err().to_string(), "down");
         retry(&default, attempt).await.unwrap();
-    }
-
-    #[test]
-    fn envoy_connects_again_soon() {
-        let with = |service: Value| json!({"dynamicResources": {"adsConfig": {"grpcServices": [service]}}, "node": {}});
-        let wait = json!({"retryBackOff": {"baseInterval": "0.5s", "maxInterval": "5s"}});
-        let said = json!({"envoyGrpc": {"clusterName": "ads", "retryPolicy": {"numRetries": 1}}});
-        for (service, expected) in [
-            (
-                json!({"envoyGrpc": {"clusterName": "ads"}}),
-                json!({"envoyGrpc": {"clusterName": "ads", "retryPolicy": wait}}),
-            ),
-            (said.clone(), said),
-            (json!({"googleGrpc": {}}), json!({"googleGrpc": {}})),
-        ] {
-            let mut bootstrap = with(service);
-            reconnect_soon(&mut bootstrap);
-            assert_eq!(bootstrap, with(expected));
-        }
     }
 }

@@ -5,8 +5,9 @@
 //! | directory | what it contains |
 //! |---|---|
 //! | `access_log` | forwards access logs from a named pipe over TCP |
-//! | `control_plane` | requests to the control plane, its addresses in Envoy's bootstrap (in an EDS file for a joined proxy), and why Envoy is refused |
-//! | `credentials` | the token and the CA of the control plane: hidden from the process list, passed to Envoy when their files change |
+//! | `cache` | the last configuration on disk, for a start without a control plane |
+//! | `control_plane` | requests to the control plane, and why the proxy is refused |
+//! | `credentials` | the token and the CA of the control plane: hidden from the process list, reloaded when their files change |
 //! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
 //! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
 //! | `health` | readiness of the proxy, and probes of the application |
@@ -14,10 +15,12 @@
 //! | `machine` | information about the host, and files that only their owner can read |
 //! | `metrics` | the merged metrics of Envoy and the application |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
+//! | `relay` | forwards Envoy's xDS streams to the control plane, or answers them from the cache |
 //! | `settings` | flags, environment and configuration file |
 
 mod access_log;
 mod bootstrap;
+mod cache;
 mod control_plane;
 mod credentials;
 mod dataplane;
@@ -33,6 +36,7 @@ mod log;
 mod machine;
 mod metrics;
 mod otel;
+mod relay;
 mod run;
 mod settings;
 mod wait;

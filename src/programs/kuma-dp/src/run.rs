@@ -14,18 +14,18 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
+use crate::cache::ConfigCache;
 use crate::control_plane::{
-    AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
-    ads_cluster,
+    AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
 };
-use crate::credentials::{CredentialSources, EnvoySecrets};
+use crate::credentials::CredentialSources;
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::envoy::process::Invocation;
-use crate::envoy::replica::{self, LocalReplica};
-use crate::envoy::stream_log::StreamLog;
+use crate::envoy::replica::LocalReplica;
+use crate::envoy::stream_status::StreamStatus;
 use crate::envoy::{binary, connection_limit, source_address, workers};
 use crate::health::probes;
 use crate::health::readiness::{self, Readiness};
@@ -33,6 +33,7 @@ use crate::lifecycle::{Components, Drain, Signals};
 use crate::machine::{self, RESOLV_CONF, WorkDir, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
+use crate::relay::XdsSource;
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
 
@@ -126,8 +127,8 @@ struct Proxy {
     work_dir: WorkDir,
     envoy: PathBuf,
     bootstrap: Bootstrap,
-    secrets: EnvoySecrets,
-    endpoints: Option<AdsEndpoints>,
+    xds: XdsSource,
+    stream: StreamStatus,
     renewal: RenewalLink,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
@@ -150,10 +151,8 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         settings.dataplane.mesh.clone_from(&resource.mesh);
         settings.dataplane.name.clone_from(&resource.name);
     }
-    if has_replica && settings.dataplane_runtime.work_dir.is_empty() {
-        settings.dataplane_runtime.work_dir = replica::default_work_dir(&settings)?;
-    }
-    let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir).context("--work-dir")?;
+    let (mesh, name) = (&settings.dataplane.mesh, &settings.dataplane.name);
+    let work_dir = WorkDir::for_proxy(&settings.dataplane_runtime.work_dir, mesh, name).context("--work-dir")?;
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
     let credentials = CredentialSources::open(&settings, work_dir.path()).await?;
     let own_metrics = OwnMetrics::install()?;
@@ -164,21 +163,17 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     let replica =
         has_replica.then(|| LocalReplica::prepare(&settings, &credentials, work_dir.path(), log_level)).transpose()?;
     let request = async || request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await;
-    let fetch = Box::pin(bootstrap::fetch(&settings, &request));
-    let mut bootstrap = match &replica {
-        Some(replica) => replica.bootstrap(&request().await?, fetch).await?,
-        None => fetch.await?,
-    };
+    let (mut bootstrap, cache) = Box::pin(ConfigCache::open(&settings, &credentials, has_replica, request)).await?;
     if probes.is_none() {
         probes = probes::start(&settings, Some(&bootstrap.dataplane_address)).await?;
     }
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
-    let (secrets, endpoints) = match replica {
-        Some(_) => (EnvoySecrets::default(), None),
-        None => connect_directly(&mut bootstrap, &settings, &credentials, work_dir.path(), &envoy).await?,
-    };
+    if settings.preserves_source_address() {
+        source_address::check_bootstrap(&bootstrap.value)?;
+    }
+    let xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, work_dir.path())?;
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
     private_files::write_generated(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
@@ -198,8 +193,8 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         work_dir,
         envoy,
         bootstrap,
-        secrets,
-        endpoints,
+        xds,
+        stream: StreamStatus::default(),
         renewal,
         replica,
         dns,
@@ -208,32 +203,6 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         own_metrics,
         stop_notice,
     })
-}
-
-/// Gives Envoy all addresses of the control plane, and credentials that it reloads.
-async fn connect_directly(
-    bootstrap: &mut Bootstrap,
-    settings: &Settings,
-    credentials: &CredentialSources,
-    work_dir: &Path,
-    envoy: &Path,
-) -> Result<(EnvoySecrets, Option<AdsEndpoints>)> {
-    if settings.preserves_source_address() {
-        source_address::check_bootstrap(&bootstrap.value)?;
-    }
-    let is_outdated = binary::version(envoy).await?.is_outdated();
-    let control_plane = &settings.control_plane;
-    let has_own_addresses = ads_cluster::add_failover(&mut bootstrap.value, control_plane, is_outdated)?;
-    if is_outdated {
-        tracing::warn!("with this version of Envoy, a new token, CA or replica needs a restart: upgrade Envoy");
-        return Ok((EnvoySecrets::default(), None));
-    }
-    let mut secrets = EnvoySecrets::install(&mut bootstrap.value, credentials, work_dir).await?;
-    if !has_own_addresses || control_plane.learned_url.is_none() {
-        return Ok((secrets, None));
-    }
-    secrets.names_of = Some(control_plane.clone());
-    Ok((secrets, Some(AdsEndpoints::install(&mut bootstrap.value, control_plane, work_dir).await?)))
 }
 
 fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
@@ -273,16 +242,11 @@ async fn request(
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
-    // With the path, a control plane may choose Google's gRPC client for Envoy, which takes only one address.
-    let has_one_address = !settings.control_plane.url.contains(',') && settings.control_plane.learned_url.is_none();
-    let token_file = credentials.token_file.as_ref().filter(|_| has_one_address);
-    let token_path = token_file.map(|file| file.path().display().to_string());
     Ok(Request {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
         proxy_type: settings.dataplane.proxy_type.clone(),
         dataplane_token: credentials.token().await?.unwrap_or_default(),
-        dataplane_token_path: token_path.unwrap_or_default(),
         dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
         version: json!({"kumaDp": {"version": VERSION, "gitTag": format!("v{RELEASE}")}, "envoy": envoy_version}),
         ca_cert: credentials.ca_cert().await?,
@@ -313,11 +277,8 @@ impl Proxy {
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, secrets, endpoints, .. } = self;
-        components.add("envoy-secrets", secrets.run(components.stop_token()));
-        if let Some(endpoints) = endpoints {
-            components.add("ads-endpoints", endpoints.run(components.stop_token()));
-        }
+        let Self { dns, stop_notice, xds, stream, .. } = self;
+        xds.start(&mut components, stream, Arc::clone(&readiness));
         if let Some((server, _)) = dns {
             let stop = components.stop_token();
             components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
@@ -348,22 +309,19 @@ impl Proxy {
             further_variables: settings.dataplane_runtime.envoy_variables.clone(),
             has_net_raw: settings.preserves_source_address(),
         };
-        let streams = StreamLog::default();
-        if let Some(replica) = self.replica.clone() {
-            components.add("replica", replica.run(streams.closed.clone(), stop.clone()));
-        }
         let monitor = ConnectionMonitor {
-            replica: self.replica.as_ref().map(|replica| replica.is_following.subscribe()),
+            replica: self.replica.clone(),
+            is_open: self.stream.is_open.subscribe(),
             client: self.client.clone(),
             admin: admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?,
             readiness: Arc::clone(readiness),
         };
-        components.add("connection-monitor", monitor.run(streams.closed.subscribe(), stop.clone()));
-        let envoy = envoy.spawn(streams)?;
+        components.add("connection-monitor", monitor.run(self.stream.closed.subscribe(), stop.clone()));
+        let envoy = envoy.spawn()?;
         readiness.envoy_started(envoy.id());
         components.add("envoy", envoy.watch(stop.clone()));
 
-        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components, admin)?)];
+        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components))];
         if let Some((_, records)) = &self.dns {
             handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
         }
@@ -386,25 +344,21 @@ impl Proxy {
             .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
 
         let port = u16::try_from(settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
-        let in_kubernetes = std::env::var_os("POD_NAME").is_some();
-        let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
+        let address = readiness::bind_address(admin, machine::is_pod(), &self.bootstrap.dataplane_address, port);
         components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), address, stop));
         Ok(())
     }
 
-    fn add_ca_rotation(
-        &self,
-        components: &mut Components,
-        admin: Option<&AdminAddress>,
-    ) -> Result<AnnouncementHandler> {
-        let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
-        let (rotation, (version, announced)) = (CaRotation { client: self.client.clone(), envoy }, watch::channel(0));
+    fn add_ca_rotation(&self, components: &mut Components) -> AnnouncementHandler {
+        let bootstrap_ca = self.replica.is_none().then(|| self.bootstrap.server.ca_cert.clone());
+        let (rotation, (version, announced)) =
+            (CaRotation { client: self.client.clone(), bootstrap_ca }, watch::channel(0));
         components.add("ca-rotation", rotation.run(announced, components.stop_token()));
-        Ok(AnnouncementHandler {
+        AnnouncementHandler {
             version,
             hosts: watch::Sender::default(),
             replicas_changed: Arc::clone(&self.renewal.replicas_changed),
-        })
+        }
     }
 
     fn add_metrics(

@@ -39,7 +39,7 @@ pub(super) const CONNECTIONS: MetricGroup = MetricGroup {
 };
 
 pub(super) const AGENT: MetricGroup = MetricGroup {
-    title: "DNS and access logs of a proxy",
+    title: "DNS, access logs and cache of a proxy",
     sources: &[Agent],
     metrics: &[
         counter("dns_queries_total", "Answered DNS queries.")
@@ -53,5 +53,10 @@ pub(super) const AGENT: MetricGroup = MetricGroup {
         gauge("dns_entries_total", "Names of the mesh that the proxy resolves."),
         histogram("dns_config_ready_wait_seconds", Seconds, "Time from the start until the first names arrived."),
         counter("access_log_lines_dropped_total", "Access log lines that could not be sent to a TCP backend.").zeroed(),
+        gauge(
+            "config_from_cache",
+            "1 if the proxy has started from its cache, and no control plane has answered since.",
+        ),
+        counter("config_cache_errors_total", "Failed attempts to write or delete the configuration cache.").zeroed(),
     ],
 };

@@ -1,4 +1,4 @@
-//! Follows a rotation of the control plane's CA: updates the CA file, waits until Envoy has it, and acknowledges.
+//! Follows a rotation of the control plane's CA: updates the CA file, and acknowledges.
 //!
 //! The dynamic configuration only announces the version of an update, because policies can edit it. The update itself is
 //! fetched from the control plane, whose certificate is verified.
@@ -6,26 +6,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use anyhow::{Result, ensure};
 use identity::x509::CaUpdate;
-use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::client::ProxyClient;
 use crate::dynamic_config::Handler;
-use crate::envoy::admin::AdminClient;
 use crate::log::RepeatFilter;
 
 /// The path at the control plane, and in the dynamic configuration.
 const PATH: &str = "/control-plane-ca";
 /// Pause after a failure, which the operator may have repaired by then.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// An Envoy that takes longer to load the file is reported, and checked again.
-const ENVOY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Receives the announced version of the CA, and the hosts of the replicas.
 pub(crate) struct AnnouncementHandler {
@@ -55,7 +49,8 @@ impl Handler for AnnouncementHandler {
 /// Applies and acknowledges the announced updates of the CA.
 pub(crate) struct CaRotation {
     pub(crate) client: ProxyClient,
-    pub(crate) envoy: Option<AdminClient>,
+    /// What the relay trusts if the proxy has no CA of its own; `None` with a replica.
+    pub(crate) bootstrap_ca: Option<String>,
 }
 
 impl CaRotation {
@@ -107,36 +102,16 @@ impl CaRotation {
         let is_verified = !self.client.control_plane.tls_skip_verify;
         match &self.client.credentials.ca_file {
             Some(file) if is_verified && !trusted.is_empty() => file.apply(update)?,
-            // Envoy gets the CAs with its bootstrap.
-            _ if !is_verified && trusted.is_empty() => {}
+            _ if !is_verified && trusted.is_empty() => ensure!(
+                self.bootstrap_ca.as_ref().is_none_or(|ca| update.applied_to(ca) == *ca),
+                "with --skip-verify, the proxy gets the CA only with its bootstrap: restart kuma-dp"
+            ),
             _ => ensure!(
                 !trusted.is_empty() && update.applied_to(&trusted) == trusted,
                 "kuma-dp updates only a --ca-cert-file, and not with --skip-verify: restart it with the current kuma-cp.crt"
             ),
         }
-        let deadline = Instant::now() + ENVOY_TIMEOUT;
-        while !self.envoy_has(update).await.context("Envoy does not answer")? {
-            ensure!(Instant::now() < deadline, "Envoy has not reloaded the CA: restart kuma-dp");
-            sleep(credential_files::RELOAD_INTERVAL / 2).await;
-        }
         Ok(())
-    }
-
-    /// An Envoy that is served by a replica on its own machine has no such CA, and needs none.
-    async fn envoy_has(&self, update: &CaUpdate) -> Result<bool> {
-        let Some(envoy) = &self.envoy else { return Ok(true) };
-        for resource in ["static_secrets", "dynamic_active_secrets"] {
-            let path = format!("/config_dump?resource={resource}&name_regex=cp_validation_ctx");
-            let dump: Value = envoy.get(&path).await?.error_for_status()?.json().await?;
-            for secret in dump["configs"].as_array().into_iter().flatten() {
-                let encoded = secret["secret"]["validation_context"]["trusted_ca"]["inline_bytes"].as_str();
-                let trusted = String::from_utf8(STANDARD.decode(encoded.unwrap_or_default())?)?;
-                if update.applied_to(&trusted) != trusted {
-                    return Ok(false);
-                }
-            }
-        }
-        Ok(true)
     }
 
     async fn acknowledge(&self, version: u64, error: Option<&str>, attempt: usize) -> Result<()> {

@@ -1,16 +1,15 @@
-//! The connections of kuma-dp and of its Envoy to the control plane.
+//! The connections of kuma-dp to the control plane.
 
-pub(crate) mod ads_cluster;
-mod ads_endpoints;
 mod ca_rotation;
 mod client;
 mod monitor;
 mod stop_notice;
 mod virtual_ranges;
+mod xds_server;
 
-pub(crate) use ads_endpoints::AdsEndpoints;
 pub(crate) use ca_rotation::{AnnouncementHandler, CaRotation};
 pub(crate) use client::{ProxyClient, addresses, connector, explain};
 pub(crate) use monitor::ConnectionMonitor;
 pub(crate) use stop_notice::StopNotice;
 pub(crate) use virtual_ranges::VirtualRangesFile;
+pub(crate) use xds_server::XdsServer;

@@ -12,16 +12,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::client::ProxyClient;
 use crate::envoy::admin::AdminClient;
-use crate::envoy::stream_log::StreamClosed;
+use crate::envoy::replica::LocalReplica;
+use crate::envoy::stream_status::StreamClosed;
 use crate::health::readiness::Readiness;
 use crate::log::RepeatFilter;
 
 const TOKEN_CHECK: &str = "/token-check";
-const CONNECTED_STATE: &str = "/stats?type=Gauges&usedonly&filter=^control_plane.connected_state$";
 
-/// How often Envoy is asked while it has no stream.
+/// How often the stream is checked during an outage.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Envoy also counts a stream that is about to fail, so it must be connected this many times in a row.
+/// A stream may be about to be refused, so it must be open this many times in a row.
 const STABLE_POLLS: u32 = 3;
 /// How often the control plane is asked for the cause, unless Envoy is refused in a new way.
 const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(30);
@@ -33,8 +33,8 @@ pub(crate) struct ConnectionMonitor {
     pub(crate) client: ProxyClient,
     pub(crate) admin: Option<AdminClient>,
     pub(crate) readiness: Arc<Readiness>,
-    /// With `--replica`, whether the replica has a stream. That of Envoy is local then.
-    pub(crate) replica: Option<watch::Receiver<bool>>,
+    pub(crate) is_open: watch::Receiver<bool>,
+    pub(crate) replica: Option<LocalReplica>,
 }
 
 impl ConnectionMonitor {
@@ -52,7 +52,7 @@ impl ConnectionMonitor {
             let mut diagnosed: Option<(StreamClosed, Instant)> = None;
             while stable_polls < STABLE_POLLS {
                 sleep(POLL_INTERVAL).await;
-                if !closed.has_changed().unwrap_or_default() && self.is_connected().await {
+                if !closed.has_changed().unwrap_or_default() && *self.is_open.borrow() {
                     stable_polls += 1;
                     continue;
                 }
@@ -77,21 +77,14 @@ impl ConnectionMonitor {
         }
     }
 
-    async fn is_connected(&self) -> bool {
-        if self.replica.as_ref().is_some_and(|is_following| !*is_following.borrow()) {
-            return false;
-        }
-        // Without the admin API, only the silence of Envoy's log shows it.
-        let Some(admin) = &self.admin else { return true };
-        let Ok(response) = admin.get(CONNECTED_STATE).await else { return false };
-        response.text().await.is_ok_and(|text| text.trim_end().ends_with(": 1"))
-    }
-
     /// The cause and its remedy. Kuma's control plane cannot be asked, so its message to Envoy is used.
     async fn diagnose(&self, StreamClosed { is_refusal, message }: &StreamClosed) -> String {
         const REFUSED: &str = "the control plane refuses this proxy";
         match self.client.post(TOKEN_CHECK, &[], 0).await {
-            Ok((StatusCode::FORBIDDEN, why)) => format!("{REFUSED}: {why}. {}", self.token_remedy()),
+            Ok((StatusCode::FORBIDDEN, why)) => {
+                self.replica.iter().for_each(LocalReplica::delete_log);
+                format!("{REFUSED}: {why}. {}", self.token_remedy())
+            }
             Ok(_) if *is_refusal => format!("{REFUSED}: {message}. If this lasts, correct its Dataplane or its token"),
             Ok(_) => format!("the control plane answers, but Envoy has no stream to it: {message}"),
             Err(error) => format!("{error:#}"),

@@ -4,17 +4,20 @@
 use model::envoy::quotes::without_credentials;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 
-use super::stream_log::StreamLog;
+use crate::log::RepeatFilter;
 
 /// The rest of a longer line is dropped, in bytes. By itself it could be the rest of a key.
 const LINE_LEN_MAX: u64 = 4 << 20;
 /// The control plane sets this field for every HTTP listener, and Envoy would warn about each.
 const EXPECTED_WARNING: &str = "Http1ProtocolOptions.allow_custom_methods' is marked as work-in-progress";
+/// Envoy logs these at each attempt to connect.
+const RETRY_WARNINGS: [&str; 3] =
+    [" gRPC config stream ", "HdsDelegate stream/connection failure", "Unable to establish new stream"];
 
 /// Copies lines until `log` ends. Errors of `out` are ignored, because Envoy would wait if its log were not read.
-pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin, mut streams: StreamLog) {
+pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {
     let (mut log, mut is_line_start) = (BufReader::new(log), true);
-    let mut lines = Vec::new();
+    let (mut lines, mut repeats) = (Vec::new(), RepeatFilter::default());
     loop {
         let mut line = Vec::new();
         let has_ended = !matches!((&mut log).take(LINE_LEN_MAX).read_until(b'\n', &mut line).await, Ok(1..));
@@ -22,7 +25,9 @@ pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrit
             // Envoy escapes the line breaks of a key.
             let line = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(&line));
             let line = without_credentials(&line);
-            if streams.read(&line) && !line.contains(EXPECTED_WARNING) {
+            let is_retry = line.contains("][warning][") && RETRY_WARNINGS.iter().any(|text| line.contains(text));
+            let is_repeated = is_retry && !repeats.allows(&line.replace(|c: char| c.is_ascii_digit(), ""));
+            if !is_repeated && !line.contains(EXPECTED_WARNING) {
                 lines.extend_from_slice(line.as_bytes());
                 lines.push(b'\n');
             }
@@ -44,8 +49,14 @@ mod tests {
 
     async fn passed_on(log: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
-        pass_on(log, &mut out, StreamLog::default()).await;
+        pass_on(log, &mut out).await;
         out
+    }
+
+    #[tokio::test]
+    async fn an_outage_is_logged_once() {
+        let [first, second] = [5, 10].map(|age| format!("[1][warning][config] gRPC config stream closed {age}s ago\n"));
+        assert_eq!(passed_on(format!("{first}{second}").as_bytes()).await, first.into_bytes());
     }
 
     #[tokio::test]

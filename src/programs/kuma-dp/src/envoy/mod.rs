@@ -8,5 +8,5 @@ mod log;
 pub(crate) mod process;
 pub(crate) mod replica;
 pub(crate) mod source_address;
-pub(crate) mod stream_log;
+pub(crate) mod stream_status;
 pub(crate) mod workers;

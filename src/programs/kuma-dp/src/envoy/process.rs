@@ -15,7 +15,6 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::stream_log::StreamLog;
 use super::{environment, log};
 use crate::machine::net_raw;
 
@@ -70,7 +69,7 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self, streams: StreamLog) -> Result<EnvoyProcess> {
+    pub(crate) fn spawn(&self) -> Result<EnvoyProcess> {
         // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
         let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
         let mut child = Command::new(crate::machine::own_path()?)
@@ -93,7 +92,7 @@ impl Invocation {
         let stdout = child.stdout.take();
         let access_log = async move { tokio::io::copy(&mut stdout?, &mut tokio::io::stdout()).await.ok() };
         let log = tokio::spawn(background::named("envoy-log", async move {
-            tokio::join!(log::pass_on(stderr, tokio::io::stderr(), streams), access_log);
+            tokio::join!(log::pass_on(stderr, tokio::io::stderr()), access_log);
         }));
         Ok(EnvoyProcess { child, log })
     }

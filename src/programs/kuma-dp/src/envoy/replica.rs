@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use model::kinds::dataplane_insight::FEATURE_REPLICA;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, Command};
 use tokio::sync::watch;
@@ -15,13 +15,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::binary;
-use super::stream_log::{REFUSAL_CODES, StreamClosed};
-use crate::bootstrap::{Bootstrap, Request};
+use super::stream_status::StreamStatus;
 use crate::credentials::CredentialSources;
 use crate::settings::Settings;
-
-/// How long a start waits for the control plane, before it uses the bootstrap of the last start.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The pause before a replica that has crashed is started again. Envoy keeps its configuration meanwhile.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
@@ -29,24 +25,14 @@ const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// Exit codes for an error that a restart does not fix: that of Kuma's `kuma-cp`, which lacks the command, and ours.
 const CANNOT_RUN: [i32; 2] = [1, 2];
 
-const ADS_CLUSTER: &str = "system_ads";
-
 /// A replica that is ready to be started.
 #[derive(Clone)]
 pub(crate) struct LocalReplica {
-    /// Whether it has a stream to the control plane.
-    pub(crate) is_following: watch::Sender<bool>,
     program: PathBuf,
     arguments: Vec<OsString>,
     learned_url: Option<watch::Receiver<String>>,
-    /// Has the log, the bootstrap and the socket. Only this user can enter it.
+    /// Has the log and the socket. Only this user can enter it.
     directory: PathBuf,
-}
-
-/// The work directory unless one is configured. A temporary one would not survive a restart.
-pub(crate) fn default_work_dir(settings: &Settings) -> Result<String> {
-    let home = std::env::home_dir().context("--replica: set --work-dir to a directory that survives a reboot")?;
-    Ok(format!("{}/.kuma/{}.{}", home.display(), settings.dataplane.mesh, settings.dataplane.name))
 }
 
 /// The path of `kuma-cp`.
@@ -83,54 +69,38 @@ impl LocalReplica {
         let given =
             options.into_iter().filter(|(_, value)| !value.is_empty()).flat_map(|(flag, value)| [flag.into(), value]);
         let arguments = given.chain(control_plane.tls_skip_verify.then(|| "--skip-verify".into())).collect();
-        Ok(Self {
-            is_following: watch::Sender::new(false),
-            program,
-            arguments,
-            learned_url: control_plane.learned_url.clone(),
-            directory,
-        })
+        Ok(Self { program, arguments, learned_url: control_plane.learned_url.clone(), directory })
     }
 
-    /// The bootstrap from `fetch`, or that of the last start if that takes long. It names the replica as Envoy's control plane.
-    ///
-    /// # Errors
-    /// Those of `fetch`, and of the disk at the first start.
-    pub(crate) async fn bootstrap(
-        &self,
-        request: &Request,
-        fetch: impl Future<Output = Result<Bootstrap>>,
-    ) -> Result<Bootstrap> {
-        let path = self.directory.join("bootstrap.json");
-        let saved = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice::<Bootstrap>(&json).ok());
-        let saved = saved.and_then(|saved| reused(saved, request));
-        let is_first = saved.is_none();
-        let mut fetched = match saved {
-            None => fetch.await?,
-            Some(saved) => match tokio::time::timeout(BOOTSTRAP_TIMEOUT, fetch).await {
-                Ok(fetched) => fetched?,
-                Err(_) => {
-                    tracing::warn!(
-                        "no control plane answers: starting from the replica, with the Envoy options of the last start"
-                    );
-                    return Ok(saved);
-                }
-            },
-        };
-        use_socket(&mut fetched.value, &self.directory.join("ads.sock"));
-        match private_files::update(&path, &serde_json::to_vec(&fetched)?) {
-            Err(error) if is_first => bail!("--work-dir: could not write {}: {error}", path.display()),
-            Err(error) => tracing::error!(file = %path.display(), %error, "could not save the bootstrap"),
-            Ok(()) => {}
+    /// Where it serves ADS.
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.directory.join("ads.sock")
+    }
+
+    /// Announces the replica, and removes HDS: an ingress has no workload.
+    pub(crate) fn edit_bootstrap(bootstrap: &mut Value) {
+        if let Value::Object(fields) = bootstrap {
+            fields.remove("hdsConfig");
         }
-        Ok(fetched)
+        if let Value::Array(features) = &mut bootstrap["node"]["metadata"]["features"] {
+            features.push(FEATURE_REPLICA.into());
+        }
     }
 
-    /// Runs the replica until `stop`, and restarts it after a crash. `closed` is told why its streams end.
+    /// Keeps a refused ingress from starting with its last configuration. The next stream writes a new log.
+    pub(crate) fn delete_log(&self) {
+        match std::fs::remove_file(self.directory.join("log")) {
+            Ok(()) => tracing::warn!("deleted the log of the replica, so a restart needs the control plane"),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => tracing::error!(%error, "could not delete the log of the replica"),
+        }
+    }
+
+    /// Runs the replica until `stop`, and restarts it after a crash.
     ///
     /// # Errors
     /// It has reported that it cannot run.
-    pub(crate) async fn run(self, closed: watch::Sender<StreamClosed>, stop: CancellationToken) -> Result<()> {
+    pub(crate) async fn run(self, stream: StreamStatus, stop: CancellationToken) -> Result<()> {
         let supervise = async {
             loop {
                 let mut command = Command::new(&self.program);
@@ -152,15 +122,12 @@ impl LocalReplica {
                 let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
                 while let Ok(Some(line)) = states.next_line().await {
                     let (code, message) = line.split_once(' ').unwrap_or_default();
-                    self.is_following.send_replace(code == "0");
-                    if code != "0" {
-                        closed.send_replace(StreamClosed {
-                            is_refusal: REFUSAL_CODES.contains(&code),
-                            message: message.to_owned(),
-                        });
+                    match tonic::Code::from_bytes(code.as_bytes()) {
+                        tonic::Code::Ok => stream.is_open.send_modify(|is_open| *is_open = true),
+                        code => stream.report_closed(code, message),
                     }
                 }
-                self.is_following.send_replace(false);
+                stream.report_closed(tonic::Code::Unavailable, "the replica has ended");
                 let status = child.wait().await.context("could not wait for the replica")?;
                 if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) {
                     bail!("{} cannot run the replica: see its error above", self.program.display());
@@ -182,44 +149,4 @@ async fn send_addresses(mut input: ChildStdin, mut learned_url: Option<watch::Re
         }
     }
     std::future::pending::<()>().await;
-}
-
-/// A saved bootstrap with what this process would register; `None` if it is that of another proxy or directory.
-fn reused(mut saved: Bootstrap, request: &Request) -> Option<Bootstrap> {
-    let node = saved.value.get_mut("node")?;
-    if node["id"] != format!("{}.{}", request.mesh, request.name) || node["metadata"]["workdir"] != request.workdir {
-        return None;
-    }
-    let metadata = &mut node["metadata"];
-    metadata["dataplane.resource"] = json!(request.dataplane_resource);
-    metadata["dynamicMetadata"] = json!(request.dynamic_metadata);
-    metadata["version"] = request.version.clone();
-    Some(saved)
-}
-
-/// Replaces the control plane by a socket. Envoy needs no token and no CA then, and no HDS: an ingress has no workload.
-fn use_socket(bootstrap: &mut Value, socket: &Path) {
-    const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
-    let retry = json!({"retryBackOff": {"baseInterval": "0.1s", "maxInterval": "1s"}});
-    bootstrap["dynamicResources"]["adsConfig"]["grpcServices"] =
-        json!([{"envoyGrpc": {"clusterName": ADS_CLUSTER, "retryPolicy": retry}}]);
-    bootstrap["staticResources"]["secrets"] = json!([]);
-    if let Value::Object(fields) = bootstrap {
-        fields.remove("hdsConfig");
-    }
-    if let Value::Array(features) = &mut bootstrap["node"]["metadata"]["features"] {
-        features.push(FEATURE_REPLICA.into());
-    }
-    if let Value::Array(clusters) = &mut bootstrap["staticResources"]["clusters"] {
-        let endpoint = json!({"endpoint": {"address": {"pipe": {"path": socket.display().to_string()}}}});
-        clusters.retain(|cluster| cluster["name"] != ADS_CLUSTER);
-        clusters.push(json!({
-            "name": ADS_CLUSTER,
-            "loadAssignment": {"clusterName": ADS_CLUSTER, "endpoints": [{"lbEndpoints": [endpoint]}]},
-            "typedExtensionProtocolOptions": {HTTP_OPTIONS: {
-                "@type": format!("type.googleapis.com/{HTTP_OPTIONS}"),
-                "explicitHttpConfig": {"http2ProtocolOptions": {}},
-            }},
-        }));
-    }
 }

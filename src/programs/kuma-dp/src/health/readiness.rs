@@ -36,6 +36,8 @@ pub(crate) struct Readiness {
     envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
     outage: watch::Sender<Option<String>>,
+    /// Says that the configuration is from the cache.
+    cached: watch::Sender<Option<String>>,
 }
 
 impl Readiness {
@@ -54,6 +56,7 @@ impl Readiness {
             waits_for_dns: AtomicBool::new(dns_enabled),
             envoy,
             outage: watch::Sender::default(),
+            cached: watch::Sender::default(),
         })
     }
 
@@ -80,6 +83,17 @@ impl Readiness {
         self.outage.send_replace(why);
     }
 
+    /// Sets the notice that the proxy runs from its cache; `None` when a control plane serves it.
+    pub(crate) fn set_cached(&self, notice: Option<String>) {
+        metrics::gauge!("config_from_cache").set(u8::from(notice.is_some()));
+        self.cached.send_replace(notice);
+    }
+
+    fn describe_outage(&self) -> Option<String> {
+        let parts = [&self.cached, &self.outage].map(|part| part.borrow().clone());
+        parts.into_iter().flatten().reduce(|cached, why| format!("{cached}: {why}"))
+    }
+
     /// Keeps the status in systemd current until the proxy terminates.
     pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
         while SystemdState::is_watched() {
@@ -91,7 +105,7 @@ impl Readiness {
             if self.terminating.load(Ordering::Acquire) {
                 return;
             }
-            let outage = self.outage.borrow().clone();
+            let outage = self.describe_outage();
             let (state, text) = match (is_ready, outage) {
                 (true, None) => (SystemdState::Ready, "Ready".to_owned()),
                 (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
@@ -106,7 +120,7 @@ impl Readiness {
     /// The state, and in a second line the cause of an outage.
     async fn answer(&self) -> Response<Body> {
         let (status, state) = self.state().await;
-        match &*self.outage.borrow() {
+        match self.describe_outage() {
             Some(why) => respond(status, format!("{}\n{why}\n", state.trim_end())),
             None => respond(status, state),
         }

@@ -129,7 +129,7 @@ pub(super) async fn check_programs(
     user: Option<&User>,
 ) -> Result<()> {
     let version = binary::version(&proxy.envoy).await?;
-    ensure!(!version.is_outdated(), "Envoy {} cannot use renewed tokens: upgrade Envoy", version.version);
+    ensure!(!version.is_outdated(), "Envoy {} is older than kuma-dp supports: upgrade Envoy", version.version);
     if proxy.flags.transparent_proxy && !former.is_some_and(|former| former.flags.transparent_proxy) {
         redirect::check()?;
     }

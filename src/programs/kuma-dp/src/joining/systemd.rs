@@ -157,6 +157,7 @@ RequiresMountsFor={directory}
 [Service]
 User={user}
 EnvironmentFile=
+CacheDirectory=
 {optional}ExecStart=
 ExecStart={program} run --state-dir {directory}
 ReadWritePaths={directory}

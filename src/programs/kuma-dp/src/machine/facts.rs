@@ -56,6 +56,11 @@ pub(crate) fn socket_path(work_dir: &str, stem: &str) -> String {
     path
 }
 
+/// Whether this process runs in a Kubernetes Pod.
+pub(crate) fn is_pod() -> bool {
+    std::env::var_os("POD_NAME").is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,6 @@ pub(crate) mod private_files;
 mod programs;
 mod work_dir;
 
-pub(crate) use facts::{RESOLV_CONF, has_ipv6, is_ipv6, socket_path, source_for, system_ca_path};
+pub(crate) use facts::{RESOLV_CONF, has_ipv6, is_ipv6, is_pod, socket_path, source_for, system_ca_path};
 pub(crate) use programs::{own_path, run_program};
 pub(crate) use work_dir::WorkDir;

@@ -1,7 +1,8 @@
-//! The work directory: Envoy's configuration, the token, pipes and sockets.
+//! The work directory: Envoy's configuration and its cache, the token, pipes and sockets.
 //!
 //! Whoever can replace files there decides what Envoy does with the rights of kuma-dp.
 
+use std::fs::File;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -46,6 +47,8 @@ pub(crate) struct WorkDir {
     path: PathBuf,
     /// Removes the directory at exit if it is ours.
     _temporary: Option<TempDir>,
+    /// Keeps a second proxy with the same name out of a default directory.
+    _lock: Option<File>,
 }
 
 impl WorkDir {
@@ -61,12 +64,47 @@ impl WorkDir {
         Ok(opened)
     }
 
+    /// Like [`Self::open`], but the default is the same at each start of a proxy, because its cached configuration names
+    /// sockets there.
+    pub(crate) fn for_proxy(configured: &str, mesh: &str, name: &str) -> Result<Self, WorkDirError> {
+        if !configured.is_empty() {
+            return Self::open(configured);
+        }
+        let short = model::names::synced_name(mesh, "kuma-dp", &[".", name]);
+        // systemd sets the variable for `CacheDirectory=`. Of a container, only the volume at `/tmp` survives a restart.
+        let parents = [
+            std::env::var_os("CACHE_DIRECTORY").map(PathBuf::from),
+            std::env::home_dir().map(|home| home.join(".kuma")),
+        ];
+        let parents = parents.into_iter().flatten().filter(|_| !super::is_pod());
+        let mut durable = parents.flat_map(|parent| [parent.join(format!("{mesh}.{name}")), parent.join(&short)]);
+        let open = |path: PathBuf| Self::open(path.to_str().filter(|path| path.len() <= LEN_MAX)?).ok();
+        if let Some(opened) = durable.find_map(open).and_then(|opened| Self::lock(opened.path)) {
+            return Ok(opened);
+        }
+        let path = std::env::temp_dir().join(&short);
+        let is_usable = path.as_os_str().len() <= LEN_MAX && private_files::create_dir(&path).is_ok();
+        let opened = is_usable.then_some(path).and_then(Self::lock);
+        if opened.is_none() || !super::is_pod() {
+            tracing::warn!(
+                "the configuration cache is in a temporary directory: set --work-dir to one that survives a reboot"
+            );
+        }
+        opened.map_or_else(|| Self::open(""), Ok)
+    }
+
+    fn lock(path: PathBuf) -> Option<Self> {
+        let lock = File::open(&path).ok().filter(|directory| directory.try_lock().is_ok())?;
+        nix::unistd::access(&path, nix::unistd::AccessFlags::W_OK).ok()?;
+        Some(Self { path, _temporary: None, _lock: Some(lock) })
+    }
+
     fn make(configured: &str) -> Result<Self, WorkDirError> {
         if configured.is_empty() {
             let permissions = std::fs::Permissions::from_mode(MODE);
             let made = tempfile::Builder::new().prefix("kuma-dp-").permissions(permissions).tempdir();
             let temporary = made.map_err(WorkDirError::Temporary)?;
-            return Ok(Self { path: temporary.path().to_owned(), _temporary: Some(temporary) });
+            return Ok(Self { path: temporary.path().to_owned(), _temporary: Some(temporary), _lock: None });
         }
         let configured = Path::new(configured);
         let made = std::fs::DirBuilder::new().recursive(true).mode(MODE).create(configured);
@@ -76,7 +114,7 @@ impl WorkDir {
             .and_then(|()| configured.canonicalize())
             .map_err(|error| WorkDirError::Io(configured.to_owned(), error))?;
         check(&path, geteuid().as_raw(), getegid().as_raw())?;
-        Ok(Self { path, _temporary: None })
+        Ok(Self { path, _temporary: None, _lock: None })
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -56,7 +56,7 @@ const VARIABLES: &[(&str, Target, &str)] = &[
     ("KUMA_DATAPLANE_RUNTIME_BINARY_PATH", Text(|s| &mut s.dataplane_runtime.binary_path),
         "Path of the Envoy executable."),
     ("KUMA_DATAPLANE_RUNTIME_WORK_DIR", Text(|s| &mut s.dataplane_runtime.work_dir),
-        "Directory for Envoy's bootstrap and sockets. If empty, a new temporary directory."),
+        "Directory for Envoy's bootstrap, sockets and configuration cache. If empty, `~/.kuma/MESH.NAME`, or a directory below `$CACHE_DIRECTORY` or, in a Pod, `/tmp`."),
     ("KUMA_DATAPLANE_RUNTIME_CONCURRENCY", Number(|s| &mut s.dataplane_runtime.concurrency),
         "Number of Envoy's worker threads. 0 uses the number of available CPUs."),
     ("KUMA_DATAPLANE_RUNTIME_TOKEN_PATH", Text(|s| &mut s.dataplane_runtime.dataplane_token_path),

@@ -1,0 +1,85 @@
+//! The fields of delta xDS that the cache reads, with the numbers of Envoy's `discovery.proto` and `secret.proto`.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use identity::x509::{first_certificate, validity_period};
+use model::Timestamp;
+use prost::Message;
+
+pub(super) const LISTENERS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+pub(super) const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+pub(super) const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
+pub(super) const SECRETS: &str = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret";
+
+/// A `DeltaDiscoveryRequest`.
+#[derive(Message)]
+pub(crate) struct DiscoveryRequest {
+    #[prost(string, tag = "2")]
+    pub(super) type_url: String,
+    #[prost(string, repeated, tag = "3")]
+    pub(super) subscribe: Vec<String>,
+    #[prost(string, repeated, tag = "4")]
+    pub(super) unsubscribe: Vec<String>,
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub(super) initial_versions: BTreeMap<String, String>,
+    #[prost(string, tag = "6")]
+    pub(super) nonce: String,
+    /// Set in a NACK.
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub(super) error: Option<Vec<u8>>,
+}
+
+/// A `DeltaDiscoveryResponse`.
+#[derive(Message)]
+pub(crate) struct DiscoveryResponse {
+    /// Each is an encoded `Resource`.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub(super) resources: Vec<Bytes>,
+    #[prost(string, tag = "4")]
+    pub(super) type_url: String,
+    #[prost(string, tag = "5")]
+    pub(super) nonce: String,
+    #[prost(string, repeated, tag = "6")]
+    pub(super) removed: Vec<String>,
+}
+
+/// A `Resource` without its content.
+#[derive(Message)]
+pub(super) struct ResourceId {
+    #[prost(string, tag = "1")]
+    pub(super) version: String,
+    #[prost(string, tag = "3")]
+    pub(super) name: String,
+}
+
+impl ResourceId {
+    /// Empty for a malformed resource, which Envoy rejects.
+    pub(super) fn read(resource: &[u8]) -> Self {
+        Self::decode(resource).unwrap_or_default()
+    }
+}
+
+/// Any message whose first fields are strings, bytes or messages.
+#[derive(Message)]
+pub(super) struct Fields {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) first: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) second: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub(super) third: Vec<u8>,
+}
+
+/// When the certificate in a `Resource` with a secret expires; `None` unless it has a SPIFFE ID.
+pub(super) fn identity_expiry(resource: &[u8]) -> Option<Timestamp> {
+    const SCHEME: &[u8] = b"spiffe://";
+    let read = |message: &[u8]| Fields::decode(message).ok();
+    let any = read(&read(resource)?.second)?;
+    let secret = read(&any.second)?;
+    let tls_certificate = read(&secret.second)?;
+    let Fields { second: inline_bytes, third: inline_string, .. } = read(&tls_certificate.first)?;
+    let pem = String::from_utf8([inline_bytes, inline_string].concat()).ok()?;
+    first_certificate(&pem)?.windows(SCHEME.len()).find(|part| *part == SCHEME)?;
+    Some(validity_period(&pem)?.1)
+}

@@ -1,0 +1,86 @@
+//! For which proxy, and by which control plane, a cached configuration was made.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use model::Timestamp;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::file::CacheContent;
+use super::messages::{SECRETS, identity_expiry};
+use crate::bootstrap::Bootstrap;
+use crate::control_plane::addresses;
+use crate::credentials::CredentialSources;
+use crate::settings::ControlPlane;
+
+/// What the file has besides resources.
+#[derive(Serialize, Deserialize)]
+pub(super) struct CacheManifest {
+    pub(super) origin: CacheOrigin,
+    pub(super) bootstrap: Bootstrap,
+}
+
+/// What must not change between two starts.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct CacheOrigin {
+    /// The settings that the configuration depends on, by their description in the log.
+    pub(super) settings: BTreeMap<String, Value>,
+    /// The hosts and ports of the control plane. Replicas come and go, so one in common is enough.
+    pub(super) addresses: BTreeSet<(String, u16)>,
+    /// Its CAs in PEM, of which one in common is enough too.
+    pub(super) ca_cert: String,
+}
+
+/// Why a cache is ignored.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UnusableCache {
+    #[error("it is damaged: {0}")]
+    Damaged(#[from] std::io::Error),
+    #[error("it was written for another {0}")]
+    Foreign(String),
+    #[error("its certificate expired at {0}")]
+    Expired(Timestamp),
+}
+
+impl CacheOrigin {
+    /// Checks that this proxy can start from `content`. Returns the bootstrap, and when the certificate expires.
+    pub(super) fn check(
+        &self,
+        content: &CacheContent,
+        now: Timestamp,
+    ) -> Result<(Bootstrap, Option<Timestamp>), UnusableCache> {
+        let CacheManifest { origin, bootstrap } =
+            serde_json::from_slice(&content.manifest).map_err(std::io::Error::from)?;
+        if let Some((what, _)) = self.settings.iter().find(|(what, value)| origin.settings.get(*what) != Some(value)) {
+            return Err(UnusableCache::Foreign(what.clone()));
+        }
+        let [own, cached] = [self, &origin]
+            .map(|it| CertificateDer::pem_slice_iter(it.ca_cert.as_bytes()).flatten().collect::<Vec<_>>());
+        let has_same_ca = own == cached || own.iter().any(|ca| cached.contains(ca));
+        if !has_same_ca || self.addresses.is_disjoint(&origin.addresses) {
+            return Err(UnusableCache::Foreign("control plane".to_owned()));
+        }
+        let secrets = content.types.iter().filter(|it| it.type_url == SECRETS).flat_map(|it| &it.accepted);
+        match secrets.filter_map(|secret| identity_expiry(secret)).min() {
+            Some(expiry) if expiry <= now => Err(UnusableCache::Expired(expiry)),
+            expiry => Ok((bootstrap, expiry)),
+        }
+    }
+}
+
+/// Addresses and CAs change while the proxy runs.
+pub(super) struct OriginSource {
+    pub(super) settings: BTreeMap<String, Value>,
+    pub(super) control_plane: ControlPlane,
+    pub(super) credentials: CredentialSources,
+}
+
+impl OriginSource {
+    pub(super) async fn read(&self) -> Result<CacheOrigin> {
+        let addresses = addresses(&self.control_plane)?.hosts().map(|(host, port)| (host.to_owned(), port)).collect();
+        Ok(CacheOrigin { settings: self.settings.clone(), addresses, ca_cert: self.credentials.ca_cert().await? })
+    }
+}

@@ -1,0 +1,194 @@
+//! Derives the configuration that Envoy runs from the messages of its ADS streams. It does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::file::{Section, TypeResources};
+use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, LISTENERS, ResourceId};
+
+/// How soon a change must be on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SaveUrgency {
+    /// The previous version is still safe to start from.
+    Deferred,
+    /// The previous version may have a permission that was removed.
+    Immediate,
+}
+
+/// What has happened to the configuration.
+pub(crate) enum RecordedChange {
+    /// Envoy has every resource that it needs.
+    Complete(Vec<Arc<Section>>, SaveUrgency),
+    /// Envoy has applied only a part of an urgent change. The text says what it waits for.
+    Partial(String),
+}
+
+/// The configuration of one Envoy process.
+#[derive(Default)]
+pub(crate) struct ConfigRecorder {
+    types: BTreeMap<String, TypeRecord>,
+    unsaved: Option<SaveUrgency>,
+    has_listeners: bool,
+    /// A stream has ended before Envoy could subscribe to what its last resources refer to.
+    is_interrupted: bool,
+    /// Whether Envoy has answered a response on the current stream.
+    has_answered: bool,
+}
+
+#[derive(Default)]
+struct TypeRecord {
+    accepted: BTreeMap<String, Bytes>,
+    /// Newer versions without an ACK. Envoy applies the valid resources of a response that it rejects.
+    unconfirmed: BTreeMap<String, Bytes>,
+    unanswered: Vec<DiscoveryResponse>,
+    /// `None` for a wildcard subscription.
+    subscribed: Option<BTreeSet<String>>,
+    /// Subscribed names that no response has sent or removed.
+    missing: BTreeSet<String>,
+    /// Whether the current stream has had a request.
+    is_open: bool,
+    /// `None` after a change.
+    section: Option<Arc<Section>>,
+}
+
+/// Clusters and endpoints have no permissions and change often, and Envoy answers clusters only when they are warm.
+fn urgency(type_url: &str) -> SaveUrgency {
+    if [CLUSTERS, ENDPOINTS].contains(&type_url) { SaveUrgency::Deferred } else { SaveUrgency::Immediate }
+}
+
+impl ConfigRecorder {
+    /// Records a response that Envoy will get.
+    pub(crate) fn record_response(&mut self, response: DiscoveryResponse) {
+        if let Some(record) = self.types.get_mut(&response.type_url) {
+            record.unanswered.push(response);
+            record.section = None;
+        }
+    }
+
+    /// Records a request of Envoy.
+    pub(crate) fn record_request(&mut self, request: &DiscoveryRequest) {
+        let record = self.types.entry(request.type_url.clone()).or_default();
+        if !std::mem::replace(&mut record.is_open, true) {
+            record.open(request);
+        }
+        if let Some(at) = record.unanswered.iter().position(|response| response.nonce == request.nonce) {
+            let response = record.unanswered.remove(at);
+            let has_changed = !response.resources.is_empty() || !response.removed.is_empty();
+            record.apply(response, request.error.is_none());
+            // The file may have been deleted since the last stream, and the control plane may have another CA.
+            let is_first = !std::mem::replace(&mut self.has_answered, true);
+            let change = has_changed.then(|| urgency(&request.type_url));
+            self.unsaved = self.unsaved.max(change).max(is_first.then_some(SaveUrgency::Deferred));
+            self.has_listeners |= request.type_url == LISTENERS;
+            self.is_interrupted = false;
+        }
+        record.update_subscription(request);
+    }
+
+    /// Records the end of a stream. Envoy still applies the responses that it has not answered.
+    pub(crate) fn end_stream(&mut self) {
+        self.has_answered = false;
+        if self.awaits_answer() {
+            (self.is_interrupted, self.unsaved) = (true, Some(SaveUrgency::Immediate));
+        }
+        for record in self.types.values_mut() {
+            record.is_open = false;
+            std::mem::take(&mut record.unanswered).into_iter().for_each(|response| record.apply(response, false));
+        }
+    }
+
+    /// Whether Envoy has received its first listeners, which it requests after its clusters.
+    pub(crate) fn has_listeners(&self) -> bool {
+        self.has_listeners
+    }
+
+    /// Whether Envoy has not answered an urgent response yet.
+    pub(crate) fn awaits_answer(&self) -> bool {
+        let is_urgent = |type_url| urgency(type_url) == SaveUrgency::Immediate;
+        self.types.iter().any(|(type_url, record)| !record.unanswered.is_empty() && is_urgent(type_url))
+    }
+
+    /// Reports no change until Envoy answers another response.
+    pub(crate) fn discard_change(&mut self) {
+        self.unsaved = None;
+    }
+
+    /// The change since the last complete one. Envoy subscribes to what a resource refers to before it answers that resource.
+    pub(crate) fn take_change(&mut self) -> Option<RecordedChange> {
+        let urgency = self.unsaved.filter(|_| self.has_listeners)?;
+        let mut required = self.types.iter().filter(|(type_url, _)| *type_url != ENDPOINTS);
+        let missing = required.find_map(|(_, record)| record.missing.first());
+        if missing.is_some() || self.is_interrupted || self.awaits_answer() {
+            let what = missing.map_or_else(|| "the rest of a change".to_owned(), |name| format!("{name:?}"));
+            return (urgency == SaveUrgency::Immediate).then_some(RecordedChange::Partial(what));
+        }
+        self.unsaved = None;
+        let sections = self.types.iter_mut().map(|(type_url, record)| record.section(type_url));
+        Some(RecordedChange::Complete(sections.collect(), urgency))
+    }
+}
+
+impl TypeRecord {
+    /// The first request of a stream has all subscriptions, and the versions that Envoy has accepted.
+    fn open(&mut self, request: &DiscoveryRequest) {
+        self.section = None;
+        for (name, resource) in std::mem::take(&mut self.unconfirmed) {
+            let is_accepted = request.initial_versions.get(&name) == Some(&ResourceId::read(&resource).version);
+            if is_accepted { &mut self.accepted } else { &mut self.unconfirmed }.insert(name, resource);
+        }
+        if !request.subscribe.is_empty() {
+            let names: BTreeSet<_> = request.subscribe.iter().collect();
+            let previous = self.subscribed.get_or_insert_default().clone();
+            previous.iter().filter(|name| !names.contains(name)).for_each(|name| self.unsubscribe(name));
+        }
+    }
+
+    fn update_subscription(&mut self, request: &DiscoveryRequest) {
+        let Some(subscribed) = &mut self.subscribed else { return };
+        self.missing.extend(request.subscribe.iter().filter(|name| subscribed.insert((*name).clone())).cloned());
+        request.unsubscribe.iter().for_each(|name| self.unsubscribe(name));
+    }
+
+    fn unsubscribe(&mut self, name: &str) {
+        if let Some(subscribed) = &mut self.subscribed {
+            subscribed.remove(name);
+        }
+        self.remove(name);
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.section = None;
+        self.accepted.remove(name);
+        self.unconfirmed.remove(name);
+        self.missing.remove(name);
+    }
+
+    fn apply(&mut self, response: DiscoveryResponse, is_accepted: bool) {
+        self.section = None;
+        response.removed.iter().for_each(|name| self.remove(name));
+        for resource in response.resources {
+            let name = ResourceId::read(&resource).name;
+            if self.subscribed.as_ref().is_none_or(|names| names.contains(&name)) {
+                self.missing.remove(&name);
+                self.unconfirmed.remove(&name);
+                if is_accepted { &mut self.accepted } else { &mut self.unconfirmed }.insert(name, resource);
+            }
+        }
+    }
+
+    fn section(&mut self, type_url: &str) -> Arc<Section> {
+        Arc::clone(self.section.get_or_insert_with(|| {
+            // Listeners may already refer to clusters that are still warming.
+            let mut unconfirmed = self.unconfirmed.clone();
+            let unanswered = self.unanswered.iter().flat_map(|response| &response.resources);
+            unconfirmed.extend(unanswered.map(|resource| (ResourceId::read(resource).name, resource.clone())));
+            Arc::new(Section::new(TypeResources {
+                type_url: type_url.to_owned(),
+                accepted: self.accepted.values().cloned().collect(),
+                unconfirmed: unconfirmed.into_values().collect(),
+            }))
+        }))
+    }
+}

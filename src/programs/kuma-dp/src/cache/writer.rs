@@ -1,0 +1,160 @@
+//! Keeps the file current. A file that may have a removed permission is replaced or deleted. No error stops the proxy.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::file::{CacheFile, Section};
+use super::origin::{CacheManifest, OriginSource};
+use super::recorder::{RecordedChange, SaveUrgency};
+use crate::bootstrap::Bootstrap;
+use crate::log::RepeatFilter;
+
+/// Limits the writes for deferred changes: a file of 200 kB is written every 10 seconds.
+const DEFERRED_BYTES_PER_SECOND: f64 = 20_000.0;
+/// The longest delay of a deferred change.
+const DEFERRED_PAUSE_MAX: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// How long the previous configuration stays on disk while Envoy has only a part of the next one.
+const PARTIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a slow disk may delay an ACK.
+const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// What should be on disk.
+#[derive(Clone, Default)]
+struct Desired {
+    sections: Vec<Arc<Section>>,
+    /// Increases with each complete change.
+    serial: u64,
+    /// The serial of the last urgent change.
+    urgent: u64,
+    /// From when on there must be no file, and why.
+    deletion: Option<(Instant, String)>,
+}
+
+/// Sends changes to a [`CacheWriter`].
+pub(crate) struct CacheUpdates {
+    desired: watch::Sender<Desired>,
+    attempted: watch::Receiver<u64>,
+}
+
+impl CacheUpdates {
+    /// Returns when an urgent change is on disk, unless the disk is slow.
+    pub(crate) async fn save(&mut self, change: RecordedChange) {
+        match change {
+            RecordedChange::Partial(what) => {
+                if self.desired.borrow().deletion.is_none() {
+                    self.delete_at(Instant::now() + PARTIAL_TIMEOUT, format!("Envoy still waits for {what}"));
+                }
+            }
+            RecordedChange::Complete(sections, urgency) => {
+                let Desired { serial, urgent: previous, .. } = *self.desired.borrow();
+                let urgent = if urgency == SaveUrgency::Immediate { serial + 1 } else { previous };
+                self.desired.send_replace(Desired { sections, serial: serial + 1, urgent, deletion: None });
+                if *self.attempted.borrow() >= previous {
+                    drop(timeout(WRITE_WAIT_MAX, self.attempted.wait_for(|serial| *serial >= urgent)).await);
+                }
+            }
+        }
+    }
+
+    /// Saves the bootstrap without resources.
+    pub(crate) async fn save_bootstrap(&mut self) {
+        self.save(RecordedChange::Complete(Vec::new(), SaveUrgency::Deferred)).await;
+    }
+
+    /// Deletes the file until the next complete change.
+    pub(crate) fn delete_at(&self, time: Instant, why: String) {
+        self.desired.send_modify(|desired| desired.deletion = Some((time, why)));
+    }
+}
+
+/// The task that writes the file.
+pub(crate) struct CacheWriter {
+    file: Arc<CacheFile>,
+    origin: OriginSource,
+    bootstrap: Bootstrap,
+    desired: watch::Receiver<Desired>,
+    attempted: watch::Sender<u64>,
+    /// The serial of what is on disk.
+    written: u64,
+    next_write: Instant,
+    logged: RepeatFilter,
+}
+
+impl CacheWriter {
+    pub(super) fn new(file: CacheFile, origin: OriginSource, bootstrap: Bootstrap) -> (Self, CacheUpdates) {
+        let ((sender, desired), attempted) = (watch::channel(Desired::default()), watch::Sender::new(0));
+        let updates = CacheUpdates { desired: sender, attempted: attempted.subscribe() };
+        let (file, next_write, logged) = (Arc::new(file), Instant::now(), RepeatFilter::default());
+        (Self { file, origin, bootstrap, desired, attempted, written: 0, next_write, logged }, updates)
+    }
+
+    /// Runs until `stop`, and then writes what was deferred.
+    pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
+        while !stop.is_cancelled() {
+            let wake_at = self.update(false).await;
+            tokio::select! {
+                Ok(()) = self.desired.changed() => {}
+                () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+                () = stop.cancelled() => {}
+            }
+        }
+        self.update(true).await;
+        Ok(())
+    }
+
+    /// Does what is due, and returns when more will be.
+    async fn update(&mut self, is_last: bool) -> Option<Instant> {
+        let desired = self.desired.borrow_and_update().clone();
+        let is_due = |time| is_last || time <= Instant::now();
+        if let Some((_, why)) = desired.deletion.as_ref().filter(|(time, _)| is_due(*time)) {
+            self.delete(why).await;
+            self.attempted.send_replace(desired.serial);
+            return None;
+        }
+        if desired.serial > self.written && (desired.urgent > *self.attempted.borrow() || is_due(self.next_write)) {
+            if let Err(error) = self.write(&desired).await {
+                self.report(&format!("could not write the configuration cache, will retry: {}", error.root_cause()));
+                self.next_write = Instant::now() + RETRY_PAUSE;
+                if desired.urgent > self.written {
+                    self.delete("it is out of date").await;
+                }
+            }
+            self.attempted.send_replace(desired.serial);
+        }
+        let write_at = (desired.serial > self.written).then_some(self.next_write);
+        write_at.into_iter().chain(desired.deletion.map(|(time, _)| time)).min()
+    }
+
+    async fn write(&mut self, desired: &Desired) -> Result<()> {
+        let manifest = CacheManifest { origin: self.origin.read().await?, bootstrap: self.bootstrap.clone() };
+        let (file, sections) = (Arc::clone(&self.file), desired.sections.clone());
+        let len = spawn_blocking(move || file.write(&sections, serde_json::to_vec(&manifest)?)).await??;
+        let pause = Duration::from_secs_f64(len as f64 / DEFERRED_BYTES_PER_SECOND).min(DEFERRED_PAUSE_MAX);
+        (self.written, self.next_write) = (desired.serial, Instant::now() + pause);
+        Ok(())
+    }
+
+    async fn delete(&mut self, why: &str) {
+        let file = Arc::clone(&self.file);
+        match spawn_blocking(move || file.delete()).await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(true) => tracing::warn!("deleted the configuration cache, so a restart needs the control plane: {why}"),
+            Ok(false) => {}
+            Err(error) => self.report(&format!("could not delete the configuration cache, although {why}: {error}")),
+        }
+    }
+
+    fn report(&mut self, error: &str) {
+        metrics::counter!("config_cache_errors_total").increment(1);
+        // The cause can name a temporary file, which differs each time.
+        if self.logged.allows(error.split(':').next().unwrap_or_default()) {
+            tracing::error!(file = %self.file.path().display(), "{error}");
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! Envoy's streams to the control plane pass through kuma-dp, on a Unix socket.
+//!
+//! So Envoy needs no token, CA or addresses of the control plane, and kuma-dp can cache its configuration. Messages are
+//! forwarded unchanged, and each stream of Envoy is one stream to the control plane.
+
+mod ads;
+mod codec;
+mod setup;
+mod socket;
+mod upstream;
+
+pub(crate) use setup::XdsSource;

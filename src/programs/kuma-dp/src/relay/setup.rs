@@ -1,0 +1,119 @@
+//! Points Envoy to the relay, or to the replica of an ingress, and starts that.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::Result;
+use futures::channel::mpsc::unbounded;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use super::ads::AdsRelay;
+use super::socket::RelaySocket;
+use super::upstream::XdsDialer;
+use crate::bootstrap::Bootstrap;
+use crate::cache::{ConfigCache, ConfigRecorder};
+use crate::credentials::CredentialSources;
+use crate::envoy::replica::LocalReplica;
+use crate::envoy::stream_status::StreamStatus;
+use crate::health::readiness::Readiness;
+use crate::lifecycle::Components;
+use crate::settings::Settings;
+
+const CLUSTER: &str = "system_ads";
+
+/// Where Envoy gets its configuration.
+pub(crate) struct XdsSource {
+    cache: ConfigCache,
+    server: LocalServer,
+}
+
+enum LocalServer {
+    Relay(RelaySocket, Box<XdsDialer>),
+    Replica(LocalReplica),
+}
+
+impl XdsSource {
+    /// Adds the source to the bootstrap.
+    ///
+    /// # Errors
+    /// If no socket can be created in the work directory.
+    pub(crate) fn install(
+        bootstrap: &mut Bootstrap,
+        cache: ConfigCache,
+        replica: Option<LocalReplica>,
+        settings: &Settings,
+        credentials: &CredentialSources,
+        work_dir: &Path,
+    ) -> Result<Self> {
+        if let Some(replica) = replica {
+            LocalReplica::edit_bootstrap(&mut bootstrap.value);
+            use_socket(&mut bootstrap.value, &replica.socket(), None);
+            return Ok(Self { cache, server: LocalServer::Replica(replica) });
+        }
+        let socket = RelaySocket::bind(work_dir)?;
+        use_socket(&mut bootstrap.value, &socket.path, Some(&socket.password));
+        let dialer = XdsDialer::new(settings.control_plane.clone(), credentials.clone(), bootstrap.server.clone());
+        Ok(Self { cache, server: LocalServer::Relay(socket, Box::new(dialer)) })
+    }
+
+    /// Starts serving Envoy and writing the cache.
+    pub(crate) fn start(self, components: &mut Components, status: StreamStatus, readiness: Arc<Readiness>) {
+        let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
+        components.add("cache-writer", writer.run(stop.clone()));
+        readiness.set_cached(None);
+        match self.server {
+            LocalServer::Relay(socket, dialer) => {
+                let ((sender, calls), (connection, current)) = (unbounded(), watch::channel(None));
+                let (dialer, recorder) = (*dialer, ConfigRecorder::default());
+                let relay = AdsRelay { calls, dialer, connection, status, readiness, recorder, cache, fallback };
+                let both = Box::pin(futures::future::join(socket.serve(sender, current), relay.run()));
+                components.add("xds-relay", async move {
+                    stop.run_until_cancelled(both).await;
+                    Ok(())
+                });
+            }
+            LocalServer::Replica(replica) => {
+                if fallback.is_some_and(|fallback| fallback.outage.is_some()) {
+                    readiness.set_cached(Some("running from the cached configuration of the replica".to_owned()));
+                }
+                let mut is_open = status.is_open.subscribe();
+                components.add("replica", replica.run(status, stop.clone()));
+                components.add("replica-bootstrap", async move {
+                    cache.save_bootstrap().await;
+                    // Each new stream may have other addresses and CAs.
+                    while let Some(Ok(())) = stop.run_until_cancelled(is_open.changed()).await {
+                        if *is_open.borrow() {
+                            readiness.set_cached(None);
+                            cache.save_bootstrap().await;
+                        }
+                    }
+                    Ok(())
+                });
+            }
+        }
+    }
+}
+
+/// Adds the cluster and the gRPC service of ADS and HDS.
+fn use_socket(bootstrap: &mut Value, socket: &Path, password: Option<&str>) {
+    const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
+    let retry = json!({"retryBackOff": {"baseInterval": "0.1s", "maxInterval": "1s"}});
+    let headers = Value::from_iter(password.map(|value| json!({"key": "authorization", "value": value})));
+    let services = json!([{"envoyGrpc": {"clusterName": CLUSTER, "retryPolicy": retry}, "initialMetadata": headers}]);
+    if let Some(hds) = bootstrap.get_mut("hdsConfig") {
+        hds["grpcServices"] = services.clone();
+    }
+    bootstrap["dynamicResources"]["adsConfig"]["grpcServices"] = services;
+    if let Value::Array(clusters) = &mut bootstrap["staticResources"]["clusters"] {
+        let endpoint = json!({"endpoint": {"address": {"pipe": {"path": socket.display().to_string()}}}});
+        clusters.push(json!({
+            "name": CLUSTER,
+            "loadAssignment": {"clusterName": CLUSTER, "endpoints": [{"lbEndpoints": [endpoint]}]},
+            "typedExtensionProtocolOptions": {HTTP_OPTIONS: {
+                "@type": format!("type.googleapis.com/{HTTP_OPTIONS}"),
+                "explicitHttpConfig": {"http2ProtocolOptions": {}},
+            }},
+        }));
+    }
+}

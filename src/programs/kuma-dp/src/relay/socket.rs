@@ -1,0 +1,130 @@
+//! The gRPC server that Envoy connects to.
+
+use std::convert::Infallible;
+use std::future::ready;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::channel::mpsc::{UnboundedSender, unbounded};
+use futures::stream::BoxStream;
+use http::uri::PathAndQuery;
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tempfile::TempPath;
+use tokio::net::UnixListener;
+use tokio::sync::watch;
+use tonic::body::Body;
+use tonic::codec::EncodeBody;
+use tonic::{Status, Streaming};
+
+use super::codec::BytesCodec;
+use super::upstream::XdsConnection;
+use crate::machine::private_files;
+
+const PREFIX: &str = "kuma-xds-";
+const SUFFIX: &str = ".sock";
+const ADS: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/";
+const HDS: &str = "/envoy.service.health.v3.HealthDiscoveryService/";
+/// After an error such as too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
+
+/// An ADS stream that Envoy has opened.
+pub(super) struct AdsCall {
+    pub(super) method: PathAndQuery,
+    pub(super) requests: Streaming<Bytes>,
+    /// Unbounded, because a control plane limits its unanswered responses.
+    pub(super) responses: UnboundedSender<Result<Bytes, Status>>,
+}
+
+impl AdsCall {
+    /// Sends a response, or ends the stream. If Envoy is gone, its requests end too.
+    pub(super) fn send(&self, response: Result<Bytes, Status>) {
+        drop(self.responses.unbounded_send(response));
+    }
+}
+
+/// The socket of this process. During a hot restart, two processes share the work directory.
+pub(super) struct RelaySocket {
+    listener: UnixListener,
+    pub(super) path: TempPath,
+    /// Required in the header `authorization`, because policies can make Envoy forward requests of others to any socket.
+    pub(super) password: String,
+}
+
+struct Routes {
+    password: String,
+    ads: UnboundedSender<AdsCall>,
+    connection: watch::Receiver<Option<XdsConnection>>,
+}
+
+impl RelaySocket {
+    /// Listens on a new socket, and deletes those of processes that have crashed.
+    pub(super) fn bind(work_dir: &Path) -> Result<Self> {
+        let is_ours = |name: &str| name.starts_with(PREFIX) && name.ends_with(SUFFIX);
+        for entry in work_dir.read_dir()?.flatten().filter(|entry| entry.file_name().to_str().is_some_and(is_ours)) {
+            let connected = std::os::unix::net::UnixStream::connect(entry.path());
+            if connected.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+                drop(std::fs::remove_file(entry.path()));
+            }
+        }
+        let path = work_dir.join(format!("{PREFIX}{:08x}{SUFFIX}", uuid::Uuid::new_v4().as_fields().0));
+        let (listener, password) = (private_files::listen(&path)?, uuid::Uuid::new_v4().to_string());
+        Ok(Self { listener, path: TempPath::try_from_path(path)?, password })
+    }
+
+    /// Sends ADS streams to `ads`. HDS streams wait for the connection of ADS, and use it too.
+    pub(super) async fn serve(self, ads: UnboundedSender<AdsCall>, connection: watch::Receiver<Option<XdsConnection>>) {
+        let routes = Arc::new(Routes { password: self.password.clone(), ads, connection });
+        loop {
+            let log = |error: &std::io::Error| tracing::warn!(%error, "could not accept a connection of Envoy");
+            let Ok((stream, _)) = self.listener.accept().await.inspect_err(log) else {
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            };
+            let routes = Arc::clone(&routes);
+            let service = hyper::service::service_fn(move |request| Arc::clone(&routes).answer(request));
+            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+            tokio::spawn(background::named("xds-socket", server.serve_connection(TokioIo::new(stream), service)));
+        }
+    }
+}
+
+impl Routes {
+    async fn answer(self: Arc<Self>, request: http::Request<Incoming>) -> Result<http::Response<Body>, Infallible> {
+        Ok(self.open(request).await.map_or_else(Status::into_http, |responses| {
+            let body = EncodeBody::new_server(BytesCodec, responses, None, Default::default(), None);
+            let mut response = http::Response::new(Body::new(body));
+            response.headers_mut().insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+            response
+        }))
+    }
+
+    async fn open(
+        &self,
+        request: http::Request<Incoming>,
+    ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
+        if request.headers().get(http::header::AUTHORIZATION).is_none_or(|given| *given != self.password) {
+            return Err(Status::unauthenticated("only Envoy may use this socket"));
+        }
+        let method = request.uri().path_and_query().cloned();
+        let requests = Streaming::new_request(BytesCodec, request.into_body(), None, Some(usize::MAX));
+        let stopping = || Status::unavailable("kuma-dp is stopping");
+        match method {
+            Some(method) if method.path().starts_with(ADS) => {
+                let (responses, receiver) = unbounded();
+                self.ads.unbounded_send(AdsCall { method, requests, responses }).map_err(|_| stopping())?;
+                Ok(receiver.boxed())
+            }
+            Some(method) if method.path().starts_with(HDS) => {
+                let connection = self.connection.clone().wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+                Ok(connection.ok_or_else(stopping)?.call(method, requests.scan((), |(), request| ready(request.ok()))))
+            }
+            _ => Err(Status::unimplemented("no such method")),
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The HTTP/2 connection to a replica of the control plane.
+
+use std::error::Error;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use failover::{SendError, StreamDialer};
+use futures::stream::{BoxStream, once};
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
+use http::Uri;
+use http::uri::PathAndQuery;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use identity::client_tls::{Trust, client_config};
+use tonic::body::Body;
+use tonic::{Status, Streaming};
+
+use super::codec::BytesCodec;
+use crate::control_plane::{XdsServer, addresses, explain};
+use crate::credentials::CredentialSources;
+use crate::settings::ControlPlane;
+
+/// The interval of HTTP/2 pings, and their timeout. After both, the next replica is tried.
+const PING: Duration = Duration::from_secs(8);
+
+/// Connects with the current addresses and CAs.
+pub(super) struct XdsDialer {
+    control_plane: ControlPlane,
+    credentials: CredentialSources,
+    server: XdsServer,
+    streams: StreamDialer,
+    attempt: usize,
+}
+
+impl XdsDialer {
+    pub(super) fn new(control_plane: ControlPlane, credentials: CredentialSources, server: XdsServer) -> Self {
+        // A random first address spreads the proxies over the replicas.
+        let attempt = uuid::Uuid::new_v4().as_fields().1.into();
+        Self { control_plane, credentials, server, streams: StreamDialer::default(), attempt }
+    }
+
+    pub(super) async fn connect(&mut self) -> Result<XdsConnection> {
+        let addresses = match &self.server.url {
+            Some(url) => url.parse()?,
+            None => addresses(&self.control_plane)?,
+        };
+        let origin = XdsServer::url(addresses.hosts().next().context("--cp-address has no host")?).parse()?;
+        let own = self.credentials.ca_cert().await?;
+        let mut tls = client_config(&Trust::Pem(if own.is_empty() { self.server.ca_cert.clone() } else { own }), None)?;
+        tls.alpn_protocols = vec![b"h2".to_vec()];
+        self.attempt += 1;
+        let connected = self.streams.connect(&addresses.for_attempt(self.attempt), Some(tls)).boxed().await;
+        let stream = connected.map_err(|error| explain(SendError::Unreachable(error)))?;
+        let mut builder = Builder::new(TokioExecutor::new());
+        builder.timer(TokioTimer::new()).keep_alive_interval(PING).keep_alive_timeout(PING).keep_alive_while_idle(true);
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).boxed().await?;
+        // Its streams report its errors.
+        tokio::spawn(background::named("xds-connection", connection.map(drop).boxed()));
+        Ok(XdsConnection { sender, origin, credentials: self.credentials.clone() })
+    }
+}
+
+/// Closes when all clones and streams are dropped.
+#[derive(Clone)]
+pub(super) struct XdsConnection {
+    sender: SendRequest<Body>,
+    origin: Uri,
+    credentials: CredentialSources,
+}
+
+impl XdsConnection {
+    /// Opens a stream with the current token. Any error that the control plane has not sent is `Unavailable`.
+    pub(super) fn call(
+        self,
+        method: PathAndQuery,
+        requests: impl Stream<Item = Bytes> + Send + 'static,
+    ) -> BoxStream<'static, Result<Bytes, Status>> {
+        let from_transport = |status: Status| match status.source() {
+            Some(cause) => Status::unavailable(failover::ConnectFailure::from_error(cause).to_string()),
+            None => status,
+        };
+        once(self.open(method, tonic::Request::new(requests))).try_flatten().map_err(from_transport).boxed()
+    }
+
+    async fn open(
+        self,
+        method: PathAndQuery,
+        mut request: tonic::Request<impl Stream<Item = Bytes> + Send + 'static>,
+    ) -> Result<Streaming<Bytes>, Status> {
+        let Self { mut sender, origin, credentials } = self;
+        if let Some(token) = credentials.token().await.map_err(|error| Status::unavailable(error.to_string()))? {
+            let token = token.parse().map_err(|_| Status::unavailable("the dataplane token is malformed"))?;
+            request.metadata_mut().insert("authorization", token);
+        }
+        let send = tower::service_fn(move |request| {
+            sender.send_request(request).map(|response| match response {
+                Ok(response) if response.status().is_success() => Ok(response),
+                // gRPC would take some errors of a load balancer for a refusal.
+                Ok(response) => Err(Status::unavailable(format!("unexpected status {}", response.status()))),
+                Err(error) => Err(Status::unavailable(failover::ConnectFailure::from_error(&error).to_string())),
+            })
+        });
+        let mut client = tonic::client::Grpc::with_origin(send, origin).max_decoding_message_size(usize::MAX);
+        Ok(client.streaming(request, method, BytesCodec).await?.into_inner())
+    }
+}
