@@ -5,8 +5,9 @@
 //! | directory | what it contains |
 //! |---|---|
 //! | `access_log` | forwards access logs from a named pipe over TCP |
-//! | `control_plane` | requests to the control plane, its addresses in Envoy's bootstrap (in an EDS file for a joined proxy), and why Envoy is refused |
-//! | `credentials` | the token and the CA of the control plane: hidden from the process list, passed to Envoy when their files change |
+//! | `cache` | the last configuration on disk, for a start without a control plane |
+//! | `control_plane` | requests to the control plane, and why the proxy is refused |
+//! | `credentials` | the token and the CA of the control plane: hidden from the process list, reloaded when their files change |
 //! | `dns` | the DNS server for the workload: answers names of the mesh, and forwards other queries to the server that the client has chosen |
 //! | `envoy` | the Envoy process: its binary, its admin API, start and stop; the local replica of an ingress |
 //! | `generation` | the role of this process during a reload, and the sockets that it inherits |
@@ -16,10 +17,12 @@
 //! | `metrics` | the merged metrics of Envoy and the application |
 //! | `otel` | access logs, traces and metrics sent to an OpenTelemetry collector |
 //! | `reload` | signals, and the replacement of the agent and Envoy while they serve |
+//! | `relay` | forwards Envoy's xDS streams to the control plane, or answers them from the cache |
 //! | `settings` | flags, environment and configuration file |
 
 mod access_log;
 mod bootstrap;
+mod cache;
 mod control_plane;
 mod credentials;
 mod dataplane;
@@ -36,6 +39,7 @@ mod log;
 mod machine;
 mod metrics;
 mod otel;
+mod relay;
 mod reload;
 mod run;
 mod settings;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use identity::token::{STANDBY_KEY_HASH, short_hash};
 use model::kinds::references::without_private_keys;
 use model::version::{RELEASE, VERSION};
 use serde_json::{Map, json};
@@ -14,25 +15,28 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::access_log;
 use crate::bootstrap::{self, Bootstrap, Request};
+use crate::cache::ConfigCache;
 use crate::control_plane::{
-    AdsEndpoints, AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
-    ads_cluster,
+    AnnouncementHandler, CaRotation, ConnectionMonitor, ProxyClient, StopNotice, VirtualRangesFile,
 };
-use crate::credentials::{CredentialSources, EnvoySecrets};
+use crate::credentials::CredentialSources;
 use crate::dataplane::{self, DataplaneResource};
 use crate::dns::{DnsHandler, DnsServer, SharedRecords, Upstreams, listen_addresses};
 use crate::dynamic_config::{Fetcher, Handler};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::envoy::process::Invocation;
-use crate::envoy::replica::{self, LocalReplica};
-use crate::envoy::stream_log::StreamLog;
+use crate::envoy::replica::LocalReplica;
+use crate::envoy::stream_status::StreamStatus;
 use crate::envoy::{binary, connection_limit, source_address, workers};
+use crate::generation::Generation;
 use crate::health::probes;
 use crate::health::readiness::{self, Readiness};
-use crate::lifecycle::{Components, Drain, Signals};
-use crate::machine::{self, RESOLV_CONF, WorkDir, private_files, socket_path};
+use crate::lifecycle::{Components, Drain};
+use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
+use crate::relay::XdsSource;
+use crate::reload::{self, Handover};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
 
@@ -55,12 +59,13 @@ pub(crate) struct RenewalLink {
 /// # Errors
 /// Whatever keeps the proxy from running; the message says what to do.
 pub(crate) async fn run(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Result<()> {
-    let mut signals = Signals::listen()?;
+    let generation = Generation::current();
     let proxy = tokio::select! {
         prepared = prepare(flags, log_level, renewal) => prepared?,
-        () = signals.stop() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
+        () = generation.retired() => return Ok(()),
+        () = generation.stop_signal() => anyhow::bail!("stopped while fetching the bootstrap configuration"),
     };
-    proxy.run(signals).await
+    proxy.run().await
 }
 
 /// The settings in force.
@@ -123,16 +128,18 @@ struct Proxy {
     has_transparent_proxy: bool,
     /// Whether traffic of this machine is known to be redirected into the proxy.
     is_redirected: bool,
-    work_dir: WorkDir,
+    work_dir: PathBuf,
+    /// `None` if it cannot reload.
+    handover: Option<Handover>,
     envoy: PathBuf,
     bootstrap: Bootstrap,
-    secrets: EnvoySecrets,
-    endpoints: Option<AdsEndpoints>,
+    xds: XdsSource,
+    stream: StreamStatus,
     renewal: RenewalLink,
     replica: Option<LocalReplica>,
     dns: Option<(DnsTask, SharedRecords)>,
     /// Answers the probes of the application until it is dropped.
-    _probes: Option<AbortOnDropHandle<bool>>,
+    _probes: Option<AbortOnDropHandle<Result<()>>>,
     client: ProxyClient,
     own_metrics: OwnMetrics,
     /// `None` when the operator has stored the Dataplane.
@@ -150,38 +157,34 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         settings.dataplane.mesh.clone_from(&resource.mesh);
         settings.dataplane.name.clone_from(&resource.name);
     }
-    if has_replica && settings.dataplane_runtime.work_dir.is_empty() {
-        settings.dataplane_runtime.work_dir = replica::default_work_dir(&settings)?;
-    }
-    let work_dir = WorkDir::open(&settings.dataplane_runtime.work_dir).context("--work-dir")?;
+    let (mesh, name) = (&settings.dataplane.mesh, &settings.dataplane.name);
+    let work_dir = reload::open_work_dir(&settings.dataplane_runtime.work_dir, mesh, name)?;
     let envoy = binary::find(&settings.dataplane_runtime.binary_path)?;
-    let credentials = CredentialSources::open(&settings, work_dir.path()).await?;
+    let credentials = CredentialSources::open(&settings, &work_dir).await?;
     let own_metrics = OwnMetrics::install()?;
     // The queries of the machine may be redirected here already, so DNS must not wait for a control plane.
     let dns = if settings.dns.enabled { Some(start_dns(&settings)?) } else { None };
     // Nor must probes: the kubelet would kill the application of a sidecar that restarts.
-    let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref()).await?;
+    let mut probes = probes::start(&settings, std::env::var("INSTANCE_IP").ok().as_deref())?;
     let replica =
-        has_replica.then(|| LocalReplica::prepare(&settings, &credentials, work_dir.path(), log_level)).transpose()?;
-    let request = async || request(&settings, resource.as_ref(), &credentials, work_dir.path(), &envoy).await;
-    let fetch = Box::pin(bootstrap::fetch(&settings, &request));
-    let mut bootstrap = match &replica {
-        Some(replica) => replica.bootstrap(&request().await?, fetch).await?,
-        None => fetch.await?,
-    };
+        has_replica.then(|| LocalReplica::prepare(&settings, &credentials, &work_dir, log_level)).transpose()?;
+    let request = async || request(&settings, resource.as_ref(), &credentials, &work_dir, &envoy).await;
+    let (mut bootstrap, cache) = Box::pin(ConfigCache::open(&settings, &credentials, has_replica, request)).await?;
     if probes.is_none() {
-        probes = probes::start(&settings, Some(&bootstrap.dataplane_address)).await?;
+        probes = probes::start(&settings, Some(&bootstrap.dataplane_address))?;
     }
     if let Some(limit) = settings.connection_limit() {
         connection_limit::apply(&mut bootstrap.value, limit, settings.memory_bytes());
     }
-    let (secrets, endpoints) = match replica {
-        Some(_) => (EnvoySecrets::default(), None),
-        None => connect_directly(&mut bootstrap, &settings, &credentials, work_dir.path(), &envoy).await?,
-    };
+    if settings.preserves_source_address() {
+        source_address::check_bootstrap(&bootstrap.value)?;
+    }
+    let xds = XdsSource::install(&mut bootstrap, cache, replica.clone(), &settings, &credentials, &work_dir)?;
     // JSON is YAML as well.
     let text = serde_json::to_string_pretty(&bootstrap.value)?;
-    private_files::write_generated(&work_dir.path().join("bootstrap.yaml"), text.as_bytes())?;
+    private_files::write_generated(&work_dir.join("bootstrap.yaml"), text.as_bytes())?;
+    let handover =
+        Handover::prepare(&work_dir, &envoy, AdminAddress::from_bootstrap(&bootstrap.value).as_ref()).await?;
     let redirects = |resource: &DataplaneResource| resource.json.contains("\"transparentProxying\"");
     let is_redirected =
         settings.dataplane_runtime.transparent_proxy.is_some() || resource.as_ref().is_some_and(redirects);
@@ -196,10 +199,11 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
         is_redirected,
         settings,
         work_dir,
+        handover,
         envoy,
         bootstrap,
-        secrets,
-        endpoints,
+        xds,
+        stream: StreamStatus::default(),
         renewal,
         replica,
         dns,
@@ -210,42 +214,14 @@ async fn prepare(flags: RunFlags, log_level: &str, renewal: RenewalLink) -> Resu
     })
 }
 
-/// Gives Envoy all addresses of the control plane, and credentials that it reloads.
-async fn connect_directly(
-    bootstrap: &mut Bootstrap,
-    settings: &Settings,
-    credentials: &CredentialSources,
-    work_dir: &Path,
-    envoy: &Path,
-) -> Result<(EnvoySecrets, Option<AdsEndpoints>)> {
-    if settings.preserves_source_address() {
-        source_address::check_bootstrap(&bootstrap.value)?;
-    }
-    let is_outdated = binary::version(envoy).await?.is_outdated();
-    let control_plane = &settings.control_plane;
-    let has_own_addresses = ads_cluster::add_failover(&mut bootstrap.value, control_plane, is_outdated)?;
-    if is_outdated {
-        tracing::warn!("with this version of Envoy, a new token, CA or replica needs a restart: upgrade Envoy");
-        return Ok((EnvoySecrets::default(), None));
-    }
-    let mut secrets = EnvoySecrets::install(&mut bootstrap.value, credentials, work_dir).await?;
-    if !has_own_addresses || control_plane.learned_url.is_none() {
-        return Ok((secrets, None));
-    }
-    secrets.names_of = Some(control_plane.clone());
-    Ok((secrets, Some(AdsEndpoints::install(&mut bootstrap.value, control_plane, work_dir).await?)))
-}
-
 fn start_dns(settings: &Settings) -> Result<(DnsTask, SharedRecords)> {
     let port = u16::try_from(settings.dns.proxy_port).context("--dns-proxy-port")?;
     let addresses = listen_addresses(settings.dataplane_runtime.transparent_proxy.as_ref(), port);
     let records = SharedRecords::default();
     let upstreams = Upstreams::from_resolv_conf(RESOLV_CONF);
     let server = DnsServer::bind(&addresses, records.clone(), upstreams, &settings.dns)?;
-    Ok((
-        AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", server.run(CancellationToken::new())))),
-        records,
-    ))
+    let serve = Generation::current().while_serving(CancellationToken::new(), |stop| server.run(stop));
+    Ok((AbortOnDropHandle::new(tokio::spawn(background::named("dns-server", serve))), records))
 }
 
 async fn request(
@@ -270,19 +246,18 @@ async fn request(
     if let Some(resource) = resource {
         dynamic_metadata.insert(model::kinds::dataplane_insight::AGENT_ID.to_owned(), resource.agent_id.clone().into());
     }
+    if !machine::is_pod() {
+        let key = &Generation::current().inheritance.standby_key;
+        dynamic_metadata.insert(STANDBY_KEY_HASH.to_owned(), short_hash(key).into());
+    }
     if let Ok(host_ip) = std::env::var("HOST_IP") {
         dynamic_metadata.insert("HOST_IP".to_owned(), host_ip.into());
     }
-    // With the path, a control plane may choose Google's gRPC client for Envoy, which takes only one address.
-    let has_one_address = !settings.control_plane.url.contains(',') && settings.control_plane.learned_url.is_none();
-    let token_file = credentials.token_file.as_ref().filter(|_| has_one_address);
-    let token_path = token_file.map(|file| file.path().display().to_string());
     Ok(Request {
         mesh: settings.dataplane.mesh.clone(),
         name: settings.dataplane.name.clone(),
         proxy_type: settings.dataplane.proxy_type.clone(),
         dataplane_token: credentials.token().await?.unwrap_or_default(),
-        dataplane_token_path: token_path.unwrap_or_default(),
         dataplane_resource: resource.map(|r| r.json.clone()).unwrap_or_default(),
         version: json!({"kumaDp": {"version": VERSION, "gitTag": format!("v{RELEASE}")}, "envoy": envoy_version}),
         ca_cert: credentials.ca_cert().await?,
@@ -304,8 +279,9 @@ async fn request(
 }
 
 impl Proxy {
-    async fn run(self, signals: Signals) -> Result<()> {
-        let admin_address = AdminAddress::from_bootstrap(&self.bootstrap.value);
+    async fn run(mut self) -> Result<()> {
+        let own_admin = self.handover.as_ref().map(|handover| handover.admin.clone());
+        let admin_address = own_admin.or_else(|| AdminAddress::from_bootstrap(&self.bootstrap.value));
         let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
         let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
         let mut components = Components::default();
@@ -313,57 +289,57 @@ impl Proxy {
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
-        let Self { dns, stop_notice, secrets, endpoints, .. } = self;
-        components.add("envoy-secrets", secrets.run(components.stop_token()));
-        if let Some(endpoints) = endpoints {
-            components.add("ads-endpoints", endpoints.run(components.stop_token()));
-        }
+        let Self { dns, stop_notice, xds, stream, .. } = self;
+        xds.start(&mut components, stream, Arc::clone(&readiness));
         if let Some((server, _)) = dns {
             let stop = components.stop_token();
             components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
         }
         tracing::info!(mesh, dataplane = name, "starting the data plane proxy");
-        components.run(signals, Drain { readiness, stop_notice, admin, time }).await
+        components.run(Drain { readiness, stop_notice, admin, time }).await
     }
 
     fn start(
-        &self,
+        &mut self,
         components: &mut Components,
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
     ) -> Result<()> {
         let settings = &self.settings;
-        let work_dir = self.work_dir.path().display().to_string();
+        let work_dir = self.work_dir.display().to_string();
         let stop = components.stop_token();
         // Before Envoy starts, which would create a regular file there.
         let pipe = PathBuf::from(socket_path(&work_dir, &format!("kuma-al-{}-{}", self.name, self.mesh)));
         private_files::make_pipe(&pipe)?;
         let envoy = Invocation {
             binary: self.envoy.clone(),
-            config_path: self.work_dir.path().join("bootstrap.yaml"),
+            config_path: self.work_dir.join("bootstrap.yaml"),
             drain_time: settings.dataplane.drain_time,
             log_level: settings.dataplane_runtime.envoy_log_level.clone(),
             component_log_level: settings.dataplane_runtime.envoy_component_log_level.clone(),
             concurrency: settings.dataplane_runtime.concurrency,
             further_variables: settings.dataplane_runtime.envoy_variables.clone(),
             has_net_raw: settings.preserves_source_address(),
+            hot_restart: self.handover.as_ref().map(|handover| handover.arguments.clone()),
         };
-        let streams = StreamLog::default();
-        if let Some(replica) = self.replica.clone() {
-            components.add("replica", replica.run(streams.closed.clone(), stop.clone()));
+        if let Some(mut handover) = self.handover.take() {
+            handover.keep_pipe(&pipe)?;
+            let limit = settings.dataplane.reload_drain_time;
+            components.add("handover", handover.run(Arc::clone(readiness), self.stream.clone(), limit, stop.clone()));
         }
         let monitor = ConnectionMonitor {
-            replica: self.replica.as_ref().map(|replica| replica.is_following.subscribe()),
+            replica: self.replica.clone(),
+            is_open: self.stream.is_open.subscribe(),
             client: self.client.clone(),
             admin: admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?,
             readiness: Arc::clone(readiness),
         };
-        components.add("connection-monitor", monitor.run(streams.closed.subscribe(), stop.clone()));
-        let envoy = envoy.spawn(streams)?;
+        components.add("connection-monitor", monitor.run(self.stream.closed.subscribe(), stop.clone()));
+        let envoy = envoy.spawn()?;
         readiness.envoy_started(envoy.id());
         components.add("envoy", envoy.watch(stop.clone()));
 
-        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components, admin)?)];
+        let mut handlers: Vec<Box<dyn Handler>> = vec![Box::new(self.add_ca_rotation(components))];
         if let Some((_, records)) = &self.dns {
             handlers.push(Box::new(DnsHandler::new(records.clone(), Arc::clone(readiness))));
         }
@@ -386,25 +362,21 @@ impl Proxy {
             .add_resilient("access-log-streamer", base, max, move || access_log::run(pipe.clone(), log_stop.clone()));
 
         let port = u16::try_from(settings.dataplane.readiness_port).context("KUMA_READINESS_PORT")?;
-        let in_kubernetes = std::env::var_os("POD_NAME").is_some();
-        let address = readiness::bind_address(admin, in_kubernetes, &self.bootstrap.dataplane_address, port);
+        let address = readiness::bind_address(admin, machine::is_pod(), &self.bootstrap.dataplane_address, port);
         components.add("readiness-reporter", readiness::serve(Arc::clone(readiness), address, stop));
         Ok(())
     }
 
-    fn add_ca_rotation(
-        &self,
-        components: &mut Components,
-        admin: Option<&AdminAddress>,
-    ) -> Result<AnnouncementHandler> {
-        let envoy = admin.map(|address| AdminClient::new(address, ADMIN_TIMEOUT)).transpose()?;
-        let (rotation, (version, announced)) = (CaRotation { client: self.client.clone(), envoy }, watch::channel(0));
-        components.add("ca-rotation", rotation.run(announced, components.stop_token()));
-        Ok(AnnouncementHandler {
+    fn add_ca_rotation(&self, components: &mut Components) -> AnnouncementHandler {
+        let bootstrap_ca = self.replica.is_none().then(|| self.bootstrap.server.ca_cert.clone());
+        let (rotation, (version, announced)) =
+            (CaRotation { client: self.client.clone(), bootstrap_ca }, watch::channel(0));
+        components.add_serving("ca-rotation", |stop| rotation.run(announced, stop));
+        AnnouncementHandler {
             version,
             hosts: watch::Sender::default(),
             replicas_changed: Arc::clone(&self.renewal.replicas_changed),
-        })
+        }
     }
 
     fn add_metrics(
@@ -419,10 +391,12 @@ impl Proxy {
         let scraper = Scraper::new(envoy, address, self.is_redirected, config, VERSION)?;
         let scraper = Arc::new(scraper.with_own(self.own_metrics.clone()));
         let stem = format!("kuma-mh-{}-{}", self.name, self.mesh);
-        let socket = PathBuf::from(socket_path(&self.work_dir.path().display().to_string(), &stem));
-        let stop = components.stop_token();
-        components.add("otel-pipe", otel::run(telemetry, Arc::clone(&scraper), stop.clone()));
-        components.add("metrics-hijacker", async move { metrics::hijacker::serve(scraper, &socket, stop).await });
+        let socket = PathBuf::from(socket_path(&self.work_dir.display().to_string(), &stem));
+        let exported = Arc::clone(&scraper);
+        components.add_serving("otel-pipe", |stop| otel::run(telemetry, exported, stop));
+        components.add_serving("metrics-hijacker", |stop| async move {
+            metrics::hijacker::serve(scraper, &socket, stop).await
+        });
         Ok(())
     }
 }

@@ -114,6 +114,16 @@ impl Generation {
         self.watch_phase().wait_for(|now| *now == Phase::Draining).await.ok();
     }
 
+    /// What a new stream to the control plane must present; `None` in the serving generation.
+    pub(crate) fn standby_key(&self) -> Option<&str> {
+        (self.phase() != Phase::Serving).then_some(&self.inheritance.standby_key)
+    }
+
+    /// Waits until a stream that was opened with this result of [`Self::standby_key`] must be replaced.
+    pub(crate) async fn role_changed(&self, standby_key: Option<&str>) {
+        self.watch_phase().wait_for(|now| (*now == Phase::Serving) == standby_key.is_some()).await.ok();
+    }
+
     /// Waits for the next stop signal.
     pub(crate) async fn stop_signal(&self) {
         if let Ok(permit) = self.stops.acquire().await {

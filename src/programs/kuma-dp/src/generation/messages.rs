@@ -45,8 +45,10 @@ pub(crate) enum GenerationReport {
     Status { is_ready: bool, text: String },
     /// It runs, but cannot be replaced, for this reason.
     NotReloadable(String),
-    /// It could take over.
-    Ready,
+    /// Whether it has a stream to the control plane.
+    Connected(bool),
+    /// It could take over. `outage` says why it has no such stream.
+    Ready { outage: Option<String> },
     /// It must not take over, or is about to exit, for this reason.
     Failed(String),
     /// It has taken over, and can be replaced in turn.

@@ -56,8 +56,8 @@ pub(crate) fn socket_path(work_dir: &str, stem: &str) -> String {
     path
 }
 
-/// Whether this is a sidecar on Kubernetes.
-pub(crate) fn is_in_pod() -> bool {
+/// Whether this process runs in a Kubernetes Pod.
+pub(crate) fn is_pod() -> bool {
     std::env::var_os("POD_NAME").is_some()
 }
 

@@ -9,12 +9,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use model::version::RELEASE;
 use serde_json::json;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::broker::Broker;
 use super::shared_memory::{ID_SCALE, SharedMemory};
 use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::envoy::stream_status::StreamStatus;
 use crate::envoy::{binary, connections};
 use crate::generation::{self, Generation, GenerationReport, Phase};
 use crate::health::readiness::Readiness;
@@ -22,6 +23,8 @@ use crate::machine::private_files::PRIVATE;
 use crate::{go_duration, machine};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a stream may take to open. A refusal can pass too: the replica may not know the standby key yet.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Envoy also becomes ready without the resources that it has rejected, or has waited for in vain.
 const MISSING_RESOURCES: &str = "/stats?usedonly&type=Counters&filter=(update_rejected|init_fetch_timeout)$";
@@ -58,7 +61,7 @@ impl Handover {
     }
 
     async fn create(work_dir: &Path, envoy: &Path, admin: Option<&AdminAddress>) -> Result<Self> {
-        ensure!(!machine::is_in_pod(), "it runs in a Pod");
+        ensure!(!machine::is_pod(), "it runs in a Pod");
         let Some(AdminAddress::Socket(published_admin)) = admin else {
             bail!("Envoy has no admin socket: enable bootstrapServer.params.envoyAdminUnixSocket in the control plane");
         };
@@ -114,13 +117,15 @@ impl Handover {
     pub(crate) async fn run(
         mut self,
         readiness: Arc<Readiness>,
+        stream: StreamStatus,
         limit: Duration,
         stop: CancellationToken,
     ) -> Result<()> {
         let admin = AdminClient::new(&self.admin, ADMIN_TIMEOUT)?;
         let phases = async {
             tokio::select! {
-                failed = self.serve(&admin, &readiness) => failed?,
+                () = self.serve(&admin, &readiness, &stream) => {}
+                () = report_stream(&stream) => {}
                 () = Generation::current().retired() => {}
             }
             self.drain(&admin, limit).await
@@ -128,10 +133,10 @@ impl Handover {
         stop.run_until_cancelled(Box::pin(phases)).await.unwrap_or(Ok(()))
     }
 
-    async fn serve(&mut self, admin: &AdminClient, readiness: &Readiness) -> Result<()> {
+    async fn serve(&mut self, admin: &AdminClient, readiness: &Readiness, stream: &StreamStatus) {
         let generation = Generation::current();
         if generation.phase() == Phase::Serving {
-            self.publish()?;
+            self.publish();
         }
         while !readiness.is_ready().await {
             if self.directory.join("admin").exists() {
@@ -140,33 +145,42 @@ impl Handover {
             sleep(POLL_INTERVAL).await;
         }
         (self.memory, self.was_ready) = (None, true);
+        let mut is_open = stream.is_open.subscribe();
         if generation.phase() == Phase::Starting {
+            let is_connected = timeout(CONNECT_TIMEOUT, is_open.wait_for(|is_open| *is_open)).await.is_ok();
+            let outage = (!is_connected).then(|| stream.closed.borrow().message.clone());
             generation.report(match check_resources(admin).await {
-                Ok(()) => GenerationReport::Ready,
+                Ok(()) => GenerationReport::Ready { outage },
                 Err(error) => GenerationReport::Failed(format!("{error:#}")),
             });
             generation.leave(Phase::Starting).await;
+            if is_connected && generation.phase() == Phase::Serving {
+                self.publish();
+                // The standby stream is replaced by the main one.
+                let reconnected =
+                    async { is_open.changed().await.is_ok() && is_open.wait_for(|is_open| *is_open).await.is_ok() };
+                timeout(CONNECT_TIMEOUT, reconnected).await.ok();
+            }
         }
         let mut phase = generation.watch_phase();
         while *phase.borrow_and_update() == Phase::Serving {
-            if let Err(error) = self.publish() {
-                tracing::error!("{error:#}");
-            }
-            let description = format!("The proxy runs {}.", self.versions);
+            self.publish();
+            let outage = if *is_open.borrow() { "" } else { " It is not connected to the control plane." };
+            let description = format!("The proxy runs {}.{outage}", self.versions);
             generation.report(GenerationReport::Serving { description, broker: self.broker.path.clone() });
-            phase.changed().await?;
+            phase.changed().await.ok();
         }
-        Ok(())
     }
 
-    fn publish(&self) -> Result<()> {
+    fn publish(&self) {
         let link = self.directory.join("link");
-        self.links.iter().try_for_each(|(own, published)| {
+        for (own, published) in &self.links {
             // A short link fits into its inode, so it needs no free space.
             let own = published.parent().and_then(|parent| own.strip_prefix(parent).ok()).unwrap_or(own);
-            let replaced = symlink(own, &link).and_then(|()| std::fs::rename(&link, published));
-            replaced.with_context(|| format!("could not replace {}", published.display()))
-        })
+            if let Err(error) = symlink(own, &link).and_then(|()| std::fs::rename(&link, published)) {
+                tracing::error!(%error, "could not replace {}", published.display());
+            }
+        }
     }
 
     async fn drain(&self, admin: &AdminClient, limit: Duration) -> Result<()> {
@@ -194,6 +208,28 @@ impl Handover {
             );
         }
         Ok(())
+    }
+}
+
+/// Keeps the supervisor informed about the stream to the control plane.
+async fn report_stream(stream: &StreamStatus) {
+    let (generation, mut refused_since) = (Generation::current(), None);
+    let (mut is_open, mut closed) = (stream.is_open.subscribe(), stream.closed.subscribe());
+    loop {
+        generation.report(GenerationReport::Connected(*is_open.borrow_and_update()));
+        tokio::select! {
+            _ = is_open.changed() => continue,
+            _ = closed.changed() => {}
+        }
+        let last = closed.borrow().clone();
+        if generation.phase() == Phase::Starting
+            && last.is_refusal
+            && refused_since.get_or_insert_with(Instant::now).elapsed() > CONNECT_TIMEOUT
+        {
+            let hint = "With Kuma's control plane or an older release, a proxy can only be restarted";
+            let why = format!("the control plane refuses the new process: {}. {hint}", last.message);
+            generation.report(GenerationReport::Failed(why));
+        }
     }
 }
 

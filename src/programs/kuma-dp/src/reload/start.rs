@@ -24,11 +24,11 @@ fn work_dir() -> MutexGuard<'static, Option<WorkDir>> {
 }
 
 /// Opens the work directory that all generations share. A temporary one is deleted when [`supervise`] returns.
-pub(crate) fn open_work_dir(configured: &str) -> Result<PathBuf> {
+pub(crate) fn open_work_dir(configured: &str, mesh: &str, name: &str) -> Result<PathBuf> {
     if let Some(inherited) = &Generation::current().inheritance.work_dir {
         return Ok(inherited.clone());
     }
-    Ok(work_dir().insert(WorkDir::open(configured).context("--work-dir")?).path().to_owned())
+    Ok(work_dir().insert(WorkDir::for_proxy(configured, mesh, name).context("--work-dir")?).path().to_owned())
 }
 
 /// Runs `proxy`, and its successors, which get `arguments`. Returns when the proxy has stopped, and not because of a reload.
@@ -54,7 +54,7 @@ pub(crate) async fn supervise(
     let token = flags.dataplane_token.clone();
     let mut reports = Generation::install(Inheritance { agent_id, standby_key, token, ..Inheritance::default() });
     let ((event_sender, mut events), (request_sender, mut requests)) = (mpsc::unbounded_channel(), mpsc::channel(1));
-    if !machine::is_in_pod() {
+    if !machine::is_pod() {
         tokio::spawn(background::named("reload-requests", control::serve(request_sender)));
     }
     let (order_sender, mut orders) = mpsc::unbounded_channel();

@@ -15,7 +15,7 @@ use super::successor::{self, Event};
 use crate::generation::{self, Generation, GenerationReport, Inheritance, Order};
 use crate::go_duration;
 
-/// Each needs memory, and two of the eight streams that a control plane allows a proxy.
+/// Each needs memory, and a stream to the control plane.
 const GENERATIONS_MAX: usize = 4;
 /// How long a generation may take to follow an order.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -31,6 +31,8 @@ pub(super) struct Supervisor {
     broker: Result<PathBuf, String>,
     reload: Option<Reload>,
     is_stopping: bool,
+    /// Whether the serving generation has a stream to the control plane.
+    is_connected: bool,
     /// How the serving generation has ended.
     result: Option<Result<()>>,
 }
@@ -66,6 +68,7 @@ impl Supervisor {
             broker: Err("the proxy is not ready yet: wait for it, or restart it".to_owned()),
             reload: None,
             is_stopping: false,
+            is_connected: false,
             result: None,
         }
     }
@@ -141,6 +144,7 @@ impl Supervisor {
             GenerationReport::Status { is_ready, text } if !self.is_stopping => {
                 if is_ready { SystemdState::Ready } else { SystemdState::Waiting }.report(&text);
             }
+            GenerationReport::Connected(is_connected) => self.is_connected = is_connected,
             GenerationReport::NotReloadable(why) => {
                 self.broker = Err(format!("this proxy can only be restarted: {why}"));
             }
@@ -155,7 +159,7 @@ impl Supervisor {
     }
 
     fn handle_standby(&mut self, number: u32, report: GenerationReport) {
-        let is_newest = number == self.newest;
+        let (is_newest, is_connected) = (number == self.newest, self.is_connected);
         match (self.step(), report) {
             (Some(Step::Switching { draining, .. }), GenerationReport::Draining { description }) => {
                 *draining = Some(description);
@@ -164,7 +168,10 @@ impl Supervisor {
             (Some(Step::Starting { status, .. }), GenerationReport::Status { text, .. }) => {
                 *status = format!(" ({text})")
             }
-            (Some(Step::Starting { .. }), GenerationReport::Ready) => {
+            (_, GenerationReport::Ready { outage: Some(why) }) if is_connected => {
+                self.abort(format!("only the previous process is connected to the control plane: {why}"));
+            }
+            (Some(Step::Starting { .. }), GenerationReport::Ready { .. }) => {
                 self.order(number, Order::Serve);
                 self.order(self.serving, Order::Retire);
                 self.serving = number;
