@@ -69,7 +69,6 @@ impl Handover {
         ensure!(!version.is_outdated(), "Envoy {} is too old", version.version);
         let inheritance = &Generation::current().inheritance;
         let (memory, directory) = (SharedMemory::create()?, generation::directory(work_dir, inheritance.number));
-        memory.initialize(envoy).await?;
         // A crash leaves it behind.
         std::fs::remove_dir_all(&directory).ok();
         private_files::create_dir(&directory).with_context(|| format!("could not create {}", directory.display()))?;
@@ -79,6 +78,7 @@ impl Handover {
         let admin = directory.join("admin").display().to_string();
         let mut overrides = json!({"admin": {"address": {"pipe": {"path": admin, "mode": PRIVATE}}}});
         if let Some(predecessor) = &inheritance.predecessor {
+            memory.initialize(envoy).await?;
             symlink(predecessor, socket("parent", 0))?;
             let wait = json!({"initialFetchTimeout": "86400s"});
             overrides["dynamicResources"] = json!({"ldsConfig": wait, "cdsConfig": wait});
@@ -136,7 +136,7 @@ impl Handover {
     async fn serve(&mut self, admin: &AdminClient, readiness: &Readiness, stream: &StreamStatus) {
         let generation = Generation::current();
         if generation.phase() == Phase::Serving {
-            self.publish();
+            self.announce(false);
         }
         while !readiness.is_ready().await {
             if self.directory.join("admin").exists() {
@@ -164,12 +164,16 @@ impl Handover {
         }
         let mut phase = generation.watch_phase();
         while *phase.borrow_and_update() == Phase::Serving {
-            self.publish();
-            let outage = if *is_open.borrow() { "" } else { " It is not connected to the control plane." };
-            let description = format!("The proxy runs {}.{outage}", self.versions);
-            generation.report(GenerationReport::Serving { description, broker: self.broker.path.clone() });
+            self.announce(*is_open.borrow());
             phase.changed().await.ok();
         }
+    }
+
+    fn announce(&self, is_connected: bool) {
+        self.publish();
+        let outage = if is_connected { "" } else { " It is not connected to the control plane." };
+        let description = format!("The proxy runs {}.{outage}", self.versions);
+        Generation::current().report(GenerationReport::Serving { description, broker: self.broker.path.clone() });
     }
 
     fn publish(&self) {
@@ -186,6 +190,10 @@ impl Handover {
     async fn drain(&self, admin: &AdminClient, limit: Duration) -> Result<()> {
         // An Envoy that has not started would begin to accept after the request to drain.
         if !self.was_ready && !admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success()) {
+            let description = "The previous process was not ready, and exits.".to_owned();
+            if Generation::current().inheritance.number == 0 {
+                Generation::current().report(GenerationReport::Draining { description });
+            }
             return Ok(());
         }
         self.broker.drain_envoy().context("could not make Envoy drain")?;

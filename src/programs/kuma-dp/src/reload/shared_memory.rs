@@ -38,9 +38,9 @@ impl SharedMemory {
     pub(super) async fn initialize(&self, envoy: &Path) -> Result<()> {
         let output =
             tokio::process::Command::new(envoy).arg("--hot-restart-version").kill_on_drop(true).output().await?;
-        let text = String::from_utf8_lossy(&output.stdout);
+        let text = String::from_utf8_lossy(&output.stderr);
         let parse = |(version, size): (&str, &str)| version.parse::<u64>().ok().zip(size.parse::<u64>().ok());
-        let numbers = text.trim().split_once('.').and_then(parse);
+        let numbers = text.lines().last().and_then(|line| line.split_once('.')).and_then(parse);
         let (version, size) = numbers.with_context(|| format!("{} does not support hot restarts", envoy.display()))?;
         std::fs::write(&self.path, [size, version].map(u64::to_ne_bytes).concat())?;
         Ok(self.file.set_len(size)?)

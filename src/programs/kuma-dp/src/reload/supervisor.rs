@@ -65,7 +65,7 @@ impl Supervisor {
             running: [(0, first)].into(),
             serving: 0,
             newest: 0,
-            broker: Err("the proxy is not ready yet: wait for it, or restart it".to_owned()),
+            broker: Err("the proxy has not started Envoy yet: wait for it, or restart it".to_owned()),
             reload: None,
             is_stopping: false,
             is_connected: false,

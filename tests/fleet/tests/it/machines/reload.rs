@@ -80,7 +80,7 @@ fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
     cp.apply(&[identity("identity"), allow_all()]);
     let [server, client] = start_proxies(&fleet);
     start_load(&client, CALLS);
-    cp.sh("kumactl wait");
+    cp.sh("kumactl wait dataplane server");
     let registered = cp.api("/meshes/default/dataplanes/server");
     for index in 0..3 {
         let name = format!("held{index}");
@@ -93,7 +93,7 @@ fn a_draining_envoy_gets_changes_from_any_replica_and_ends_with_the_proxy() {
     cp.apply(&[to_mesh("MeshTimeout", "timeout", json!({"connectionTimeout": "77s"}))]);
     let dump = "curl -s --unix-socket $(find . -path '*/.g0/admin') localhost/config_dump";
     until("the previous Envoy has the change", || client.sh(dump).contains("\"77s\""));
-    cp.sh("kumactl wait; kumactl check");
+    cp.sh("kumactl wait meshtimeout timeout; kumactl check");
     assert_eq!(cp.api("/meshes/default/dataplanes/server"), registered);
     assert!(!client.sh("cat load.log held?.log").contains("failed"));
 
@@ -114,7 +114,7 @@ fn connections_are_closed_and_counted_after_the_drain_time() {
     assert!(vm.sh("kuma-dp reload").contains("Open connections (1)"));
     until("the connection is closed", || vm.log("load").contains("failed"));
     let log = vm.read("lib/kuma-dp/proxy.log");
-    assert!(log.lines().any(|line| line.contains("after 2s") && line.contains(r#""connections": 1"#)), "{log}");
+    assert!(log.lines().any(|line| line.contains("after 2s") && line.contains(r#""connections":1"#)), "{log}");
     vm.sh("kuma-dp leave");
 }
 
