@@ -21,6 +21,7 @@ const TAIL_LEN: usize = 4000;
 #[derive(Debug)]
 pub struct Process {
     name: String,
+    command: Box<Command>,
     child: Child,
     log: PathBuf,
 }
@@ -39,7 +40,8 @@ impl Process {
     ) -> Result<Self> {
         let file = std::fs::OpenOptions::new().create(true).append(true).open(&log);
         let file = file.with_context(|| format!("could not open {}", log.display()))?;
-        let child = Command::new(program)
+        let mut command = Box::new(Command::new(program));
+        let child = command
             .args(arguments)
             .envs(variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
@@ -50,7 +52,17 @@ impl Process {
             .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("could not start {}", program.display()))?;
-        Ok(Self { name: name.to_owned(), child, log })
+        Ok(Self { name: name.to_owned(), command, child, log })
+    }
+
+    /// Starts the same command again, with further variables. The process must have ended.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub fn respawn(&mut self, variables: &[(&str, &OsStr)]) -> Result<()> {
+        let spawned = self.command.envs(variables.iter().copied()).spawn();
+        self.child = spawned.with_context(|| format!("could not start {} again", self.name))?;
+        Ok(())
     }
 
     /// The process id; `None` when it has ended.

@@ -89,7 +89,7 @@ async fn a_zone_connects_with_the_last_good_token_and_authority() -> Result<()> 
 }
 
 #[tokio::test]
-async fn a_revoked_proxy_says_so_and_is_reported() -> Result<()> {
+async fn a_revoked_proxy_says_so_is_reported_and_deletes_its_cache() -> Result<()> {
     let mut world = World::permitted("24h").await?;
     let dir = world.sandbox.dir().to_owned();
     let id = identity::token::token_id(&fs::read_to_string(dir.join("backend-1/token"))?);
@@ -101,7 +101,11 @@ async fn a_revoked_proxy_says_so_and_is_reported() -> Result<()> {
     until_logged(world.backend.process(), &dir.join("backend-1.log"), "refuses this proxy: the token is revoked")
         .await?;
     let is_reported = |report: &Value| report.to_string().contains("the token is revoked");
-    world.control_plane.until("/faults", SOON, is_reported).await.map(drop)
+    world.control_plane.until("/faults", SOON, is_reported).await?;
+    until_logged(world.backend.process(), &dir.join("backend-1.log"), "deleted the configuration cache").await?;
+    world.backend.process().stop().await?;
+    ensure!(!dir.join("backend-1/kuma-xds-cache/config.gz").exists());
+    Ok(())
 }
 
 /// Writes a file, cuts its end off, and removes it. The process must log each step.

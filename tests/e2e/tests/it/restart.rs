@@ -1,12 +1,16 @@
 //! A control plane that goes away and comes back while requests flow.
 
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
+use sandbox::Proxy;
 use serde_json::Value;
 use test_support::until;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 use crate::world::{SOON, World, allow, allow_all, identity};
 
@@ -63,6 +67,55 @@ async fn a_proxy_that_gets_no_new_certificate_keeps_its_own_and_obeys_changed_pe
     world.client.call_until(SOON, |status, _| status == 403).await?;
     control_plane.apply(&allow_all()).await?;
     world.client.call_until(SOON, |status, body| status == 200 && body.ends_with("/workload/client")).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn both_proxies_restart_without_a_control_plane_and_a_removed_permission_stays_removed() -> Result<()> {
+    let mut world = World::permitted("24h").await?;
+    let cache = world.sandbox.dir().join("backend-1/kuma-xds-cache/config.gz");
+    until_acknowledged(&world).await?;
+    world.client.process().stop().await?;
+    world.control_plane.process().kill().await?;
+    restart_from_cache(&mut world.backend).await?;
+    restart_from_cache(&mut world.client).await?;
+    world.client.call_until(SOON, |status, body| status == 200 && body.ends_with("/workload/client")).await?;
+    assert_eq!(cache.metadata()?.mode() & 0o777, 0o600);
+
+    let mut open = TcpStream::connect(("127.0.0.1", world.client.outbound_port(0).unwrap_or_default())).await?;
+    world.control_plane.start_again().await?;
+    let streams = async || world.control_plane.metric("xds_streams_active", "").await;
+    until("both proxies are connected", streams, |count| *count >= 2.0).await?;
+    world.control_plane.apply(&allow("Exact", "spiffe://default.default.mesh.local/workload/other")).await?;
+    world.client.call_until(SOON, |status, _| status == 403).await?;
+    until_acknowledged(&world).await?;
+    world.control_plane.process().kill().await?;
+    restart_from_cache(&mut world.backend).await?;
+    world.client.call_until(SOON, |status, _| status == 403).await?;
+    open.write_all(b"GET / HTTP/1.1\r\nhost: backend\r\n\r\n").await?;
+    assert_eq!(open.read_u8().await?, b'H', "a connection from the time of the cache stays open");
+
+    world.backend.process().kill().await?;
+    std::fs::write(&cache, "damaged")?;
+    world.backend.process().respawn(&[])?;
+    let process = &*world.backend.process();
+    let waits = |log: &String| log.contains("cache: it is damaged") && log.contains("could not fetch bootstrap");
+    until("the cache is ignored", async || Ok(process.log()), waits).await.map(drop)
+}
+
+async fn until_acknowledged(world: &World) -> Result<()> {
+    world.control_plane.until("/propagation", SOON, |it| it["complete"] == true).await.map(drop)
+}
+
+async fn restart_from_cache(proxy: &mut Proxy) -> Result<()> {
+    if proxy.process().id().is_some() {
+        proxy.process().kill().await?;
+    }
+    proxy.process().clear_log()?;
+    proxy.process().respawn(&[])?;
+    proxy.ready().await?;
+    let log = proxy.process().log();
+    assert!(log.contains("running from the cached configuration, whose certificate expires at"), "{log}");
     Ok(())
 }
 

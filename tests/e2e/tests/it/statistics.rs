@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
+use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Context, Result};
-use sandbox::{Process, Proxy};
+use sandbox::{Process, Proxy, Sandbox};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -26,10 +27,24 @@ fn like_kuma(bootstrap: &mut Value) {
     ]});
 }
 
-/// Starts the Envoy of a stopped agent with an edited bootstrap.
+/// Restarts an agent with a program that only sleeps in place of its Envoy.
+async fn remove_envoy(sandbox: &Sandbox, proxy: &mut Proxy) -> Result<()> {
+    let [program, bootstrap] = ["no-envoy", "bootstrap.yaml"].map(|file| sandbox.dir().join(proxy.name()).join(file));
+    let envoy = sandbox.envoy().display();
+    std::fs::write(&program, format!("#!/bin/sh\n[ $1 = --version ] && exec '{envoy}' $1\nexec sleep 600\n"))?;
+    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755))?;
+    proxy.process().stop().await?;
+    std::fs::remove_file(&bootstrap)?;
+    // A slow start would otherwise be served from it.
+    std::fs::remove_dir_all(bootstrap.with_file_name("kuma-xds-cache"))?;
+    proxy.process().respawn(&[("KUMA_DATAPLANE_RUNTIME_BINARY_PATH", program.as_os_str())])?;
+    proxy.process().wait_until("writing the bootstrap", SOON, async || bootstrap.exists()).await
+}
+
+/// Starts an Envoy for such an agent, with an edited bootstrap.
 async fn start_envoy(mesh: &Services, proxy: &Proxy, edit: fn(&mut Value)) -> Result<Process> {
     let dir = mesh.sandbox.dir().join(proxy.name());
-    let mut bootstrap = serde_json::from_slice(&std::fs::read(dir.join("original.json"))?)?;
+    let mut bootstrap = serde_json::from_slice(&std::fs::read(dir.join("bootstrap.yaml"))?)?;
     edit(&mut bootstrap);
     let file = dir.join("edited.json");
     std::fs::write(&file, bootstrap.to_string())?;
@@ -83,9 +98,7 @@ async fn check(protocol: &'static str, metric: &str, label: &str) -> Result<()> 
     tokio::spawn(async move { axum::serve(listener, app).await });
     let mut mesh = Services::with_protocol(protocol, &[("app", port)]).await?;
     for proxy in [&mut mesh.client, &mut mesh.proxies[0]] {
-        let dir = mesh.sandbox.dir().join(proxy.name());
-        std::fs::copy(dir.join("bootstrap.yaml"), dir.join("original.json"))?;
-        proxy.process().stop().await?;
+        remove_envoy(&mesh.sandbox, proxy).await?;
     }
     let [ours, our_used] = after_calls(&mesh, |_| {}).await?;
     let [kumas, kumas_used] = after_calls(&mesh, like_kuma).await?;

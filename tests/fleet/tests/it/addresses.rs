@@ -46,7 +46,7 @@ fn all_clients_use_the_next_address_of_a_name_after_a_power_failure() {
 fn clients_with_a_list_leave_a_replica_that_is_cut_off_or_hangs() {
     let Some(fleet) = Fleet::new() else { return };
     let names = ["cp", "cp2", "cp3"];
-    // With this setting, the proxy that has one address uses the other gRPC client of Envoy.
+    // With this setting, as on Kubernetes, the bootstrap could name a gRPC client that kuma-dp does not read.
     let first = fleet.control_plane("cp", 3, "KUMA_DP_SERVER_AUTHN_ENABLE_RELOADABLE_TOKENS=true");
     fleet.dns("cp", &["cp"]);
     let urls = |port| {

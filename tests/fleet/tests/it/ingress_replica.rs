@@ -77,6 +77,7 @@ fn a_joined_ingress_carries_calls_while_it_is_cut_off_from_its_zone() {
 
     west.sh("kumactl revoke machine edge");
     until("the replica is refused", || edge.log("dp").contains("refuses this proxy") && !follows(&west));
+    edge.sh("cd lib/kuma-dp/work/replica; test ! -e log");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Machines join with one command, renew their tokens, and leave.
 
+mod cache;
 mod redirection;
 mod replacement;
 mod source_address;

@@ -14,7 +14,7 @@ use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::stream::BoxStream;
 use http::uri::PathAndQuery;
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tempfile::TempPath;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
@@ -30,6 +30,8 @@ const PREFIX: &str = "kuma-xds-";
 const SUFFIX: &str = ".sock";
 const ADS: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/";
 const HDS: &str = "/envoy.service.health.v3.HealthDiscoveryService/";
+/// As in the control plane, which would otherwise count a hung Envoy as online forever.
+const PING_INTERVAL: Duration = Duration::from_mins(5);
 /// After an error such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 
@@ -88,7 +90,8 @@ impl RelaySocket {
             };
             let routes = Arc::clone(&routes);
             let service = hyper::service::service_fn(move |request| Arc::clone(&routes).answer(request));
-            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+            let mut server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+            server.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL);
             tokio::spawn(background::named("xds-socket", server.serve_connection(TokioIo::new(stream), service)));
         }
     }

@@ -134,13 +134,13 @@ run_flags! {
     #[arg(long, value_parser = go_duration::parse)] drain_time: Option<Duration>,
     /// Binary path of the Envoy executable
     #[arg(long)] binary_path: Option<String>,
-    /// Directory in which Envoy's configuration and sockets are stored
+    /// Directory for Envoy's sockets and the configuration cache, which should survive a reboot (default: ~/.kuma/MESH.NAME)
     #[arg(long)] work_dir: Option<String>,
     /// Run the proxy that `kuma-dp join` has set up in this directory
     #[arg(long)] state_dir: Option<std::path::PathBuf>,
     /// Local port of /ready
     #[arg(long)] readiness_port: Option<u32>,
-    /// Serve this zone ingress from a non-voting replica on this machine, so that it restarts without a control plane; needs kuma-cp
+    /// Serve this zone ingress from a non-voting replica on this machine; needs kuma-cp
     #[arg(long)] replica: bool,
     /// Number of Envoy worker threads
     #[arg(long)] concurrency: Option<u32>,
