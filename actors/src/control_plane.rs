@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
-use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::MESH;
 use store::{KindFilter, ReconnectPeriod, Revision, Store};
 use tokio_util::sync::CancellationToken;
@@ -14,7 +13,7 @@ use crate::admission::{AdmissionError, follow_token_secrets};
 use crate::ads::AdsService;
 use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
-use crate::health::{self, HealthService};
+use crate::health::{self, HealthService, InstanceState};
 use crate::insights;
 use crate::mesh;
 use crate::propagation::commit_latency::PropagationLatency;
@@ -81,6 +80,19 @@ impl ControlPlane {
         health::take_from_service(&self.shared, headers, id, agent_id).await
     }
 
+    /// Whether callers get the instance of the process `agent_id`. `headers` have its token.
+    ///
+    /// # Errors
+    /// When the token does not belong to the proxy.
+    pub async fn instance_state(
+        &self,
+        headers: &HeaderMap,
+        id: &ProxyId,
+        agent_id: &str,
+    ) -> Result<InstanceState, AdmissionError> {
+        health::read_instance_state(&self.shared, headers, id, agent_id).await
+    }
+
     /// Checks that the token in `headers` is that of a proxy with a stored Dataplane.
     ///
     /// # Errors
@@ -103,9 +115,7 @@ impl ControlPlane {
     /// The proxies that this process refuses.
     pub fn lockouts(&self) -> Vec<model::Unapplied> {
         let state = self.shared.store.snapshot();
-        self.shared
-            .lockouts
-            .report(|key| state.spec(&ProxyId::from_key(key).insight()).is_some_and(DataplaneInsight::is_online))
+        self.shared.lockouts.report(|key| state.is_proxy_online(key))
     }
 
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.

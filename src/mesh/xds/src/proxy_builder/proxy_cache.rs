@@ -13,7 +13,7 @@ use super::mesh_cache::SharedParts;
 use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::policies::mesh_proxy_patch::Patches;
-use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType, TypeConfig};
+use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
 use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
@@ -25,8 +25,8 @@ pub struct ProxyCache {
 }
 
 impl ProxyCache {
-    /// For comparing two views that differ only in services and in other Dataplanes. Its configurations lack the parts that are
-    /// neither shared nor depend on those, so they must not be served.
+    /// For comparing the listeners for calls, or two views that differ only in services and in other Dataplanes. Its configurations
+    /// lack the parts that are neither shared nor depend on those, so they must not be served.
     pub fn without_own_parts() -> Self {
         Self { last: None, omits_own_parts: true }
     }
@@ -81,7 +81,7 @@ impl Last {
     pub(super) fn is_of(&self, view: &MeshView, inputs: &ProxyInputs, entry: &Arc<DataplaneEntry>) -> bool {
         Arc::ptr_eq(&self.entry, entry)
             && Arc::ptr_eq(&self.inputs.metadata, &inputs.metadata)
-            && self.inputs.shadow == inputs.shadow
+            && (self.inputs.shadow, self.inputs.form) == (inputs.shadow, inputs.form)
             && points_to(&self.shared, &view.cache.shared)
     }
 
@@ -124,9 +124,9 @@ impl Last {
         if let Some(former) = &mut self.parts.pod_table {
             let table = pod_table(view, entry, inputs.shadow, Some(former));
             if table.key != former.key {
-                self.config =
-                    Arc::new(self.config.with(ResourceType::ExtensionConfig, TypeConfig::new([&*table.part])));
                 *former = table;
+                let filters = self.parts.filter_config(&self.values);
+                self.config = Arc::new(self.config.with(ResourceType::ExtensionConfig, filters));
             }
         }
         Some(Arc::clone(&self.config))

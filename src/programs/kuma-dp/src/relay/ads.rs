@@ -13,11 +13,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::reloads::{ListenerEdits, fail_reload_on_rejection};
 use super::socket::AdsCall;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
 use crate::envoy::stream_status::{StreamStatus, is_refusal};
-use crate::generation::{Generation, GenerationReport, Phase};
+use crate::generation::Generation;
 use crate::health::readiness::Readiness;
 
 /// The pauses between connections. They grow while no response arrives.
@@ -42,6 +43,7 @@ pub(super) struct AdsRelay {
     pub(super) status: StreamStatus,
     pub(super) readiness: Arc<Readiness>,
     pub(super) recorder: ConfigRecorder,
+    pub(super) edits: ListenerEdits,
     pub(super) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
     pub(super) fallback: Option<CacheUse>,
@@ -152,7 +154,7 @@ impl AdsRelay {
                     if is_delta && let Ok(decoded) = DiscoveryResponse::decode(&*response) {
                         self.recorder.record_response(decoded);
                     }
-                    call.send(Ok(response));
+                    call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
                 () = Generation::current().role_changed(standby_key) => break Status::cancelled("the proxy reloads"),
                 () = sleep(FIRST_RESPONSE_TIMEOUT), if !was_served && self.fallback.is_some() => {
@@ -198,7 +200,7 @@ impl AdsRelay {
             fail_reload_on_rejection(&request).await;
             self.recorder.record_request(&request);
             for response in replay.answer(&request) {
-                call.send(Ok(response.encode_to_vec().into()));
+                call.send(Ok(self.edits.apply(response.encode_to_vec().into(), Generation::current().phase())));
                 self.recorder.record_response(response);
             }
             is_complete = self.recorder.has_listeners() && !self.recorder.awaits_answer();
@@ -208,18 +210,5 @@ impl AdsRelay {
         self.recorder.discard_change();
         self.fallback = (!is_complete).then_some(fallback);
         Some(())
-    }
-}
-
-/// Withholds the rest of its configuration until the new Envoy is stopped. With that, it would begin to accept connections.
-async fn fail_reload_on_rejection(request: &DiscoveryRequest) {
-    const STOP_TIME: Duration = Duration::from_secs(5);
-    let generation = Generation::current();
-    if generation.phase() == Phase::Starting
-        && let Some(why) = request.rejection()
-    {
-        generation
-            .report(GenerationReport::Failed(format!("the new Envoy has rejected its configuration: {why:.500}")));
-        sleep(STOP_TIME).await;
     }
 }

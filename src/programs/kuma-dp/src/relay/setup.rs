@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::ads::AdsRelay;
+use super::reloads::ListenerEdits;
 use super::socket::RelaySocket;
 use super::upstream::XdsDialer;
 use crate::bootstrap::Bootstrap;
@@ -66,7 +67,17 @@ impl XdsSource {
             LocalServer::Relay(socket, dialer) => {
                 let ((sender, calls), (connection, current)) = (unbounded(), watch::channel(None));
                 let (dialer, recorder) = (*dialer, ConfigRecorder::default());
-                let relay = AdsRelay { calls, dialer, connection, status, readiness, recorder, cache, fallback };
+                let relay = AdsRelay {
+                    calls,
+                    dialer,
+                    connection,
+                    status,
+                    readiness,
+                    recorder,
+                    edits: ListenerEdits::default(),
+                    cache,
+                    fallback,
+                };
                 let both = Box::pin(futures::future::join(socket.serve(sender, current), relay.run()));
                 components.add("xds-relay", async move {
                     stop.run_until_cancelled(both).await;
