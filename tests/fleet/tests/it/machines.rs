@@ -1,7 +1,9 @@
 //! Machines join with one command, renew their tokens, and leave.
 
+mod cache;
 mod readiness;
 mod redirection;
+mod reload;
 mod replacement;
 mod source_address;
 

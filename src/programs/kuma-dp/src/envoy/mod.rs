@@ -3,10 +3,11 @@
 pub(crate) mod admin;
 pub(crate) mod binary;
 pub(crate) mod connection_limit;
+pub(crate) mod connections;
 mod environment;
 mod log;
 pub(crate) mod process;
 pub(crate) mod replica;
 pub(crate) mod source_address;
-pub(crate) mod stream_log;
+pub(crate) mod stream_status;
 pub(crate) mod workers;

@@ -15,7 +15,6 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::stream_log::StreamLog;
 use super::{environment, log};
 use crate::machine::net_raw;
 
@@ -38,6 +37,8 @@ pub(crate) struct Invocation {
     pub(crate) further_variables: String,
     /// Whether Envoy gets the capability `CAP_NET_RAW`.
     pub(crate) has_net_raw: bool,
+    /// The arguments for hot restarts. Without any, they are disabled.
+    pub(crate) hot_restart: Option<Vec<OsString>>,
 }
 
 impl Invocation {
@@ -50,10 +51,9 @@ impl Invocation {
             self.drain_time.as_secs().to_string().into(),
             "--drain-strategy".into(),
             "immediate".into(),
-            "--disable-hot-restart".into(),
-            "--log-level".into(),
-            self.log_level.clone().into(),
         ];
+        arguments.extend(self.hot_restart.clone().unwrap_or_else(|| vec!["--disable-hot-restart".into()]));
+        arguments.extend(["--log-level".into(), self.log_level.clone().into()]);
         if !self.component_log_level.is_empty() {
             arguments.extend(["--component-log-level".into(), self.component_log_level.clone().into()]);
         }
@@ -70,7 +70,7 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self, streams: StreamLog) -> Result<EnvoyProcess> {
+    pub(crate) fn spawn(&self) -> Result<EnvoyProcess> {
         // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
         let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
         let mut child = Command::new(crate::machine::own_path()?)
@@ -93,7 +93,7 @@ impl Invocation {
         let stdout = child.stdout.take();
         let access_log = async move { tokio::io::copy(&mut stdout?, &mut tokio::io::stdout()).await.ok() };
         let log = tokio::spawn(background::named("envoy-log", async move {
-            tokio::join!(log::pass_on(stderr, tokio::io::stderr(), streams), access_log);
+            tokio::join!(log::pass_on(stderr, tokio::io::stderr()), access_log);
         }));
         Ok(EnvoyProcess { child, log })
     }
@@ -196,6 +196,7 @@ mod tests {
             concurrency: 0,
             further_variables: String::new(),
             has_net_raw: false,
+            hot_restart: None,
         };
         let text = |invocation: &Invocation| invocation.arguments().join(" ".as_ref()).into_string().unwrap();
         assert_eq!(

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::envoy_state::{EnvoyState, ReadyAnswer};
 use super::server;
 use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::generation::{Generation, Phase};
 use crate::machine::is_ipv6;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
@@ -38,6 +39,8 @@ pub(crate) struct Readiness {
     envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
     outage: watch::Sender<Option<String>>,
+    /// Says that the configuration is from the cache.
+    cached: watch::Sender<Option<String>>,
 }
 
 impl Readiness {
@@ -57,6 +60,7 @@ impl Readiness {
             waits_for_service: AtomicBool::new(false),
             envoy,
             outage: watch::Sender::default(),
+            cached: watch::Sender::default(),
         })
     }
 
@@ -70,7 +74,6 @@ impl Readiness {
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Release);
-        SystemdState::Stopping.report("Draining");
     }
 
     /// The DNS server has its configuration.
@@ -87,10 +90,26 @@ impl Readiness {
         self.outage.send_replace(why);
     }
 
+    pub(crate) async fn is_ready(&self) -> bool {
+        self.state().await.0.is_success()
+    }
+
+    /// Sets the notice that the proxy runs from its cache; `None` when a control plane serves it.
+    pub(crate) fn set_cached(&self, notice: Option<String>) {
+        metrics::gauge!("config_from_cache").set(u8::from(notice.is_some()));
+        self.cached.send_replace(notice);
+    }
+
+    fn describe_outage(&self) -> Option<String> {
+        let parts = [&self.cached, &self.outage].map(|part| part.borrow().clone());
+        parts.into_iter().flatten().reduce(|cached, why| format!("{cached}: {why}"))
+    }
+
     /// Keeps the status in systemd current until the proxy terminates.
     pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
-        while SystemdState::is_watched() {
-            let mut is_ready = self.state().await.0.is_success();
+        let generation = Generation::current();
+        while SystemdState::is_watched() || generation.phase() == Phase::Starting {
+            let mut is_ready = self.is_ready().await;
             // `state` asks Envoy only on a Unix socket.
             if let (None, Some(admin)) = (&self.envoy, admin) {
                 is_ready &= admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success());
@@ -98,14 +117,14 @@ impl Readiness {
             if self.terminating.load(Ordering::Acquire) {
                 return;
             }
-            let outage = self.outage.borrow().clone();
+            let outage = self.describe_outage();
             let (state, text) = match (is_ready, outage) {
                 (true, None) => (SystemdState::Ready, "Ready".to_owned()),
                 (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
                 (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
-            state.report(&text);
+            generation.report_status(state, text);
             tokio::time::sleep(state.check_interval()).await;
         }
     }
@@ -113,7 +132,7 @@ impl Readiness {
     /// The state, and in a second line the cause of an outage.
     async fn answer(&self) -> Response<Body> {
         let (status, state) = self.state().await;
-        match &*self.outage.borrow() {
+        match self.describe_outage() {
             Some(why) => respond(status, format!("{}\n{why}\n", state.trim_end())),
             None => respond(status, state),
         }
@@ -183,15 +202,14 @@ pub(crate) async fn serve(
     address: SocketAddr,
     stop: CancellationToken,
 ) -> Result<()> {
-    let server = server::bind("readiness", address).await.with_context(|| {
+    let server = server::bind("readiness", address).with_context(|| {
         format!("could not listen on {address} for readiness (KUMA_READINESS_PORT); is the port taken?")
     })?;
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
         .with_state(readiness)
         .merge(other);
-    server.run(app, stop).await;
-    Ok(())
+    server::serve(server, app, stop).await
 }
 
 #[cfg(test)]

@@ -157,8 +157,11 @@ RequiresMountsFor={directory}
 [Service]
 User={user}
 EnvironmentFile=
+CacheDirectory=
 {optional}ExecStart=
 ExecStart={program} run --state-dir {directory}
+ExecReload=
+ExecReload={program} reload --pid $MAINPID
 ReadWritePaths={directory}
 "
     ))
