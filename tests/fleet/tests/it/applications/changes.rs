@@ -56,16 +56,28 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     // The status is 503 if the sidecars have just renewed their connection, because the handshake is refused.
     assert!(denied.starts_with("403") || denied.starts_with("503"), "{denied}");
 
-    // RELOAD
+    mesh.apply(MESH_TRAFFIC_PERMISSION, &[permission("allow", NEIGHBOR_ID)]);
+    let tcp = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
+    for proxy in [&mesh.client, &mesh.fleet.machine("ingress"), &mesh.server] {
+        proxy.sh(&format!("kuma-dp reload --pid {}", proxy.pid("dp")));
+    }
+    assert_eq!(tcp.send(), "open");
+    mesh.delete(MESH_TRAFFIC_PERMISSION, 1);
+    until("the previous Envoy closes the connection of the removed caller", || tcp.send() != "open");
+    mesh.check_connections("a reload");
 
     // Envoy cannot apply this deny to one caller, so the connections of the client may end too.
     let whole_zone = permission("allow", "spiffe://default.west.mesh.local/workload");
     mesh.apply(MESH_TRAFFIC_PERMISSION, std::slice::from_ref(&whole_zone));
+    let in_previous_envoy = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
+    mesh.server.sh(&format!("kuma-dp reload --pid {}", mesh.server.pid("dp")));
     let tcp = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
     mesh.apply(MESH_TRAFFIC_PERMISSION, &[whole_zone, permission("deny", NEIGHBOR_ID)]);
-    until("the connection of the denied caller ends", || tcp.send() != "open");
+    until("the connections of the denied caller end", || tcp.send() != "open" && in_previous_envoy.send() != "open");
 
-    assert!(mesh.faults.borrow().is_empty(), "{:#?}", mesh.faults.borrow());
+    // Another passthrough mode needs other filter chains, and `kumactl diff` warns about that.
+    let known = ["new", "deleted"].map(|step| format!("a {step} MeshPassthrough has closed {}", LONG_LIVED[3]));
+    assert_eq!(*mesh.faults.borrow(), known);
 }
 
 /// A connection of `holder.py`.
