@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use http::HeaderMap;
 use identity::token::{
-    DataplaneClaims, KeyRing, STANDBY_HEADER, TokenError, Validator, secret_data, short_hash, token_id,
+    DataplaneClaims, KeyRing, STANDBY_HEADER, TokenError, Validator, secret_data, short_hash, token_header, token_id,
 };
 use model::{Key, Resource, Timestamp};
 use store::{State, Txn};
@@ -51,9 +51,9 @@ impl PresentedToken {
     /// # Errors
     /// When there are several.
     pub(crate) fn from_headers(headers: &HeaderMap, presented: Timestamp) -> Result<Arc<Self>, AdmissionError> {
-        let mut values = headers.get_all(http::header::AUTHORIZATION).iter();
-        let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
         let standby_key_hash = headers.get(STANDBY_HEADER).map(short_hash);
+        let mut values = headers.get_all(token_header(standby_key_hash.is_some())).iter();
+        let text = values.next().and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
         match values.count() {
             0 => Ok(Arc::new(Self {
                 text,

@@ -222,7 +222,7 @@ async fn open_stream(
     let mut request = Request::new(WatchStream::new(reports).map(encode));
     if let Some(token) = token {
         let token = token.parse().map_err(|_| Status::unauthenticated("the dataplane token is malformed"))?;
-        request.metadata_mut().insert("authorization", token);
+        request.metadata_mut().insert(identity::token::token_header(standby_key.is_some()), token);
     }
     if let Some(key) = standby_key {
         request.metadata_mut().insert(identity::token::STANDBY_HEADER, key);

@@ -6,7 +6,9 @@ use actors::ActorSettings;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::RsaPrivateKey;
-use identity::token::{DataplaneClaims, STANDBY_HEADER, STANDBY_KEY_HASH, secret_data, short_hash, token_id};
+use identity::token::{
+    DataplaneClaims, STANDBY_HEADER, STANDBY_KEY_HASH, secret_data, short_hash, token_header, token_id,
+};
 use model::kinds::dataplane::{Registration, registering_token};
 use model::registry::{DATAPLANE, SECRET};
 use model::{Key, Spec, Timestamp, Unapplied};
@@ -55,10 +57,11 @@ async fn register_elsewhere(world: &World, token_id: String) {
 async fn connect_standby(world: &World, token: &str, key: &'static str, document: &str) -> Proxy {
     let channel =
         tower::ServiceExt::map_request(world.channel().await, |mut request: http::Request<tonic::body::Body>| {
+            request.headers_mut().insert(token_header(true), token.parse().unwrap());
             request.headers_mut().insert(STANDBY_HEADER, http::HeaderValue::from_static(key));
             request
         });
-    let mut proxy = Proxy::with(channel, Some("default.web"), &[(RESOURCE, document)], &[token]).await;
+    let mut proxy = Proxy::with(channel, Some("default.web"), &[(RESOURCE, document)], &[]).await;
     proxy.begin().await;
     proxy
 }

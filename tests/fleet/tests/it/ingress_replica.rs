@@ -36,6 +36,7 @@ fn an_ingress_restarts_while_all_voters_are_down() {
     edge.sh(&reload);
     until("the new replica follows", || follows(&west));
     fleet.power_off(&voters);
+    until("the outage is noticed", || edge.get(9902, "/ready").is_some_and(|body| body.contains("--cp-address")));
     edge.sh(&reload);
     traffic.assert_lossless("it reloads with and without voters", reloaded, reloaded.elapsed() + seconds(5));
     let returns = |what: &str| {

@@ -9,3 +9,9 @@ pub const STANDBY_KEY_VARIABLE: &str = "KUMA_STANDBY_KEY";
 
 /// The entry of a proxy's `dynamicMetadata` with the [`short_hash`](super::short_hash) of its key. Everybody can read that.
 pub const STANDBY_KEY_HASH: &str = "standbyKeyHash";
+
+/// The header with the dataplane token. A standby stream has its own, so that a control plane which does not know such streams
+/// refuses it. Otherwise a draining Envoy could take the place of the serving one there.
+pub const fn token_header(is_standby: bool) -> &'static str {
+    if is_standby { "kuma-standby-authorization" } else { "authorization" }
+}

@@ -95,7 +95,7 @@ impl XdsConnection {
         let Self { standby_key, mut sender, origin, credentials } = self;
         if let Some(token) = credentials.token().await.map_err(|error| Status::unavailable(error.to_string()))? {
             let token = token.parse().map_err(|_| Status::unavailable("the dataplane token is malformed"))?;
-            request.metadata_mut().insert("authorization", token);
+            request.metadata_mut().insert(identity::token::token_header(standby_key.is_some()), token);
         }
         if let Some(key) = standby_key {
             request.metadata_mut().insert(identity::token::STANDBY_HEADER, MetadataValue::from_static(key));
