@@ -14,12 +14,12 @@ use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::registry;
 use policy::InboundRule;
 
-use crate::generators::tls::SecretSource;
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
+use crate::generators::tls::SecretSource;
 use crate::names::stat_name;
 use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
@@ -56,7 +56,8 @@ fn edit(edit: &mut Edit<'_>) {
         }
         protect(listener, &permissions);
         if listener.chains.iter().any(Chain::terminates_tls) {
-            let trust_domains = (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
+            let trust_domains =
+                (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
             let rules = CallerRules { trust_domains, ..permissions.caller_rules() };
             edit.set.callers.insert(listener.name().to_owned(), rules);
         }

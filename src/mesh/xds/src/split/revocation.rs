@@ -43,7 +43,8 @@ pub(super) fn collect_grants(
     let denials = partial.map(|denial| key_of("", denial)).collect::<BTreeSet<_>>().into_iter().collect();
     if let Some(domains) = &rules.trust_domains {
         let trusted: Vec<_> = domains.iter().map(|domain| prefix(&format!("{EVERYONE}{domain}/"))).collect();
-        allowed = allowed.iter().flat_map(|callers| trusted.iter().filter_map(|domain| intersect(callers, domain))).collect();
+        allowed =
+            allowed.iter().flat_map(|callers| trusted.iter().filter_map(|domain| intersect(callers, domain))).collect();
     }
     // `…/ns/shop` must also keep the connections that look for the key of `…/ns/shop/`.
     let with_slash = allowed.iter().filter(|callers| !is_exact(callers) && !id_of(callers).ends_with('/'));

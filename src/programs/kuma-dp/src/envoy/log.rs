@@ -10,9 +10,13 @@ use crate::log::RepeatFilter;
 const LINE_LEN_MAX: u64 = 4 << 20;
 /// The control plane sets this field for every HTTP listener, and Envoy would warn about each.
 const EXPECTED_WARNING: &str = "Http1ProtocolOptions.allow_custom_methods' is marked as work-in-progress";
-/// Envoy logs these at each attempt to connect.
-const RETRY_WARNINGS: [&str; 3] =
-    [" gRPC config stream ", "HdsDelegate stream/connection failure", "Unable to establish new stream"];
+/// Envoy logs the first for each subscription of a type when it rejects a response, and the others at each attempt to connect.
+const RETRY_WARNINGS: [&str; 4] = [
+    " gRPC config for ",
+    " gRPC config stream ",
+    "HdsDelegate stream/connection failure",
+    "Unable to establish new stream",
+];
 
 /// Copies lines until `log` ends. Errors of `out` are ignored, because Envoy would wait if its log were not read.
 pub(super) async fn pass_on(log: impl AsyncRead + Unpin, mut out: impl AsyncWrite + Unpin) {

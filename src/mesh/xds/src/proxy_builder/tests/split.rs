@@ -168,10 +168,7 @@ fn the_parts_of_an_inbound() {
     let mut shown = to_json(&world_with(&[permission("td/a")]).split_config("web")).unwrap();
     shown.remove(ResourceType::Cluster.type_url());
     for resources in shown.values_mut() {
-        resources
-            .as_object_mut()
-            .unwrap()
-            .retain(|name, _| name.starts_with(HTTP_INBOUND) || name == "system_grants");
+        resources.as_object_mut().unwrap().retain(|name, _| name.starts_with(HTTP_INBOUND) || name == "system_grants");
     }
     expect_test::expect_file!["golden/split_inbound.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
 }
