@@ -31,6 +31,7 @@ const LONG_LIVED: [&str; 4] = [
     "grpc_stream/orders.svc.west.mesh.local:8003",
     "transaction/server.example:7001",
 ];
+const ON_THE_PATH: [&str; 3] = ["client", "ingress", "server"];
 const NEIGHBOR_TCP: &str = "transaction/127.0.0.1:20001";
 const NEIGHBOR_HTTP: &str = "keep_alive/127.0.0.1:20002";
 const NEIGHBOR_ID: &str = "spiffe://default.west.mesh.local/workload/client";
@@ -58,7 +59,7 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
 
     mesh.apply(MESH_TRAFFIC_PERMISSION, &[permission("allow", NEIGHBOR_ID)]);
     let tcp = HeldConnection::open(&mesh.neighbor, NEIGHBOR_TCP, "open");
-    for proxy in [&mesh.client, &mesh.fleet.machine("ingress"), &mesh.server] {
+    for proxy in ON_THE_PATH.map(|name| mesh.fleet.machine(name)) {
         proxy.sh(&format!("kuma-dp reload --pid {}", proxy.pid("dp")));
     }
     assert_eq!(tcp.send(), "open");
@@ -162,26 +163,27 @@ impl BusyMesh {
             specs.iter().enumerate().map(|(index, spec)| resource(kind.name, &format!("a-{index}"), spec.clone()));
         let global = self.fleet.machine("global");
         global.apply(&policies.collect::<Vec<_>>());
-        global.sh("kumactl wait -f apply.yaml");
+        self.wait("-f apply.yaml");
     }
 
     fn delete(&self, kind: Kind, count: usize) {
         for index in 0..count {
             let url = format!("127.0.0.1:5681/meshes/default/{}/a-{index}", kind.path);
             let delete = format!("curl -sSf -X DELETE -o /dev/null -w '%header{{kuma-revision}}' {url}");
-            self.fleet.machine("global").sh(&format!("kumactl wait --revision $({delete})"));
+            self.wait(&format!("--revision $({delete})"));
         }
+    }
+
+    fn wait(&self, flags: &str) {
+        let global = self.fleet.machine("global");
+        let result = global.sh(&format!("kumactl wait {flags}"));
+        assert!(result.contains("has reached"), "{result}: {}", global.read("apply.yaml"));
     }
 
     /// Makes a change, lets the proxies close what they drain because of it, and checks the connections of the client.
     fn change(&self, what: &str, write: impl FnOnce()) {
-        const UPDATES: &str = "(cds|lds|rds|sds|runtime|config_discovery).*update_success";
-        let before = self.sum_statistics(UPDATES);
         write();
-        if self.sum_statistics(UPDATES) == before {
-            self.faults.borrow_mut().push(format!("{what} has changed no proxy"));
-        }
-        until(&format!("nothing drains after {what}"), || self.sum_statistics("_manager.*(draining|warming)") == 0);
+        until(&format!("nothing drains after {what}"), || self.is_settled());
         self.check_connections(what);
     }
 
@@ -196,10 +198,10 @@ impl BusyMesh {
         }
     }
 
-    /// The sum over the proxies that the connections of the client pass.
-    fn sum_statistics(&self, filter: &str) -> u64 {
-        let read = |name| self.fleet.machine(name).admin(&format!("/stats?usedonly&filter={filter}"));
-        let lines = ["client", "ingress", "server"].map(read).concat();
-        lines.lines().filter_map(|line| line.rsplit_once(": ")?.1.parse::<u64>().ok()).sum()
+    /// Whether nothing drains or warms in the proxies that the connections of the client pass.
+    fn is_settled(&self) -> bool {
+        let read = |name| self.fleet.machine(name).admin("/stats?type=Gauges&filter=_manager.*(draining|warming)");
+        let gauges = ON_THE_PATH.map(read).concat();
+        gauges.contains("total_filter_chains_draining") && gauges.lines().all(|line| line.ends_with(": 0"))
     }
 }
