@@ -24,7 +24,6 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
     let (many, long) = (5000 + version, format!("{version}h"));
     let either = |first, second| if version == 1 { first } else { second };
     let both = |conf: Value| vec![inbound(conf.clone()), outbound(conf)];
-    let whole_proxy = |conf: Value| vec![json!({"default": conf})];
     let orders = |port: u16| json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders"}, "port": port});
     match kind {
         "MeshAccessLog" => {
@@ -102,4 +101,8 @@ fn inbound(conf: Value) -> Value {
 
 fn outbound(conf: Value) -> Value {
     json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]})
+}
+
+fn whole_proxy(conf: Value) -> Vec<Value> {
+    vec![json!({"default": conf})]
 }
