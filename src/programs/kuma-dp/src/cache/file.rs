@@ -5,7 +5,6 @@
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -17,8 +16,6 @@ use prost::Message;
 
 const DIRECTORY: &str = "kuma-xds-cache";
 const CONFIG: &str = "config.gz";
-/// Locked by the newest process that has written the cache. During a hot restart there are two.
-const WRITER_LOCK: &str = "writer.lock";
 /// The kubelet evicts a Pod whose sidecar has more than 10 MB of files, and a write needs room for two versions.
 const LEN_MAX_IN_POD: usize = 4_000_000;
 
@@ -71,12 +68,11 @@ fn compress(content: &CacheContent) -> io::Result<Vec<u8>> {
 /// The cache of a work directory. All methods block.
 pub(super) struct CacheFile {
     directory: PathBuf,
-    writer_lock: OnceLock<File>,
 }
 
 impl CacheFile {
     pub(super) fn new(work_dir: &Path) -> Self {
-        Self { directory: work_dir.join(DIRECTORY), writer_lock: OnceLock::new() }
+        Self { directory: work_dir.join(DIRECTORY) }
     }
 
     pub(super) fn path(&self) -> PathBuf {
@@ -94,7 +90,7 @@ impl CacheFile {
         Ok(Some(CacheContent::decode(encoded.as_slice())?))
     }
 
-    /// Replaces the file atomically and durably, unless a newer process writes it. Returns its size in bytes.
+    /// Replaces the file atomically and durably. Returns its size in bytes.
     pub(super) fn write(&self, sections: &[Arc<Section>], manifest: Vec<u8>) -> io::Result<usize> {
         let mut bytes = sections.iter().map(|section| section.compressed()).collect::<io::Result<Vec<_>>>()?.concat();
         bytes.extend(compress(&CacheContent { types: Vec::new(), manifest })?);
@@ -105,38 +101,20 @@ impl CacheFile {
         private_files::create_dir(&self.directory)?;
         let directory = File::open(&self.directory)?;
         directory.lock()?;
-        if self.writer_lock.get().is_none() {
-            self.take_over()?;
+        // A crash can leave a temporary file.
+        for entry in self.directory.read_dir()?.flatten().filter(|entry| entry.file_name() != CONFIG) {
+            std::fs::remove_file(entry.path())?;
         }
-        if !self.has_other_writer() {
-            private_files::replace(&self.path(), &bytes)?;
-        }
+        private_files::replace(&self.path(), &bytes)?;
         Ok(bytes.len())
     }
 
-    /// Deletes the file durably, unless another process writes it. Returns whether it has deleted one.
+    /// Deletes the file durably. Returns whether it has deleted one.
     pub(super) fn delete(&self) -> io::Result<bool> {
-        if !self.path().exists() || self.has_other_writer() {
+        if !self.path().exists() {
             return Ok(false);
         }
         std::fs::remove_file(self.path())?;
         File::open(&self.directory)?.sync_all().map(|()| true)
-    }
-
-    /// Replaces the lock of the previous writer, and deletes the temporary files that a crash has left.
-    fn take_over(&self) -> io::Result<()> {
-        for entry in self.directory.read_dir()?.flatten().filter(|entry| entry.file_name() != CONFIG) {
-            std::fs::remove_file(entry.path())?;
-        }
-        let lock = private_files::create(&self.directory.join(WRITER_LOCK), private_files::OWNER_ONLY)?;
-        lock.lock()?;
-        self.writer_lock.get_or_init(|| lock);
-        Ok(())
-    }
-
-    fn has_other_writer(&self) -> bool {
-        let Ok(current) = File::open(self.directory.join(WRITER_LOCK)) else { return false };
-        let inode = |file: &File| file.metadata().ok().map(|metadata| metadata.ino());
-        self.writer_lock.get().and_then(inode) != inode(&current) && current.try_lock_shared().is_err()
     }
 }

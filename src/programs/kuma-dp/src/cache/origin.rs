@@ -24,7 +24,7 @@ pub(super) struct CacheManifest {
 }
 
 /// What must not change between two starts.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct CacheOrigin {
     /// The settings that the configuration depends on, by their description in the log.
     pub(super) settings: BTreeMap<String, Value>,

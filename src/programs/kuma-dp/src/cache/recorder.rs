@@ -77,7 +77,7 @@ impl ConfigRecorder {
             let response = record.unanswered.remove(at);
             let has_changed = !response.resources.is_empty() || !response.removed.is_empty();
             record.apply(response, request.error.is_none());
-            // The file may have been deleted since the last stream, and the control plane may have another CA.
+            // The file may have been deleted since the last stream.
             let is_first = !std::mem::replace(&mut self.has_answered, true);
             let change = has_changed.then(|| urgency(&request.type_url));
             self.unsaved = self.unsaved.max(change).max(is_first.then_some(SaveUrgency::Deferred));

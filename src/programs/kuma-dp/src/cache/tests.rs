@@ -164,19 +164,6 @@ fn no_truncation_or_changed_byte_gives_another_configuration() {
     }
 }
 
-#[tokio::test]
-async fn only_the_newest_running_process_changes_the_file() {
-    let directory = tempfile::tempdir().unwrap();
-    let [old, new] = [(); 2].map(|()| CacheFile::new(directory.path()));
-    let write =
-        |file: &CacheFile, content| file.write(&[], vec![content]).and(file.read()).unwrap().unwrap().manifest[0];
-    assert_eq!([write(&old, 1), write(&new, 2), write(&old, 3)], [1, 2, 2]);
-    assert!(!old.delete().unwrap());
-    drop(new);
-    // A process that another test is starting can hold the lock for a moment.
-    test_support::eventually("the old process writes again", async || write(&old, 4) == 4).await.unwrap();
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_file_does_not_outlive_a_partial_change() {
     let (directory, settings) = (tempfile::tempdir().unwrap(), Settings::default());

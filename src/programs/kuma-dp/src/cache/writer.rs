@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use credential_files::RELOAD_INTERVAL;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::file::{CacheFile, Section};
-use super::origin::{CacheManifest, OriginSource};
+use super::origin::{CacheManifest, CacheOrigin, OriginSource};
 use super::recorder::{RecordedChange, SaveUrgency};
 use crate::bootstrap::Bootstrap;
 use crate::log::RepeatFilter;
@@ -83,6 +84,7 @@ pub(crate) struct CacheWriter {
     attempted: watch::Sender<u64>,
     /// The serial of what is on disk.
     written: u64,
+    written_origin: Option<CacheOrigin>,
     next_write: Instant,
     logged: RepeatFilter,
 }
@@ -92,16 +94,19 @@ impl CacheWriter {
         let ((sender, desired), attempted) = (watch::channel(Desired::default()), watch::Sender::new(0));
         let updates = CacheUpdates { desired: sender, attempted: attempted.subscribe() };
         let (file, next_write, logged) = (Arc::new(file), Instant::now(), RepeatFilter::default());
-        (Self { file, origin, bootstrap, desired, attempted, written: 0, next_write, logged }, updates)
+        (
+            Self { file, origin, bootstrap, desired, attempted, written: 0, written_origin: None, next_write, logged },
+            updates,
+        )
     }
 
     /// Runs until `stop`, and then writes what was deferred.
     pub(crate) async fn run(mut self, stop: CancellationToken) -> Result<()> {
         while !stop.is_cancelled() {
-            let wake_at = self.update(false).await;
+            self.update(false).await;
             tokio::select! {
                 Ok(()) = self.desired.changed() => {}
-                () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+                () = sleep(RELOAD_INTERVAL) => {}
                 () = stop.cancelled() => {}
             }
         }
@@ -109,16 +114,19 @@ impl CacheWriter {
         Ok(())
     }
 
-    /// Does what is due, and returns when more will be.
-    async fn update(&mut self, is_last: bool) -> Option<Instant> {
+    /// Does what is due.
+    async fn update(&mut self, is_last: bool) {
         let desired = self.desired.borrow_and_update().clone();
         let is_due = |time| is_last || time <= Instant::now();
         if let Some((_, why)) = desired.deletion.as_ref().filter(|(time, _)| is_due(*time)) {
             self.delete(why).await;
             self.attempted.send_replace(desired.serial);
-            return None;
+            return;
         }
-        if desired.serial > self.written && (desired.urgent > *self.attempted.borrow() || is_due(self.next_write)) {
+        // Otherwise the file would be foreign after a rotation of the CA.
+        let has_moved = self.written_origin.is_some() && self.origin.read().await.ok() != self.written_origin;
+        let is_outdated = desired.serial > self.written || has_moved;
+        if is_outdated && (desired.urgent > *self.attempted.borrow() || is_due(self.next_write)) {
             if let Err(error) = self.write(&desired).await {
                 self.report(&format!("could not write the configuration cache, will retry: {}", error.root_cause()));
                 self.next_write = Instant::now() + RETRY_PAUSE;
@@ -128,16 +136,16 @@ impl CacheWriter {
             }
             self.attempted.send_replace(desired.serial);
         }
-        let write_at = (desired.serial > self.written).then_some(self.next_write);
-        write_at.into_iter().chain(desired.deletion.map(|(time, _)| time)).min()
     }
 
     async fn write(&mut self, desired: &Desired) -> Result<()> {
         let manifest = CacheManifest { origin: self.origin.read().await?, bootstrap: self.bootstrap.clone() };
         let (file, sections) = (Arc::clone(&self.file), desired.sections.clone());
-        let len = spawn_blocking(move || file.write(&sections, serde_json::to_vec(&manifest)?)).await??;
+        let encoded = serde_json::to_vec(&manifest)?;
+        let len = spawn_blocking(move || file.write(&sections, encoded)).await??;
         let pause = Duration::from_secs_f64(len as f64 / DEFERRED_BYTES_PER_SECOND).min(DEFERRED_PAUSE_MAX);
         (self.written, self.next_write) = (desired.serial, Instant::now() + pause);
+        self.written_origin = Some(manifest.origin);
         Ok(())
     }
 

@@ -81,11 +81,9 @@ impl XdsSource {
                 components.add("replica", replica.run(status, stop.clone()));
                 components.add("replica-bootstrap", async move {
                     cache.save_bootstrap().await;
-                    // Each new stream may have other addresses and CAs.
                     while let Some(Ok(())) = stop.run_until_cancelled(is_open.changed()).await {
                         if *is_open.borrow() {
                             readiness.set_cached(None);
-                            cache.save_bootstrap().await;
                         }
                     }
                     Ok(())

@@ -22,6 +22,7 @@ fn joined_machines_reboot_while_the_control_plane_is_silent() {
     join(&web, &token(&cp, "--workload web"), "--transparent-proxy --redirect-mesh-only --binary-path /run/envoy");
     let call_succeeds = || web.run("curl -sfm2 orders.svc.mesh.local:8080").stdout == "orders";
     until("the call succeeds", call_succeeds);
+    cp.sh("kumactl rotate control-plane-ca --timeout 60s");
     until("the endpoint is cached", || {
         web.run(&format!("zgrep -F {} lib/kuma-dp/work/kuma-xds-cache/config.gz", orders.ip())).code == 0
     });
