@@ -19,9 +19,11 @@ use crate::envoy::http::rbac::v3::Rbac as HttpRbac;
 use crate::envoy::network::rbac::v3::Rbac as NetworkRbac;
 use crate::envoy::pack;
 use crate::generators::envoy_builders::tls_inspector;
+use crate::generators::tls::SecretSource;
 use crate::names::stat_name;
-use crate::resource_set::{FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
+use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
+pub(crate) use matcher::{action, on_match};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 
@@ -32,9 +34,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 fn edit(edit: &mut Edit<'_>) {
-    if edit.proxy.identity.is_none() {
-        return;
-    }
+    let Some(identity) = edit.proxy.identity else { return };
     let for_all_ports = edit.rules.for_all_ports();
     for listener in edit.set.listeners.values_mut() {
         let rules: Vec<_> = if matches!(listener.origin, Origin::Inbound | Origin::Egress) {
@@ -55,6 +55,12 @@ fn edit(edit: &mut Edit<'_>) {
             edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), &why.to_string());
         }
         protect(listener, &permissions);
+        if listener.chains.iter().any(Chain::terminates_tls) {
+            let trust_domains =
+                (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
+            let rules = CallerRules { trust_domains, ..permissions.caller_rules() };
+            edit.set.callers.insert(listener.name().to_owned(), rules);
+        }
     }
 }
 

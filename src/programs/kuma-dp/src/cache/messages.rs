@@ -7,7 +7,7 @@ use identity::x509::{first_certificate, validity_period};
 use model::Timestamp;
 use prost::Message;
 
-pub(super) const LISTENERS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+pub(crate) const LISTENERS: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 pub(super) const CLUSTERS: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
 pub(super) const ENDPOINTS: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 pub(super) const SECRETS: &str = "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret";
@@ -30,6 +30,19 @@ pub(crate) struct DiscoveryRequest {
     pub(super) error: Option<Vec<u8>>,
 }
 
+impl DiscoveryRequest {
+    /// The message of a NACK, without the keys that it may quote.
+    pub(crate) fn rejection(&self) -> Option<String> {
+        #[derive(Message)]
+        struct ErrorDetail {
+            #[prost(string, tag = "2")]
+            message: String,
+        }
+        let detail = ErrorDetail::decode(self.error.as_deref()?).unwrap_or_default();
+        Some(model::envoy::quotes::without_credentials(&detail.message).trim().to_owned())
+    }
+}
+
 /// A `DeltaDiscoveryResponse`.
 #[derive(Message)]
 pub(crate) struct DiscoveryResponse {
@@ -46,16 +59,16 @@ pub(crate) struct DiscoveryResponse {
 
 /// A `Resource` without its content.
 #[derive(Message)]
-pub(super) struct ResourceId {
+pub(crate) struct ResourceId {
     #[prost(string, tag = "1")]
-    pub(super) version: String,
+    pub(crate) version: String,
     #[prost(string, tag = "3")]
-    pub(super) name: String,
+    pub(crate) name: String,
 }
 
 impl ResourceId {
     /// Empty for a malformed resource, which Envoy rejects.
-    pub(super) fn read(resource: &[u8]) -> Self {
+    pub(crate) fn read(resource: &[u8]) -> Self {
         Self::decode(resource).unwrap_or_default()
     }
 }

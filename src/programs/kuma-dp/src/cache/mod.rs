@@ -16,7 +16,7 @@ mod startup;
 mod tests;
 mod writer;
 
-pub(crate) use messages::{DiscoveryRequest, DiscoveryResponse};
+pub(crate) use messages::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
 pub(crate) use recorder::ConfigRecorder;
 pub(crate) use startup::{CacheUse, ConfigCache};
 pub(crate) use writer::CacheUpdates;

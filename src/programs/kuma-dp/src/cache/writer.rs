@@ -14,6 +14,7 @@ use super::file::{CacheFile, Section};
 use super::origin::{CacheManifest, CacheOrigin, OriginSource};
 use super::recorder::{RecordedChange, SaveUrgency};
 use crate::bootstrap::Bootstrap;
+use crate::generation::{Generation, Phase};
 use crate::log::RepeatFilter;
 
 /// Limits the writes for deferred changes: a file of 200 kB is written every 10 seconds.
@@ -57,7 +58,7 @@ impl CacheUpdates {
                 let Desired { serial, urgent: previous, .. } = *self.desired.borrow();
                 let urgent = if urgency == SaveUrgency::Immediate { serial + 1 } else { previous };
                 self.desired.send_replace(Desired { sections, serial: serial + 1, urgent, deletion: None });
-                if *self.attempted.borrow() >= previous {
+                if Generation::current().phase() == Phase::Serving && *self.attempted.borrow() >= previous {
                     drop(timeout(WRITE_WAIT_MAX, self.attempted.wait_for(|serial| *serial >= urgent)).await);
                 }
             }
@@ -110,7 +111,10 @@ impl CacheWriter {
                 () = stop.cancelled() => {}
             }
         }
-        self.update(true).await;
+        // After a reload, the file belongs to the successor.
+        if Generation::current().phase() == Phase::Serving {
+            self.update(true).await;
+        }
         Ok(())
     }
 

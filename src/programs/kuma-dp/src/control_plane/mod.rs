@@ -3,6 +3,7 @@
 mod ca_rotation;
 mod client;
 mod monitor;
+mod service_check;
 mod stop_notice;
 mod virtual_ranges;
 mod xds_server;
@@ -10,6 +11,7 @@ mod xds_server;
 pub(crate) use ca_rotation::{AnnouncementHandler, CaRotation};
 pub(crate) use client::{ProxyClient, addresses, connector, explain};
 pub(crate) use monitor::ConnectionMonitor;
+pub(crate) use service_check::ServiceCheck;
 pub(crate) use stop_notice::StopNotice;
 pub(crate) use virtual_ranges::VirtualRangesFile;
 pub(crate) use xds_server::XdsServer;

@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::binary;
 use super::stream_status::StreamStatus;
 use crate::credentials::CredentialSources;
+use crate::generation::Generation;
 use crate::settings::Settings;
 
 /// The pause before a replica that has crashed is started again. Envoy keeps its configuration meanwhile.
@@ -33,6 +34,10 @@ pub(crate) struct LocalReplica {
     learned_url: Option<watch::Receiver<String>>,
     /// Has the log and the socket. Only this user can enter it.
     directory: PathBuf,
+}
+
+fn socket_name() -> String {
+    format!("ads-{}.sock", Generation::current().inheritance.number)
 }
 
 /// The path of `kuma-cp`.
@@ -59,7 +64,8 @@ impl LocalReplica {
             ca_file = directory.join("ca.crt");
             private_files::update(&ca_file, control_plane.ca_cert.as_bytes()).with_context(unwritable)?;
         }
-        let options: [(&str, OsString); 5] = [
+        let options: [(&str, OsString); 6] = [
+            ("--socket", socket_name().into()),
             ("--log-level", log_level.into()),
             ("--data-dir", directory.clone().into()),
             ("--cp-address", control_plane.url.clone().into()),
@@ -74,7 +80,7 @@ impl LocalReplica {
 
     /// Where it serves ADS.
     pub(crate) fn socket(&self) -> PathBuf {
-        self.directory.join("ads.sock")
+        self.directory.join(socket_name())
     }
 
     /// Announces the replica, and removes HDS: an ingress has no workload.
@@ -96,47 +102,58 @@ impl LocalReplica {
         }
     }
 
-    /// Runs the replica until `stop`, and restarts it after a crash.
+    /// Runs the replica until `stop`, and restarts it after a crash, and for its new role after a reload.
     ///
     /// # Errors
     /// It has reported that it cannot run.
     pub(crate) async fn run(self, stream: StreamStatus, stop: CancellationToken) -> Result<()> {
-        let supervise = async {
-            loop {
-                let mut command = Command::new(&self.program);
-                command
-                    .arg("ingress-replica")
-                    .args(&self.arguments)
-                    .stdin(Stdio::piped())
-                    .stdout(Stdio::piped())
-                    .process_group(0)
-                    .kill_on_drop(true);
-                let mut child =
-                    command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
-                // It exits when this pipe closes, so also when kuma-dp is killed.
-                let input = child.stdin.take().context("the replica has no input")?;
-                let _input = AbortOnDropHandle::new(tokio::spawn(background::named(
-                    "replica-addresses",
-                    send_addresses(input, self.learned_url.clone()),
-                )));
-                let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
-                while let Ok(Some(line)) = states.next_line().await {
-                    let (code, message) = line.split_once(' ').unwrap_or_default();
-                    match tonic::Code::from_bytes(code.as_bytes()) {
-                        tonic::Code::Ok => stream.is_open.send_modify(|is_open| *is_open = true),
-                        code => stream.report_closed(code, message),
-                    }
-                }
-                stream.report_closed(tonic::Code::Unavailable, "the replica has ended");
-                let status = child.wait().await.context("could not wait for the replica")?;
-                if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) {
-                    bail!("{} cannot run the replica: see its error above", self.program.display());
-                }
-                tracing::error!(%status, "the replica has ended, and is restarted");
-                tokio::time::sleep(RESTART_PAUSE).await;
+        let generation = Generation::current();
+        loop {
+            let standby_key = generation.standby_key();
+            tokio::select! {
+                failed = self.supervise(&stream, standby_key) => return failed,
+                () = generation.role_changed(standby_key) => stream.report_closed(tonic::Code::Cancelled, "the proxy reloads"),
+                () = stop.cancelled() => break,
             }
-        };
-        stop.run_until_cancelled(supervise).await.unwrap_or(Ok(()))
+        }
+        drop(std::fs::remove_file(self.socket()));
+        Ok(())
+    }
+
+    async fn supervise(&self, stream: &StreamStatus, standby_key: Option<&str>) -> Result<()> {
+        loop {
+            let mut command = Command::new(&self.program);
+            command
+                .arg("ingress-replica")
+                .args(&self.arguments)
+                .envs(standby_key.map(|key| (identity::token::STANDBY_KEY_VARIABLE, key)))
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .process_group(0)
+                .kill_on_drop(true);
+            let mut child = command.spawn().with_context(|| format!("could not start {}", self.program.display()))?;
+            // It exits when this pipe closes, so also when kuma-dp is killed.
+            let input = child.stdin.take().context("the replica has no input")?;
+            let _input = AbortOnDropHandle::new(tokio::spawn(background::named(
+                "replica-addresses",
+                send_addresses(input, self.learned_url.clone()),
+            )));
+            let mut states = BufReader::new(child.stdout.take().context("the replica has no output")?).lines();
+            while let Ok(Some(line)) = states.next_line().await {
+                let (code, message) = line.split_once(' ').unwrap_or_default();
+                match tonic::Code::from_bytes(code.as_bytes()) {
+                    tonic::Code::Ok => stream.is_open.send_modify(|is_open| *is_open = true),
+                    code => stream.report_closed(code, message),
+                }
+            }
+            stream.report_closed(tonic::Code::Unavailable, "the replica has ended");
+            let status = child.wait().await.context("could not wait for the replica")?;
+            if status.code().is_some_and(|code| CANNOT_RUN.contains(&code)) {
+                bail!("{} cannot run the replica: see its error above", self.program.display());
+            }
+            tracing::error!(%status, "the replica has ended, and is restarted");
+            tokio::time::sleep(RESTART_PAUSE).await;
+        }
     }
 }
 

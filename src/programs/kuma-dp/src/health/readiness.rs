@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::envoy_state::{EnvoyState, ReadyAnswer};
 use super::server;
 use crate::envoy::admin::{AdminAddress, AdminClient};
+use crate::generation::{Generation, Phase};
 use crate::machine::is_ipv6;
 
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
@@ -32,6 +33,8 @@ pub(crate) struct Readiness {
     terminating: AtomicBool,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
+    /// True while the control plane is about to put the instance into service.
+    waits_for_service: AtomicBool,
     /// Set when Envoy's admin interface is on a Unix socket and can be asked.
     envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
@@ -54,6 +57,7 @@ impl Readiness {
             waiting_since: watch::Sender::new(Instant::now()),
             terminating: AtomicBool::new(false),
             waits_for_dns: AtomicBool::new(dns_enabled),
+            waits_for_service: AtomicBool::new(false),
             envoy,
             outage: watch::Sender::default(),
             cached: watch::Sender::default(),
@@ -70,7 +74,6 @@ impl Readiness {
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
         self.terminating.store(true, Ordering::Release);
-        SystemdState::Stopping.report("Draining");
     }
 
     /// The DNS server has its configuration.
@@ -78,9 +81,17 @@ impl Readiness {
         self.waits_for_dns.store(false, Ordering::Release);
     }
 
+    pub(crate) fn set_waits_for_service(&self, waits: bool) {
+        self.waits_for_service.store(waits, Ordering::Release);
+    }
+
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
     pub(crate) fn set_outage(&self, why: Option<String>) {
         self.outage.send_replace(why);
+    }
+
+    pub(crate) async fn is_ready(&self) -> bool {
+        self.state().await.0.is_success()
     }
 
     /// Sets the notice that the proxy runs from its cache; `None` when a control plane serves it.
@@ -96,8 +107,9 @@ impl Readiness {
 
     /// Keeps the status in systemd current until the proxy terminates.
     pub(crate) async fn report_to_systemd(&self, admin: Option<&AdminClient>) {
-        while SystemdState::is_watched() {
-            let mut is_ready = self.state().await.0.is_success();
+        let generation = Generation::current();
+        while SystemdState::is_watched() || generation.phase() == Phase::Starting {
+            let mut is_ready = self.is_ready().await;
             // `state` asks Envoy only on a Unix socket.
             if let (None, Some(admin)) = (&self.envoy, admin) {
                 is_ready &= admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success());
@@ -112,7 +124,7 @@ impl Readiness {
                 (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
-            state.report(&text);
+            generation.report_status(state, text);
             tokio::time::sleep(state.check_interval()).await;
         }
     }
@@ -137,6 +149,8 @@ impl Readiness {
         };
         if !answer.0.is_success() {
             self.waiting_since.send_replace(Instant::now());
+        } else if self.waits_for_service.load(Ordering::Acquire) {
+            return not_ready("NOT_IN_SERVICE");
         } else if self.waits_for_dns.load(Ordering::Acquire) {
             if self.waiting_since.borrow().elapsed() < DNS_GATE_MAX {
                 return not_ready("NOT_READY");
@@ -178,19 +192,24 @@ pub(crate) fn bind_address(
     SocketAddr::new(ip, port)
 }
 
-/// Serves `/ready` until `stop`.
+/// Serves `/ready` and the `other` routes until `stop`.
 ///
 /// # Errors
 /// When the port cannot be bound.
-pub(crate) async fn serve(readiness: Arc<Readiness>, address: SocketAddr, stop: CancellationToken) -> Result<()> {
-    let server = server::bind("readiness", address).await.with_context(|| {
+pub(crate) async fn serve(
+    readiness: Arc<Readiness>,
+    other: Router,
+    address: SocketAddr,
+    stop: CancellationToken,
+) -> Result<()> {
+    let server = server::bind("readiness", address).with_context(|| {
         format!("could not listen on {address} for readiness (KUMA_READINESS_PORT); is the port taken?")
     })?;
     let app = Router::new()
         .route("/ready", any(|State(readiness): State<Arc<Readiness>>| async move { readiness.answer().await }))
-        .with_state(readiness);
-    server.run(app, stop).await;
-    Ok(())
+        .with_state(readiness)
+        .merge(other);
+    server::serve(server, app, stop).await
 }
 
 #[cfg(test)]

@@ -160,6 +160,8 @@ EnvironmentFile=
 CacheDirectory=
 {optional}ExecStart=
 ExecStart={program} run --state-dir {directory}
+ExecReload=
+ExecReload={program} reload --pid $MAINPID
 ReadWritePaths={directory}
 "
     ))

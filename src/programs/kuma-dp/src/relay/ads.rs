@@ -13,10 +13,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::reloads::{ListenerEdits, fail_reload_on_rejection};
 use super::socket::AdsCall;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
 use crate::envoy::stream_status::{StreamStatus, is_refusal};
+use crate::generation::Generation;
 use crate::health::readiness::Readiness;
 
 /// The pauses between connections. They grow while no response arrives.
@@ -41,6 +43,7 @@ pub(super) struct AdsRelay {
     pub(super) status: StreamStatus,
     pub(super) readiness: Arc<Readiness>,
     pub(super) recorder: ConfigRecorder,
+    pub(super) edits: ListenerEdits,
     pub(super) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
     pub(super) fallback: Option<CacheUse>,
@@ -61,6 +64,7 @@ impl AdsRelay {
         }
         let (mut backoff, mut pause, mut wait) = (RECONNECT_BACKOFF, Duration::ZERO, CONNECTION_WAIT);
         loop {
+            let phase = Generation::current().phase();
             let Attempt { status, was_served } = self.attempt(pause, wait).await?;
             self.connection.send_replace(None);
             self.status.report_closed(status.code(), status.message());
@@ -75,6 +79,9 @@ impl AdsRelay {
                 backoff.reset();
             }
             (pause, wait) = (backoff.next_pause(), if was_served { CONNECTION_WAIT } else { Duration::ZERO });
+            if phase != Generation::current().phase() {
+                pause = Duration::ZERO;
+            }
         }
     }
 
@@ -121,6 +128,7 @@ impl AdsRelay {
         // Kuma 2 can use the state-of-the-world protocol, which is not cached.
         let is_delta = call.method.path().ends_with("/DeltaAggregatedResources");
         let (requests, receiver) = unbounded();
+        let standby_key = connection.standby_key;
         let mut responses = connection.call(call.method.clone(), receiver);
         let mut was_served = false;
         let status = loop {
@@ -146,8 +154,9 @@ impl AdsRelay {
                     if is_delta && let Ok(decoded) = DiscoveryResponse::decode(&*response) {
                         self.recorder.record_response(decoded);
                     }
-                    call.send(Ok(response));
+                    call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
+                () = Generation::current().role_changed(standby_key) => break Status::cancelled("the proxy reloads"),
                 () = sleep(FIRST_RESPONSE_TIMEOUT), if !was_served && self.fallback.is_some() => {
                     break Status::unavailable("the control plane sends no configuration");
                 }
@@ -158,6 +167,7 @@ impl AdsRelay {
 
     async fn record(&mut self, request: &Bytes) {
         if let Ok(request) = DiscoveryRequest::decode(&**request) {
+            fail_reload_on_rejection(&request).await;
             self.recorder.record_request(&request);
             self.save().await;
         }
@@ -187,9 +197,10 @@ impl AdsRelay {
             timeout(if is_complete { REPLAY_IDLE } else { REPLAY_TIMEOUT }, call.requests.next()).await
             && let Ok(request) = DiscoveryRequest::decode(request)
         {
+            fail_reload_on_rejection(&request).await;
             self.recorder.record_request(&request);
             for response in replay.answer(&request) {
-                call.send(Ok(response.encode_to_vec().into()));
+                call.send(Ok(self.edits.apply(response.encode_to_vec().into(), Generation::current().phase())));
                 self.recorder.record_response(response);
             }
             is_complete = self.recorder.has_listeners() && !self.recorder.awaits_answer();

@@ -24,6 +24,7 @@ use tonic::{Status, Streaming};
 
 use super::codec::BytesCodec;
 use super::upstream::XdsConnection;
+use crate::generation::Generation;
 use crate::machine::private_files;
 
 const PREFIX: &str = "kuma-xds-";
@@ -124,7 +125,11 @@ impl Routes {
                 Ok(receiver.boxed())
             }
             Some(method) if method.path().starts_with(HDS) => {
-                let connection = self.connection.clone().wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+                // Only the serving Envoy reports the health of the instance.
+                let is_main =
+                    |connection: &Option<XdsConnection>| connection.as_ref().is_some_and(|it| it.standby_key.is_none());
+                let requests = requests.take_until(Generation::current().retired());
+                let connection = self.connection.clone().wait_for(is_main).await.ok().and_then(|it| it.clone());
                 Ok(connection.ok_or_else(stopping)?.call(method, requests.scan((), |(), request| ready(request.ok()))))
             }
             _ => Err(Status::unimplemented("no such method")),

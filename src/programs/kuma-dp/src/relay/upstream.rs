@@ -14,11 +14,13 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use identity::client_tls::{Trust, client_config};
 use tonic::body::Body;
+use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
 use super::codec::BytesCodec;
 use crate::control_plane::{XdsServer, addresses, explain};
 use crate::credentials::CredentialSources;
+use crate::generation::Generation;
 use crate::settings::ControlPlane;
 
 /// The interval of HTTP/2 pings, and their timeout. After both, the next replica is tried.
@@ -57,13 +59,15 @@ impl XdsDialer {
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).boxed().await?;
         // Its streams report its errors.
         tokio::spawn(background::named("xds-connection", connection.map(drop).boxed()));
-        Ok(XdsConnection { sender, origin, credentials: self.credentials.clone() })
+        let standby_key = Generation::current().standby_key();
+        Ok(XdsConnection { standby_key, sender, origin, credentials: self.credentials.clone() })
     }
 }
 
 /// Closes when all clones and streams are dropped.
 #[derive(Clone)]
 pub(super) struct XdsConnection {
+    pub(super) standby_key: Option<&'static str>,
     sender: SendRequest<Body>,
     origin: Uri,
     credentials: CredentialSources,
@@ -88,10 +92,13 @@ impl XdsConnection {
         method: PathAndQuery,
         mut request: tonic::Request<impl Stream<Item = Bytes> + Send + 'static>,
     ) -> Result<Streaming<Bytes>, Status> {
-        let Self { mut sender, origin, credentials } = self;
+        let Self { standby_key, mut sender, origin, credentials } = self;
         if let Some(token) = credentials.token().await.map_err(|error| Status::unavailable(error.to_string()))? {
             let token = token.parse().map_err(|_| Status::unavailable("the dataplane token is malformed"))?;
-            request.metadata_mut().insert("authorization", token);
+            request.metadata_mut().insert(identity::token::token_header(standby_key.is_some()), token);
+        }
+        if let Some(key) = standby_key {
+            request.metadata_mut().insert(identity::token::STANDBY_HEADER, MetadataValue::from_static(key));
         }
         let send = tower::service_fn(move |request| {
             sender.send_request(request).map(|response| match response {
