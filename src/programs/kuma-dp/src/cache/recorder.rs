@@ -110,6 +110,16 @@ impl ConfigRecorder {
         self.types.iter().any(|(type_url, record)| !record.unanswered.is_empty() && is_urgent(type_url))
     }
 
+    /// Whether Envoy has answered its listeners, and all that they refer to.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.has_listeners && self.find_missing().is_none() && !self.is_interrupted && !self.awaits_answer()
+    }
+
+    fn find_missing(&self) -> Option<&String> {
+        let mut required = self.types.iter().filter(|(type_url, _)| *type_url != ENDPOINTS);
+        required.find_map(|(_, record)| record.missing.first())
+    }
+
     /// Reports no change until Envoy answers another response.
     pub(crate) fn discard_change(&mut self) {
         self.unsaved = None;
@@ -118,10 +128,9 @@ impl ConfigRecorder {
     /// The change since the last complete one. Envoy subscribes to what a resource refers to before it answers that resource.
     pub(crate) fn take_change(&mut self) -> Option<RecordedChange> {
         let urgency = self.unsaved.filter(|_| self.has_listeners)?;
-        let mut required = self.types.iter().filter(|(type_url, _)| *type_url != ENDPOINTS);
-        let missing = required.find_map(|(_, record)| record.missing.first());
-        if missing.is_some() || self.is_interrupted || self.awaits_answer() {
-            let what = missing.map_or_else(|| "the rest of a change".to_owned(), |name| format!("{name:?}"));
+        if !self.is_complete() {
+            let what =
+                self.find_missing().map_or_else(|| "the rest of a change".to_owned(), |name| format!("{name:?}"));
             return (urgency == SaveUrgency::Immediate).then_some(RecordedChange::Partial(what));
         }
         self.unsaved = None;

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-use super::reloads::{ListenerEdits, fail_reload_on_rejection};
+use super::reloads::ListenerEdits;
 use super::socket::AdsCall;
 use super::upstream::{XdsConnection, XdsDialer};
 use crate::cache::{CacheUpdates, CacheUse, ConfigRecorder, DiscoveryRequest, DiscoveryResponse};
@@ -137,6 +137,7 @@ impl AdsRelay {
                     let Some(Ok(request)) = request else { break Status::unavailable("Envoy has closed its stream") };
                     if is_delta {
                         self.record(&request).await;
+                        self.remove_gate(call);
                     }
                     // If this fails, the responses end with the reason.
                     drop(requests.unbounded_send(request));
@@ -167,9 +168,17 @@ impl AdsRelay {
 
     async fn record(&mut self, request: &Bytes) {
         if let Ok(request) = DiscoveryRequest::decode(&**request) {
-            fail_reload_on_rejection(&request).await;
+            self.edits.check_request(&request);
             self.recorder.record_request(&request);
             self.save().await;
+        }
+    }
+
+    fn remove_gate(&mut self, call: &AdsCall) {
+        if self.recorder.is_complete()
+            && let Some(response) = self.edits.remove_gate(Generation::current().phase())
+        {
+            call.send(Ok(response));
         }
     }
 
@@ -197,12 +206,13 @@ impl AdsRelay {
             timeout(if is_complete { REPLAY_IDLE } else { REPLAY_TIMEOUT }, call.requests.next()).await
             && let Ok(request) = DiscoveryRequest::decode(request)
         {
-            fail_reload_on_rejection(&request).await;
+            self.edits.check_request(&request);
             self.recorder.record_request(&request);
             for response in replay.answer(&request) {
                 call.send(Ok(self.edits.apply(response.encode_to_vec().into(), Generation::current().phase())));
                 self.recorder.record_response(response);
             }
+            self.remove_gate(&call);
             is_complete = self.recorder.has_listeners() && !self.recorder.awaits_answer();
         }
         call.send(Err(Status::unavailable("kuma-dp has sent the cached configuration")));

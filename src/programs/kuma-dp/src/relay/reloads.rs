@@ -1,11 +1,9 @@
 //! What a reload needs from the ADS stream.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use tokio::time::sleep;
 
 use crate::cache::{DiscoveryRequest, LISTENERS, ResourceId};
 use crate::generation::{Generation, GenerationReport, Phase};
@@ -14,17 +12,36 @@ use crate::generation::{Generation, GenerationReport, Phase};
 const PASSTHROUGH: &str = "self_transparentproxy_passthrough_";
 const INBOUND: &str = "self_inbound_";
 
-/// Withholds the rest of its configuration until the new Envoy is stopped. With that, it would begin to accept connections.
-pub(super) async fn fail_reload_on_rejection(request: &DiscoveryRequest) {
-    const STOP_TIME: Duration = Duration::from_secs(5);
-    let generation = Generation::current();
-    if generation.phase() == Phase::Starting
-        && let Some(why) = request.rejection()
-    {
-        generation
-            .report(GenerationReport::Failed(format!("the new Envoy has rejected its configuration: {why:.500}")));
-        sleep(STOP_TIME).await;
-    }
+/// A listener that never gets its filter. Envoy accepts no connection until it is removed. Without it, Envoy would start as soon
+/// as it has rejected the last resource.
+const GATE: &str = "system_reload_gate";
+/// Where that listener asks for its filter.
+pub(super) const GATE_SERVICE: &str = "/envoy.service.extension.v3.ExtensionConfigDiscoveryService/";
+/// The cluster by which Envoy reaches kuma-dp.
+pub(super) const CLUSTER: &str = "system_ads";
+
+/// The `Resource` of [`GATE`], with the field numbers of Envoy's API.
+fn encode_gate() -> Bytes {
+    const FILTER_TYPE: &str = "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy";
+    const API_TYPE_GRPC: u32 = 2;
+    let message = |tag, fields: &[Vec<u8>]| {
+        let mut encoded = Vec::new();
+        prost::encoding::bytes::encode(tag, &fields.concat(), &mut encoded);
+        encoded
+    };
+    let number = |tag, value| {
+        let mut encoded = Vec::new();
+        prost::encoding::uint32::encode(tag, &value, &mut encoded);
+        encoded
+    };
+    let text = |tag, text: &str| message(tag, &[text.into()]);
+    let grpc_service = message(4, &[message(1, &[text(1, CLUSTER)])]);
+    let (api, no_timeout) = (message(2, &[number(1, API_TYPE_GRPC), grpc_service]), message(4, &[]));
+    let discovery = message(5, &[message(1, &[api, no_timeout]), text(4, FILTER_TYPE)]);
+    let chain = message(3, &[message(3, &[text(1, GATE), discovery])]);
+    let (address, unbound) = (message(2, &[message(1, &[text(2, "0.0.0.1"), number(3, 1)])]), message(26, &[]));
+    let listener = message(2, &[text(1, GATE), address, chain, unbound]);
+    [text(1, "1"), message(2, &[text(1, LISTENERS), listener]), text(3, GATE)].concat().into()
 }
 
 /// The fields of a `DeltaDiscoveryResponse` that Envoy needs.
@@ -42,14 +59,36 @@ struct Response {
     removed: Vec<String>,
 }
 
-/// Works around how Envoy treats listeners when it drains.
+/// Works around how Envoy treats listeners when it takes over, and when it drains.
 #[derive(Default)]
 pub(super) struct ListenerEdits {
     /// By name; `None` before the first response.
     inbound_versions: Option<BTreeMap<String, String>>,
+    has_gate: bool,
+    has_rejected: bool,
 }
 
 impl ListenerEdits {
+    /// Fails the reload if a new Envoy rejects a resource.
+    pub(super) fn check_request(&mut self, request: &DiscoveryRequest) {
+        let generation = Generation::current();
+        if generation.phase() == Phase::Starting
+            && let Some(why) = request.rejection()
+        {
+            self.has_rejected = true;
+            generation
+                .report(GenerationReport::Failed(format!("the new Envoy has rejected its configuration: {why:.500}")));
+        }
+    }
+
+    /// The response that lets a new Envoy accept connections, once it has answered its whole configuration.
+    pub(super) fn remove_gate(&mut self, phase: Phase) -> Option<Bytes> {
+        (phase == Phase::Starting && !self.has_rejected && std::mem::take(&mut self.has_gate)).then(|| {
+            let (type_url, nonce, removed) = (LISTENERS.into(), GATE.into(), vec![GATE.into()]);
+            Response { type_url, nonce, removed, ..Response::default() }.encode_to_vec().into()
+        })
+    }
+
     /// The response to send in place of `encoded`.
     pub(super) fn apply(&mut self, encoded: Bytes, phase: Phase) -> Bytes {
         let decoded = Response::decode(encoded.clone()).ok().filter(|response| response.type_url == LISTENERS);
@@ -58,6 +97,8 @@ impl ListenerEdits {
         if is_first {
             // Envoy will stop them in this order. A connection for a stopped listener would take the passthrough.
             response.resources.sort_by_cached_key(|listener| !ResourceId::read(listener).name.starts_with(PASSTHROUGH));
+            self.has_gate = phase != Phase::Serving;
+            response.resources.extend(self.has_gate.then(encode_gate));
         }
         let versions = self.inbound_versions.get_or_insert_default();
         response.resources.retain(|listener| {
@@ -84,7 +125,7 @@ mod tests {
     fn the_passthrough_stops_first_and_a_changed_inbound_is_removed_while_draining() {
         let mut edits = ListenerEdits::default();
         for (phase, version, kept, removed) in [
-            (Phase::Starting, "1", &[PASSTHROUGH, INBOUND][..], &[][..]),
+            (Phase::Starting, "1", &[PASSTHROUGH, INBOUND, GATE][..], &[][..]),
             (Phase::Serving, "2", &[INBOUND, PASSTHROUGH], &[]),
             (Phase::Draining, "2", &[INBOUND, PASSTHROUGH], &[]),
             (Phase::Draining, "3", &[PASSTHROUGH], &[INBOUND]),

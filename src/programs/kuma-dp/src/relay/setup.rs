@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::ads::AdsRelay;
-use super::reloads::ListenerEdits;
+use super::reloads::{CLUSTER, ListenerEdits};
 use super::socket::RelaySocket;
 use super::upstream::XdsDialer;
 use crate::bootstrap::Bootstrap;
@@ -20,8 +20,6 @@ use crate::envoy::stream_status::StreamStatus;
 use crate::health::readiness::Readiness;
 use crate::lifecycle::Components;
 use crate::settings::Settings;
-
-const CLUSTER: &str = "system_ads";
 
 /// Where Envoy gets its configuration.
 pub(crate) struct XdsSource {

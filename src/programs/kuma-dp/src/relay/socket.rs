@@ -23,6 +23,7 @@ use tonic::codec::EncodeBody;
 use tonic::{Status, Streaming};
 
 use super::codec::BytesCodec;
+use super::reloads::GATE_SERVICE;
 use super::upstream::XdsConnection;
 use crate::generation::Generation;
 use crate::machine::private_files;
@@ -112,6 +113,9 @@ impl Routes {
         &self,
         request: http::Request<Incoming>,
     ) -> Result<BoxStream<'static, Result<Bytes, Status>>, Status> {
+        if request.uri().path().starts_with(GATE_SERVICE) {
+            return Ok(futures::stream::pending().boxed());
+        }
         if request.headers().get(http::header::AUTHORIZATION).is_none_or(|given| *given != self.password) {
             return Err(Status::unauthenticated("only Envoy may use this socket"));
         }

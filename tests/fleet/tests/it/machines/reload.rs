@@ -62,6 +62,7 @@ fn no_call_fails_whether_the_new_version_works_or_not() {
         assert_refused(&server, &format!("{} --timeout {timeout}", reload(&server)), reason);
         assert!(server.admin("/ready").contains("LIVE"));
     }
+    assert_eq!(server.log("dp").matches("starting workers").count(), 1, "a failed Envoy has accepted connections");
     install_envoy(&server, r#"exec real-envoy --service-zone upgraded "$@""#);
     for machine in [&server, &client, &server] {
         assert!(machine.sh(&reload(machine)).contains("The proxy runs"));
@@ -69,7 +70,7 @@ fn no_call_fails_whether_the_new_version_works_or_not() {
     assert!(server.admin("/server_info").contains("upgraded"));
     assert_lossless(&client);
     until("the previous Envoy exits", || count_envoys(&client) == 1);
-    cp.sh("kumactl check");
+    until("nothing is wrong", || cp.run("kumactl check").code == 0);
     assert!(server.is_running("dp") && client.call(20001).is_ok());
 }
 
