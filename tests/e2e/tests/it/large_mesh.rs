@@ -116,7 +116,6 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_changes_of_every_listener_and_cl
     expect(&sidecar, ports, endpoints, 0).await.context("at the start")?;
     sidecar.ready().await?;
 
-    // The next changes arrive while replaced listeners still drain.
     let kumactl = Kumactl::for_control_plane(&sandbox, control_plane).await?;
     let log = json!({"backends": [{"type": "File", "file": {"path": "/dev/stdout"}}]});
     let limit = json!({"connectionLimits": {"maxConnections": 2000}});
@@ -135,6 +134,8 @@ async fn a_sidecar_gets_all_of_a_large_mesh_and_changes_of_every_listener_and_cl
     // The new service is healthy only if the sidecar reaches it with mTLS.
     expect(&sidecar, ports + 1, endpoints + 3, 1).await.context("after the changes")?;
     let modified = stats(&sidecar, "manager.(listener|cluster)_modified").await?;
-    ensure!(modified.iter().filter(|(_, count)| *count >= ports).count() == 2, "not all were changed: {modified:?}");
+    ensure!(matches!(modified[..], [(_, clusters), (_, ..10)] if clusters >= ports), "wrong changes: {modified:?}");
+    let filters = sidecar.admin("/config_dump?resource=ecds_filters&name_regex=.*service-9_.*").await?;
+    ensure!(filters.matches("/dev/stdout").count() == 2, "the last batch lacks the new access log: {filters}");
     Ok(())
 }

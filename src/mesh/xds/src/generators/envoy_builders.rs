@@ -1,5 +1,6 @@
 //! Builders for filters, clusters and listener metadata that generators and policies share.
 
+pub(crate) mod predicate;
 mod workload_http;
 
 use std::collections::BTreeMap;

@@ -18,6 +18,7 @@ use crate::envoy::matcher::{
 use crate::envoy::network::set_filter_state::v3::Config as SetFilterState;
 use crate::envoy::route::{Route, RouteAction, VirtualHost, route::Action};
 use crate::envoy::{pack, unpack};
+use crate::generators::envoy_builders::predicate::subsumes;
 use crate::resource_set::{Chain, NetworkFilter, route_config_mut};
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{
     FilterStateValue,
@@ -65,17 +66,6 @@ fn specificity(matched: &Match) -> (u8, bool, Reverse<usize>) {
         None => (2, 0),
     };
     (class, matched.sni.is_none(), Reverse(length))
-}
-
-/// Whether `outer` matches every client that `inner` matches.
-pub(crate) fn subsumes(outer: &Match, inner: &Match) -> bool {
-    let (Some(outer_id), Some(inner_id)) = (&outer.spiffe_id, &inner.spiffe_id) else { return false };
-    let id = match outer_id.kind {
-        SpiffeMatchType::Exact => inner_id == outer_id,
-        SpiffeMatchType::Prefix => inner_id.value.starts_with(&outer_id.value),
-        SpiffeMatchType::Unknown(_) => false,
-    };
-    id && (outer.sni.is_none() || outer.sni == inner.sni)
 }
 
 /// The action of a forwarding route. Redirects and direct responses are not changed for clients.

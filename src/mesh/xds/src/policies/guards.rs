@@ -18,7 +18,6 @@ use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 
 use super::mesh_circuit_breaker::lift_limits;
-use super::predicate::{all_of, any_of, extension, not, regex_pattern, single, skip_filter_if};
 use crate::envoy::cluster::Cluster;
 use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
@@ -30,6 +29,9 @@ use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
 use crate::envoy::{UInt32Value, matcher, pack, seconds};
+use crate::generators::envoy_builders::predicate::{
+    all_of, any_of, extension, not, regex_pattern, single, skip_filter_if,
+};
 use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, tcp_option};
 use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};

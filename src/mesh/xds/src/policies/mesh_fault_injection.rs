@@ -7,12 +7,12 @@ use model::kinds::mesh_fault_injection::{FaultInjectionConf, InjectedFault};
 use model::registry;
 use policy::InboundRules;
 
-use super::predicate::{from_match, not, skip_filter_if};
 use super::{Edit, Part, PolicyPlugin, Reads, UnappliedPolicies};
 use crate::envoy::core::TypedExtensionConfig;
 use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort};
 use crate::envoy::types::{FractionalPercent, fractional_percent::DenominatorType};
 use crate::envoy::{Any, duration, pack};
+use crate::generators::envoy_builders::predicate::{from_match, not, skip_filter_if};
 use crate::resource_set::{FilterStage, ListenerResource, add_http_filter};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::common::fault::v3::{

@@ -23,7 +23,6 @@ use crate::generators::tls::SecretSource;
 use crate::names::stat_name;
 use crate::resource_set::{CallerRules, Chain, FilterStage, ListenerResource, NetworkFilter, Origin, add_http_filter};
 use matcher::{Permission, Permissions};
-pub(crate) use matcher::{action, on_match};
 
 const TLS_INSPECTOR: &str = "envoy.filters.listener.tls_inspector";
 

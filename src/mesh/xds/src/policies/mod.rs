@@ -3,7 +3,7 @@
 //! MeshHTTPRoute and MeshTCPRoute generate the outbounds. All others edit existing resources, in the
 //! order of [`POLICIES`].
 
-pub(crate) mod client_routes;
+mod client_routes;
 pub mod destinations;
 pub mod edit;
 pub(crate) mod failover;
@@ -29,7 +29,6 @@ pub mod mesh_trace;
 pub mod mesh_traffic_permission;
 pub(crate) mod otel;
 pub(crate) mod pod_addresses;
-pub(crate) mod predicate;
 mod registry;
 mod scope;
 pub(crate) mod validation;

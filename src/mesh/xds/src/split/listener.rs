@@ -17,7 +17,7 @@ use crate::resource_set::{CallerRules, ListenerResource, Origin};
 /// What was moved out of listeners.
 #[derive(Debug, Default)]
 pub(crate) struct SplitResources {
-    /// Routes and filters.
+    /// Routes and filters. The caller takes them after each listener.
     pub(crate) encoded: Vec<EncodedResource>,
     pub(crate) identities: Vec<AcceptedIdentities>,
     pub(crate) grants: Vec<Arc<ChainGrants>>,
@@ -36,7 +36,7 @@ pub(crate) fn split_listener(
         return encode(ResourceType::Listener, &name, &resource.pack());
     }
     let ListenerResource { origin, mut listener, chains, .. } = resource;
-    let (first_moved, mut with_http) = (moved.encoded.len(), Vec::new());
+    let mut with_http = Vec::new();
     for chain in chains {
         let mut split = ChainSplit::new(&name, origin, &chain, callers);
         listener.filter_chains.push(split.split(chain));
@@ -45,7 +45,7 @@ pub(crate) fn split_listener(
         moved.identities.extend(split.identities);
         moved.grants.extend(split.grants.map(Arc::new));
     }
-    moved.reads_tags |= !remove_unread_tags(&mut listener, &moved.encoded[first_moved..]);
+    moved.reads_tags |= !remove_unread_tags(&mut listener, &moved.encoded);
     // Envoy 1.40 crashes if it gets a connection manager for a chain that has outlived its version of the listener: RDS uses
     // the freed init manager of that version. So every change of the listener also replaces these chains.
     if with_http.contains(&true) {

@@ -9,19 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use envoy_types::pb::envoy::config::rbac::v3::rbac::Action as Verdict;
 use envoy_types::pb::envoy::extensions::matching::input_matchers::runtime_fraction::v3::RuntimeFraction;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_tree::{MatchMap, TreeType};
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherTree, MatcherType, OnMatch, on_match};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherTree, MatcherType, OnMatch, on_match};
 use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
 
 use crate::envoy::core::RuntimeFractionalPercent;
 use crate::envoy::listener::FilterChain;
 use crate::envoy::network::rbac::v3::{Rbac, rbac::EnforcementType};
 use crate::envoy::types::FractionalPercent;
+use crate::generators::envoy_builders::predicate::{
+    all_of, any_of, custom, decide, decide_if, extension, first_of, from_match, subsumes, uri_san_input,
+};
 use crate::names::REVOCATION;
-use crate::policies::client_routes::subsumes;
-use crate::policies::mesh_traffic_permission::{action, on_match};
-use crate::policies::predicate::{all_of, any_of, custom, extension, from_match, uri_san_input};
 use crate::proxy_config::{ChainGrants, ContentHash};
 use crate::resource_set::CallerRules;
 
@@ -90,13 +90,13 @@ pub(super) fn build_filter(grants: &ChainGrants) -> Rbac {
     // It runs for every read. So exact IDs are in a map, and the keys that exist come first.
     let (exact, mut others): (Vec<_>, Vec<_>) = covering.iter().partition(|(_, it)| is_exact(it) && it.sni.is_none());
     others.sort_by_key(|(key, _)| !grants.callers.contains_key(*key));
-    let keep_if = |predicate| on_match(predicate, "granted", Verdict::Allow);
+    let keep_if = |predicate| decide_if(predicate, "granted", Verdict::Allow);
     let is_covered = others.iter().filter_map(|(key, callers)| Some(all_of(vec![from_match(callers)?, has_key(key)])));
     // Without the key of the chain, Envoy is about to drain it, and running calls may finish.
     let revoked = any_of(grants.callers.values().filter_map(from_match).collect())
-        .map(|was_allowed| on_match(all_of(vec![has_key(&grants.chain_key), was_allowed]), "revoked", Verdict::Deny));
+        .map(|was_allowed| decide_if(all_of(vec![has_key(&grants.chain_key), was_allowed]), "revoked", Verdict::Deny));
     let mut matcher = Matcher {
-        on_no_match: Some(Box::new(action("default", Verdict::Allow))),
+        on_no_match: Some(Box::new(decide("default", Verdict::Allow))),
         ..first_of(any_of(is_covered.collect()).map(keep_if).into_iter().chain(revoked).collect())
     };
     if !exact.is_empty() {
@@ -111,11 +111,6 @@ pub(super) fn build_filter(grants: &ChainGrants) -> Rbac {
         enforcement_type: EnforcementType::Continuous.into(),
         ..Default::default()
     }
-}
-
-fn first_of(matchers: Vec<FieldMatcher>) -> Matcher {
-    let matcher_type = (!matchers.is_empty()).then_some(MatcherType::MatcherList(MatcherList { matchers }));
-    Matcher { matcher_type, on_no_match: None }
 }
 
 fn nested(matcher: Matcher) -> OnMatch {

@@ -8,6 +8,9 @@ use bytes::Bytes;
 use super::file::{Section, TypeResources};
 use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, LISTENERS, ResourceId};
 
+/// Starts the names of the filters with the addresses of Pods.
+const POD_TABLE: &str = "self_pod_addresses_";
+
 /// How soon a change must be on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SaveUrgency {
@@ -53,9 +56,15 @@ struct TypeRecord {
     section: Option<Arc<Section>>,
 }
 
-/// Clusters and endpoints have no permissions and change often, and Envoy answers clusters only when they are warm.
-fn urgency(type_url: &str) -> SaveUrgency {
-    if [CLUSTERS, ENDPOINTS].contains(&type_url) { SaveUrgency::Deferred } else { SaveUrgency::Immediate }
+/// Clusters, endpoints and the table of Pods have no permissions and change often, and Envoy answers clusters only when they are warm.
+fn urgency(response: &DiscoveryResponse) -> SaveUrgency {
+    let is_of_pods = |resource: &Bytes| ResourceId::read(resource).name.starts_with(POD_TABLE);
+    let has_only_pods = !response.resources.is_empty() && response.resources.iter().all(is_of_pods);
+    if has_only_pods || [CLUSTERS, ENDPOINTS].contains(&&*response.type_url) {
+        SaveUrgency::Deferred
+    } else {
+        SaveUrgency::Immediate
+    }
 }
 
 impl ConfigRecorder {
@@ -76,10 +85,10 @@ impl ConfigRecorder {
         if let Some(at) = record.unanswered.iter().position(|response| response.nonce == request.nonce) {
             let response = record.unanswered.remove(at);
             let has_changed = !response.resources.is_empty() || !response.removed.is_empty();
+            let change = has_changed.then(|| urgency(&response));
             record.apply(response, request.error.is_none());
             // The file may have been deleted since the last stream.
             let is_first = !std::mem::replace(&mut self.has_answered, true);
-            let change = has_changed.then(|| urgency(&request.type_url));
             self.unsaved = self.unsaved.max(change).max(is_first.then_some(SaveUrgency::Deferred));
             self.has_listeners |= request.type_url == LISTENERS;
             self.is_interrupted = false;
@@ -106,8 +115,7 @@ impl ConfigRecorder {
 
     /// Whether Envoy has not answered an urgent response yet.
     pub(crate) fn awaits_answer(&self) -> bool {
-        let is_urgent = |type_url| urgency(type_url) == SaveUrgency::Immediate;
-        self.types.iter().any(|(type_url, record)| !record.unanswered.is_empty() && is_urgent(type_url))
+        self.types.values().flat_map(|record| &record.unanswered).any(|it| urgency(it) == SaveUrgency::Immediate)
     }
 
     /// Whether Envoy has answered its listeners, and all that they refer to.

@@ -23,7 +23,8 @@ use crate::settings::Settings;
 
 /// `a1` is version 1 of the resource `a`.
 fn resource(id: &str) -> Bytes {
-    ResourceId { name: id[..1].to_owned(), version: id[1..].to_owned() }.encode_to_vec().into()
+    let (name, version) = id.split_at(id.len() - 1);
+    ResourceId { name: name.to_owned(), version: version.to_owned() }.encode_to_vec().into()
 }
 
 fn ids(resources: &[Bytes]) -> String {
@@ -74,6 +75,7 @@ fn only_a_complete_configuration_is_saved() {
         ("send L l2, subscribe F g, ack L", "waits for \"g\""),
         ("send L l2, subscribe F g, ack L, send F g1, unsubscribe F f, ack F", "Immediate g1c1l2+"),
         ("send L l2, subscribe F g, ack L, remove F g, ack F", "Immediate f1c1l2+"),
+        ("send F self_pod_addresses_071, ack F", "Deferred f1c1l1+"),
         ("remove L l, ack L", "Immediate f1c1+"),
         ("subscribe E e, send E e1, ack E", "Deferred f1c1e1l1+"),
         ("send C d1, subscribe E d, send F f2, ack F", "Immediate f2c1l1+d1"),

@@ -80,7 +80,7 @@ async fn control_plane(
     let store = Arc::new(MemoryStore::new());
     put(&store, Key::global(registry::MESH, "default"), json!({})).await;
     let ca = identity::token::secret_spec(authority.to_bundle().as_bytes());
-    put(&store, Key::global(registry::GLOBAL_SECRET, AUTHORITY), ca).await;
+    put(&store, Key::global(registry::GLOBAL_SECRET, ENVOY_ADMIN_CA), ca).await;
     let dataplane = Key::new(registry::DATAPLANE, "default", "dp");
     put(&store, dataplane.clone(), json!({"networking": {"address": address, "admin": {"port": port}}})).await;
     let dataplane = Arc::clone(store.snapshot().get(&dataplane).unwrap());

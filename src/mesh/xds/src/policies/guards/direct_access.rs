@@ -11,7 +11,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use crate::envoy::listener::{ListenerFilter, listener_filter};
 use crate::envoy::pack;
 use crate::generators::envoy_builders::filter_state_value;
-use crate::policies::predicate::{choose_chain, extension, single};
+use crate::generators::envoy_builders::predicate::{choose_chain, extension, single};
 use crate::resource_set::{ListenerResource, Origin, ResourceSet};
 
 /// Key in the filter state of a connection.

@@ -12,8 +12,8 @@ use ipnet::IpNet;
 use crate::envoy::UInt32Value;
 use crate::envoy::core::CidrRange;
 use crate::envoy::listener::FilterChainMatch;
+use crate::generators::envoy_builders::predicate::{all_of, any_of, choose_chain, is_to_port, is_to_ranges, not};
 use crate::names::passthrough_outbound;
-use crate::policies::predicate::{all_of, any_of, choose_chain, is_to_port, is_to_ranges, not};
 use crate::resource_set::{Chain, ListenerResource, ResourceSet, route_config_mut};
 
 const OPEN_CHAIN: &str = "passthrough";

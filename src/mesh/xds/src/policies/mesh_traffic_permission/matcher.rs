@@ -8,12 +8,13 @@ use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
 use model::sni::is_external;
 
-use crate::policies::predicate::{self, any_of, everyone, extension, has_malformed_id};
+use crate::generators::envoy_builders::predicate::{
+    self, any_of, decide, decide_if, everyone, first_of, has_malformed_id,
+};
 use crate::resource_set::CallerRules;
-use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
+use envoy_types::pb::envoy::config::rbac::v3::rbac::Action as Verdict;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
-use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType, OnMatch, on_match};
 
 /// One rule of a policy.
 #[derive(Clone, Debug)]
@@ -71,12 +72,12 @@ impl Permissions {
                 Some(conf) => any_denied(conf.deny.as_deref().unwrap_or_default())?,
                 None => everyone(),
             };
-            Some(on_match(predicate, &permission.policy, Verdict::Deny))
+            Some(decide_if(predicate, &permission.policy, Verdict::Deny))
         });
         let grants = self.0.iter().filter_map(|permission| {
             let conf = permission.conf.as_ref()?;
             let listed = conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten();
-            Some(on_match(
+            Some(decide_if(
                 any_of(listed.filter_map(predicate::from_match).collect())?,
                 &permission.policy,
                 Verdict::Allow,
@@ -84,7 +85,7 @@ impl Permissions {
         });
         // Envoy copies URIs into `x-forwarded-client-cert` without quotes, so one with `;` or `,` could name another identity.
         let malformed =
-            self.allow_unlisted_ids().then(|| on_match(has_malformed_id(), "malformed-spiffe-id", Verdict::Deny));
+            self.allow_unlisted_ids().then(|| decide_if(has_malformed_id(), "malformed-spiffe-id", Verdict::Deny));
         deny_by_default(malformed.into_iter().chain(denials).chain(grants).collect())
     }
 
@@ -101,27 +102,14 @@ impl Permissions {
         confs().next()?;
         let denials = confs().filter_map(|(permission, matches)| {
             let predicate = any_of(matches.iter().filter_map(predicate::from_match).collect())?;
-            Some(on_match(predicate, &permission.policy, Verdict::Deny))
+            Some(decide_if(predicate, &permission.policy, Verdict::Deny))
         });
         Some(deny_by_default(denials.collect()))
     }
 }
 
 fn deny_by_default(matchers: Vec<FieldMatcher>) -> Matcher {
-    Matcher {
-        matcher_type: (!matchers.is_empty()).then_some(MatcherType::MatcherList(MatcherList { matchers })),
-        on_no_match: Some(Box::new(action("default", Verdict::Deny))),
-    }
-}
-
-pub(crate) fn on_match(predicate: Predicate, name: &str, verdict: Verdict) -> FieldMatcher {
-    FieldMatcher { predicate: Some(predicate), on_match: Some(action(name, verdict)) }
-}
-
-pub(crate) fn action(name: &str, verdict: Verdict) -> OnMatch {
-    let action = Action { name: name.to_owned(), action: verdict.into() };
-    let config = extension("envoy.filters.rbac.action", &action);
-    OnMatch { on_match: Some(on_match::OnMatch::Action(config)), ..Default::default() }
+    Matcher { on_no_match: Some(Box::new(decide("default", Verdict::Deny))), ..first_of(matchers) }
 }
 
 /// Matches denied clients. An unknown match type could mean anyone, so it denies everyone.

@@ -12,7 +12,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 
 use crate::envoy::listener::FilterChainMatch;
-use crate::policies::predicate::{
+use crate::generators::envoy_builders::predicate::{
     all_of, any_of, choose_chain, extension, is_to_port, is_to_ranges, not, server_name, single,
 };
 use crate::resource_set::Chain;

@@ -10,13 +10,13 @@ use crate::envoy::listener::{FilterChain, FilterChainMatch};
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::tls::TlsParameters;
 use crate::envoy::{UInt32Value, pack, seconds};
+use crate::generators::envoy_builders::predicate::{all_of, choose_chain, extension, is_to_port, not, single};
 use crate::generators::envoy_builders::{
     filter_state_value, original_dst, original_dst_cluster, tcp_proxy, tls_inspector,
 };
 use crate::generators::tls::{TlsIdentity, transport_socket};
 use crate::names::{POD_ADDRESSES, passthrough_inbound, passthrough_outbound};
 use crate::policies::mesh_circuit_breaker::lift_limits;
-use crate::policies::predicate::{all_of, choose_chain, extension, is_to_port, not, single};
 use crate::resource_set::{Chain, ClusterResource, NetworkFilter, Origin, ResourceSet};
 
 /// The SNI of these connections. It tells them from calls to services, whose protocol the caller may have changed.

@@ -4,6 +4,7 @@ use model::kinds::matches::{Match, SniMatchType, SpiffeMatchType};
 
 use crate::envoy::core::CidrRange;
 use crate::envoy::pack;
+use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac::Action as Verdict};
 use envoy_types::pb::envoy::extensions::filters::common::matcher::action::v3::SkipFilter;
 use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::{
     DestinationIpInput, DestinationPortInput, ServerNameInput,
@@ -50,20 +51,31 @@ pub(crate) fn from_match(matched: &Match) -> Option<Predicate> {
     }
 }
 
+/// Whether `outer` matches every client that `inner` matches.
+pub(crate) fn subsumes(outer: &Match, inner: &Match) -> bool {
+    let (Some(outer_id), Some(inner_id)) = (&outer.spiffe_id, &inner.spiffe_id) else { return false };
+    let id = match outer_id.kind {
+        SpiffeMatchType::Exact => inner_id == outer_id,
+        SpiffeMatchType::Prefix => inner_id.value.starts_with(&outer_id.value),
+        SpiffeMatchType::Unknown(_) => false,
+    };
+    id && (outer.sni.is_none() || outer.sni == inner.sni)
+}
+
 /// Matches every client with a certificate.
-pub(super) fn everyone() -> Predicate {
+pub(crate) fn everyone() -> Predicate {
     let named = uri_san(MatchPattern::Prefix("spiffe://".to_owned()));
     let nameless = not(named.clone());
     Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate: vec![named, nameless] })) }
 }
 
 /// Matches unless the URI SANs of the client, which Envoy joins with commas, are exactly one SPIFFE ID.
-pub(super) fn has_malformed_id() -> Predicate {
+pub(crate) fn has_malformed_id() -> Predicate {
     not(uri_san(regex_pattern(SPIFFE_ID)))
 }
 
 /// A regular expression that must match the whole input.
-pub(super) fn regex_pattern(regex: &str) -> MatchPattern {
+pub(crate) fn regex_pattern(regex: &str) -> MatchPattern {
     let engine_type = Some(EngineType::GoogleRe2(GoogleRe2 {}));
     MatchPattern::SafeRegex(RegexMatcher { regex: regex.to_owned(), engine_type })
 }
@@ -78,20 +90,19 @@ pub(crate) fn any_of(mut predicates: Vec<Predicate>) -> Option<Predicate> {
 }
 
 /// Negates a predicate.
-pub(super) fn not(predicate: Predicate) -> Predicate {
+pub(crate) fn not(predicate: Predicate) -> Predicate {
     Predicate { match_type: Some(MatchType::NotMatcher(Box::new(predicate))) }
 }
 
 /// The matcher of an `ExtensionWithMatcher` whose filter does not run if the predicate holds.
-pub(super) fn skip_filter_if(predicate: Predicate) -> Matcher {
+pub(crate) fn skip_filter_if(predicate: Predicate) -> Matcher {
     let skip =
         OnMatch { on_match: Some(on_match::OnMatch::Action(extension("skip", &SkipFilter {}))), ..Default::default() };
-    let matchers = vec![FieldMatcher { predicate: Some(predicate), on_match: Some(skip) }];
-    Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), ..Default::default() }
+    first_of(vec![FieldMatcher { predicate: Some(predicate), on_match: Some(skip) }])
 }
 
 /// The matcher of a listener that chooses the first of these filter chains whose predicate holds.
-pub(super) fn choose_chain<'a>(chains: impl IntoIterator<Item = (Predicate, &'a str)>) -> Matcher {
+pub(crate) fn choose_chain<'a>(chains: impl IntoIterator<Item = (Predicate, &'a str)>) -> Matcher {
     let matchers = chains.into_iter().map(|(predicate, name)| {
         let on_match = Some(on_match::OnMatch::Action(extension(name, &StringValue { value: name.to_owned() })));
         FieldMatcher { predicate: Some(predicate), on_match: Some(OnMatch { on_match, ..Default::default() }) }
@@ -100,13 +111,30 @@ pub(super) fn choose_chain<'a>(chains: impl IntoIterator<Item = (Predicate, &'a 
     Matcher { matcher_type: Some(MatcherType::MatcherList(list)), on_no_match: None }
 }
 
+/// A matcher in which the first match decides.
+pub(crate) fn first_of(matchers: Vec<FieldMatcher>) -> Matcher {
+    let matcher_type = (!matchers.is_empty()).then_some(MatcherType::MatcherList(MatcherList { matchers }));
+    Matcher { matcher_type, on_no_match: None }
+}
+
+/// A rule of an RBAC filter.
+pub(crate) fn decide_if(predicate: Predicate, name: &str, verdict: Verdict) -> FieldMatcher {
+    FieldMatcher { predicate: Some(predicate), on_match: Some(decide(name, verdict)) }
+}
+
+/// The decision of an RBAC filter. Access logs show its name.
+pub(crate) fn decide(name: &str, verdict: Verdict) -> OnMatch {
+    let config = extension("envoy.filters.rbac.action", &Action { name: name.to_owned(), action: verdict.into() });
+    OnMatch { on_match: Some(on_match::OnMatch::Action(config)), ..Default::default() }
+}
+
 /// Matches connections to a port.
-pub(super) fn is_to_port(port: u32) -> Predicate {
+pub(crate) fn is_to_port(port: u32) -> Predicate {
     single(extension("port", &DestinationPortInput {}), MatchPattern::Exact(port.to_string()))
 }
 
 /// Matches connections to these addresses.
-pub(super) fn is_to_ranges(stat_prefix: &str, cidr_ranges: Vec<CidrRange>) -> Predicate {
+pub(crate) fn is_to_ranges(stat_prefix: &str, cidr_ranges: Vec<CidrRange>) -> Predicate {
     let ranges = Ip { cidr_ranges, stat_prefix: stat_prefix.to_owned() };
     custom(extension("address", &DestinationIpInput {}), extension("services", &ranges))
 }
@@ -135,11 +163,11 @@ pub(crate) fn uri_san_input() -> TypedExtensionConfig {
     extension("envoy.matching.inputs.uri_san", &UriSanInput {})
 }
 
-pub(super) fn server_name(pattern: MatchPattern) -> Predicate {
+pub(crate) fn server_name(pattern: MatchPattern) -> Predicate {
     single(extension("envoy.matching.inputs.server_name", &ServerNameInput {}), pattern)
 }
 
-pub(super) fn single(input: TypedExtensionConfig, pattern: MatchPattern) -> Predicate {
+pub(crate) fn single(input: TypedExtensionConfig, pattern: MatchPattern) -> Predicate {
     let value = StringMatcher { match_pattern: Some(pattern), ..Default::default() };
     Predicate {
         match_type: Some(MatchType::SinglePredicate(SinglePredicate {
