@@ -73,17 +73,23 @@ fn the_code_of_an_outage_says_how_bad_it_is() {
 }
 
 #[test]
-fn a_connected_proxy_of_kuma_2_is_reported() {
-    let stream = json!({"connectTime": "2026-01-01T00:00:00Z", "version": {"kumaDp": {"version": "2.9.0"}}});
-    let insight: DataplaneInsight = from_value(json!({"subscriptions": [stream]})).unwrap();
-    let txn = Txn::new().put(
-        Key::new(DATAPLANE_INSIGHT, "default", "web"),
-        Labels::default(),
-        Spec::from_typed(insight).unwrap(),
-    );
-    let mut state = State::new();
-    state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
-    assert_eq!(codes(|report| check_stored(report, &state)), "IncompatibleProxy");
+fn a_connected_proxy_of_an_older_version_is_reported() {
+    let outdated =
+        json!({"kumaDp": {"version": "3.0.0+0.0.9", "kumaCpCompatible": true}, "envoy": {"version": "1.39.1"}});
+    for (version, expected) in
+        [(json!({"kumaDp": {"version": "2.9.0"}}), "IncompatibleProxy"), (outdated, "OutdatedProxy")]
+    {
+        let stream = json!({"connectTime": "2026-01-01T00:00:00Z", "version": version});
+        let insight: DataplaneInsight = from_value(json!({"subscriptions": [stream]})).unwrap();
+        let txn = Txn::new().put(
+            Key::new(DATAPLANE_INSIGHT, "default", "web"),
+            Labels::default(),
+            Spec::from_typed(insight).unwrap(),
+        );
+        let mut state = State::new();
+        state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
+        assert_eq!(codes(|report| check_stored(report, &state)), expected);
+    }
 }
 
 #[test]
