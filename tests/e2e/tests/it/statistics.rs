@@ -19,26 +19,28 @@ type Series = (String, BTreeSet<String>);
 fn like_kuma(bootstrap: &mut Value) {
     bootstrap["deferredStatOptions"] = json!({});
     bootstrap["clusterManager"] = json!({});
-    bootstrap["statsConfig"] = json!({"statsTags": [
+    bootstrap["statsConfig"]["statsTags"] = json!([
         {"tagName": "name", "regex": r"^grpc\.((.+)\.)"},
         {"tagName": "status", "regex": r"^grpc.*streams_closed(_([0-9]+))"},
         {"tagName": "worker", "regex": r"(worker_([0-9]+)\.)"},
         {"tagName": "listener", "regex": r"((.+?)\.)rbac\."},
-    ]});
+    ]);
 }
 
 /// Restarts an agent with a program that only sleeps in place of its Envoy.
 async fn remove_envoy(sandbox: &Sandbox, proxy: &mut Proxy) -> Result<()> {
-    let [program, bootstrap] = ["no-envoy", "bootstrap.yaml"].map(|file| sandbox.dir().join(proxy.name()).join(file));
+    let [program, admin] =
+        ["no-envoy", "kuma-envoy-admin.sock"].map(|file| sandbox.dir().join(proxy.name()).join(file));
     let envoy = sandbox.envoy().display();
     std::fs::write(&program, format!("#!/bin/sh\n[ $1 = --version ] && exec '{envoy}' $1\nexec sleep 600\n"))?;
     std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755))?;
     proxy.process().stop().await?;
-    std::fs::remove_file(&bootstrap)?;
+    std::fs::remove_file(&admin)?;
     // A slow start would otherwise be served from it.
-    std::fs::remove_dir_all(bootstrap.with_file_name("kuma-xds-cache"))?;
+    std::fs::remove_dir_all(admin.with_file_name("kuma-xds-cache"))?;
     proxy.process().respawn(&[("KUMA_DATAPLANE_RUNTIME_BINARY_PATH", program.as_os_str())])?;
-    proxy.process().wait_until("writing the bootstrap", SOON, async || bootstrap.exists()).await
+    // The link follows the bootstrap, and would replace the socket of our Envoy.
+    proxy.process().wait_until("linking the admin socket", SOON, async || admin.is_symlink()).await
 }
 
 /// Starts an Envoy for such an agent, with an edited bootstrap.

@@ -75,6 +75,7 @@ fn prepare_split_listeners(bootstrap: &mut Value) {
     bootstrap["statsConfig"]["statsMatcher"] = json!({"exclusionList": {"patterns": [
         {"prefix": "extension_config_discovery."},
         {"contains": ".rds.kri_"},
+        {"contains": ".rds.self_"},
         // It counts reads, and would be taken for connections.
         {"exact": format!("{REVOCATION}.rbac.allowed")},
     ]}});

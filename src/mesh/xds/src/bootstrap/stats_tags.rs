@@ -16,10 +16,11 @@ const BY_WORKER: [&str; 4] = ["listener", "listener_manager", "server", "thread_
 
 pub(super) fn stats_tags(request: &BootstrapRequest) -> Vec<Value> {
     // The statistics of a network RBAC filter begin with the name of their listener, so no first word selects them.
+    // Outbounds have no RBAC filter.
     let (rbac, or_empty) = if request.features.iter().any(|flag| flag == Feature::DropEmptyTags.flag()) {
-        (r"^(?:cluster|listener)\.|^((.+?)\.)rbac\.|^", "|^")
+        (r"^(?:cluster\.|listener\.|http\.kri_)|^((.+?)\.)rbac\.|^", "|^")
     } else {
-        (r"^(?!cluster\.)((.+?)\.)rbac\.", "")
+        (r"^(?!cluster\.|http\.kri_)((.+?)\.)rbac\.", "")
     };
     let tag = |name, regex: &str| json!({"tagName": name, "regex": regex});
     let mut tags = vec![tag("name", r"^grpc\.((.+)\.)"), tag("status", r"^grpc\..*streams_closed(_([0-9]+))")];

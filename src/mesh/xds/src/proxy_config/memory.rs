@@ -20,7 +20,8 @@ pub(super) fn estimate(resource: &EncodedResource) -> usize {
         ResourceType::Cluster if has_health_checks(&resource.body.bytes()) => (108 << 10, 8),
         ResourceType::Cluster => (68 << 10, 8),
         ResourceType::Endpoint => (0, 48),
-        ResourceType::Route | ResourceType::Secret | ResourceType::ExtensionConfig | ResourceType::Runtime => (0, 8),
+        ResourceType::Route | ResourceType::ExtensionConfig => (4 << 10, 8),
+        ResourceType::Secret | ResourceType::Runtime => (0, 8),
     };
     fixed + per_encoded_byte * resource.body.len(ProxyValues::none())
 }

@@ -243,7 +243,8 @@ async fn report_stream(stream: &StreamStatus) {
 
 async fn check_resources(admin: &AdminClient) -> Result<()> {
     let counters = admin.get(MISSING_RESOURCES).await?.error_for_status()?.text().await?;
-    match counters.lines().find(|line| !line.ends_with(": 0")) {
+    // Envoy waits only a second for its runtime, which still arrives before its listeners.
+    match counters.lines().find(|line| !line.ends_with(": 0") && !line.starts_with("runtime.init_fetch_timeout")) {
         Some(line) => bail!("the new Envoy lacks a part of its configuration ({line})"),
         None => Ok(()),
     }
