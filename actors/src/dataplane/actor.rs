@@ -300,6 +300,9 @@ impl DataplaneActor {
             RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
         };
         requests.for_type(request.ty).increment(1);
+        if self.session.only_queues(&request) {
+            return;
+        }
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }

@@ -32,6 +32,7 @@
 //! | one outbound | rules for its destination | the port, its rules, the backends of its routes |
 //! | endpoints of one cluster | load balancing rules and affinity; node or availability zone, if a Service asks for that | these endpoints |
 //! | inbounds | ports and inbound rules | these rules |
+//! | accepted identities and runtime keys | inbounds | these, or the trusted CAs |
 //! | passthrough | ports, MeshTLS and MeshPassthrough | these; with a MeshScope, the addresses of services |
 //! | ports of a Pod without an inbound | ports, MeshTLS and permissions | these |
 //! | one of 30 shards of the table of Pods | Pods in that shard of their scope | the address or identity of such a Pod |

@@ -188,6 +188,9 @@ impl Session {
         {
             return Err(CloseReason::TooManyNames);
         }
+        if self.only_queues(request) {
+            return Ok(kind);
+        }
         if is_reconnect_while_warming {
             // The answer does not name the clusters. Some of them wait for endpoints, and it is not known which.
             self.type_state(Endpoint).forget_all();
@@ -211,6 +214,13 @@ impl Session {
         self.send_stale_endpoints_again();
         self.settle();
         Ok(kind)
+    }
+
+    /// Whether a request only asks for filters that must wait for an answer. Nothing else follows from it, and a starting
+    /// Envoy sends one for each filter.
+    pub fn only_queues(&mut self, request: &DeltaRequest) -> bool {
+        let only_subscribes = request.nonce.is_none() && request.unsubscribe.is_empty();
+        request.ty == ExtensionConfig && only_subscribes && !self.type_state(ExtensionConfig).in_flight().is_empty()
     }
 
     /// Whether an answer says that the proxy has new resources. Listeners that it rejected may have needed them.

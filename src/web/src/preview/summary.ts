@@ -57,6 +57,11 @@ export function summarize(report: Report): { tone: Tone; title: string } {
 /** Whether a user who accepted one report would accept the other. Proxies come and go, so they are not compared. */
 export function sameConsequences(a: Report, b: Report): boolean {
   const essence = (report: Report) =>
-    JSON.stringify([report.complete, changedCalls(report), [...new Set(closedConnections(report).map(({ message }) => message))], [...new Set(report.unapplied.map(({ reason }) => reason))]]);
+    JSON.stringify([
+      report.complete,
+      changedCalls(report),
+      [...new Set(closedConnections(report).map(({ message }) => message))],
+      [...new Set(report.unapplied.map(({ reason }) => reason))],
+    ]);
   return essence(a) === essence(b);
 }

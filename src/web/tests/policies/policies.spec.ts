@@ -50,6 +50,7 @@ test("an edit in the form previews a denial, and saving it changes the traffic",
     page.getByRole("heading", { name: /of \d+ proxies changes?, client may no longer call backend/ }),
   ).toBeVisible();
   await expect(page.getByText("orders may now call backend")).toBeVisible();
+  await expect(page.getByText("only those of callers that lose their permission")).toBeVisible();
   await expectAccessible();
   await picture("editor", { manual: true });
   const statuses = () => Promise.all(mesh.calls.map(async (url) => (await fetch(url)).status));

@@ -138,7 +138,7 @@ pub(crate) fn bootstrap(mut golden: Value) -> Value {
         let regexes = match tag["tagName"].as_str() {
             Some("status") => vec![regex.replace("^grpc", r"^grpc\.")],
             Some("worker") => words.map(|word| format!(r"^{word}\..*?{regex}")).to_vec(),
-            Some("listener") => vec![format!(r"^(?!cluster\.){regex}")],
+            Some("listener") => vec![format!(r"^(?!cluster\.|http\.kri_){regex}")],
             _ => vec![regex.to_owned()],
         };
         regexes.into_iter().map(|regex| json!({"tagName": tag["tagName"], "regex": regex})).collect::<Vec<_>>()

@@ -100,7 +100,7 @@ pub(super) struct ProxyParts {
     pub(super) base: Keyed<Arc<EncodedPart>>,
     pub(super) secrets: Arc<EncodedPart>,
     /// `None` for whole listeners.
-    pub(super) access: Option<Keyed<AccessPart>>,
+    pub(super) access: Option<Keyed<Arc<AccessPart>>>,
     pub(super) endpoints: Arc<EndpointsPart>,
     /// `None` unless the proxy is a zone ingress.
     pub(super) ingress_endpoints: Option<Arc<EndpointsPart>>,
@@ -146,16 +146,10 @@ impl ProxyParts {
     }
 
     /// The parts whose listeners can be split.
-    fn with_calls(&self) -> impl Iterator<Item = &EncodedPart> {
+    pub(super) fn with_calls(&self) -> impl Iterator<Item = &EncodedPart> {
         let always: [&EncodedPart; 4] =
             [&self.outbounds.part.shared.all, &self.inbounds.part.shared, &self.passthrough.part, &self.base.part];
         always.into_iter().chain(self.other_ports.iter().map(|ports| &*ports.part))
-    }
-
-    /// The parts that can have permissions, with their keys.
-    pub(super) fn with_permissions(&self) -> impl Iterator<Item = (InputsHash, &EncodedPart)> + Clone {
-        let others = std::iter::once(&self.base).chain(&self.other_ports).map(|keyed| (keyed.key, &*keyed.part));
-        others.chain([(self.inbounds.key, &*self.inbounds.part.shared)])
     }
 
     fn all_endpoints(&self) -> impl Iterator<Item = &Arc<EndpointsPart>> {

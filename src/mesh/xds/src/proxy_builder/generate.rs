@@ -65,8 +65,7 @@ impl ProxyContext<'_> {
             outbounds,
             access: None,
         };
-        parts.access =
-            self.access_part(parts.with_permissions(), &parts.secrets, former.and_then(|it| it.access.as_ref()));
+        parts.access = self.access_part(&parts, former.and_then(|it| it.access.as_ref()));
         parts
     }
 }

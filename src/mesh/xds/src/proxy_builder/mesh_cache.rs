@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use model::Key;
 
 use super::assemble::EncodedPart;
-use super::base_resources::DocumentsPart;
+use super::base_resources::{AccessPart, DocumentsPart};
 use super::endpoints::{Affinity, EndpointsPart};
 use super::outbounds::{OutboundPart, OutboundResources};
 use crate::MeshView;
@@ -66,6 +66,7 @@ pub(super) struct SharedParts {
     pub(super) inbounds: Memo<EncodedPart>,
     pub(super) passthroughs: Memo<EncodedPart>,
     pub(super) other_ports: Memo<EncodedPart>,
+    pub(super) access: Memo<AccessPart>,
     pub(super) pod_shards: Memo<EncodedResource>,
     pub(super) pod_tables: Memo<Layer>,
     pub(super) documents: Memo<DocumentsPart>,

@@ -4,41 +4,46 @@
 use std::sync::Arc;
 
 use crate::names::TRUST_BUNDLE;
-use crate::proxy_builder::assemble::{EncodedPart, Keyed};
+use crate::proxy_builder::assemble::{Keyed, ProxyParts};
 use crate::proxy_builder::context::ProxyContext;
 use crate::proxy_builder::inputs::ListenerForm;
-use crate::proxy_builder::mesh_cache::{InputsHash, digest};
-use crate::proxy_config::{ChainGrants, Layer, VersionedResource, encode_grants};
+use crate::proxy_builder::mesh_cache::digest;
+use crate::proxy_config::{ChainGrants, EncodedResource, Layer, VersionedResource, encode_grants};
 
-#[derive(Clone, Debug, Default)]
-pub(in crate::proxy_builder) struct AccessPart {
-    pub(in crate::proxy_builder) secrets: Layer,
-    pub(in crate::proxy_builder) runtime: Layer,
-    pub(in crate::proxy_builder) grants: Arc<[Arc<ChainGrants>]>,
+#[derive(Debug)]
+pub(crate) struct AccessPart {
+    pub(crate) secrets: Layer,
+    pub(crate) runtime: Layer,
+    pub(crate) grants: Arc<[Arc<ChainGrants>]>,
+    /// The key has its address and those of the grants, so they must not be reused.
+    _bundle: Option<Arc<EncodedResource>>,
 }
 
 impl ProxyContext<'_> {
-    /// `parts` are those that can have permissions, each with its key.
-    pub(in crate::proxy_builder) fn access_part<'p>(
+    /// `None` for whole listeners.
+    pub(in crate::proxy_builder) fn access_part(
         &self,
-        parts: impl Iterator<Item = (InputsHash, &'p EncodedPart)> + Clone,
-        secrets: &EncodedPart,
-        former: Option<&Keyed<AccessPart>>,
-    ) -> Option<Keyed<AccessPart>> {
+        parts: &ProxyParts,
+        former: Option<&Keyed<Arc<AccessPart>>>,
+    ) -> Option<Keyed<Arc<AccessPart>>> {
         if self.inputs.form == ListenerForm::Whole {
             return None;
         }
-        let (parts, bundle) = (parts.filter(|(_, part)| !part.grants.is_empty()), secrets.secrets.get(TRUST_BUNDLE));
-        let keys: Vec<_> = parts.clone().map(|(key, _)| key).collect();
-        Some(Keyed::renew(former, digest((keys, bundle.map(|bundle| bundle.version))), |_| {
-            let grants: Arc<[_]> = parts.clone().flat_map(|(_, part)| &part.grants).cloned().collect();
-            let identities = parts.flat_map(|(_, part)| &part.identities);
-            let secrets = identities.filter_map(|accepted| Some(accepted.with_trust_bundle(&bundle?.resource)));
+        let bundle = parts.secrets.secrets.get(TRUST_BUNDLE).map(|bundle| &bundle.resource);
+        let grants = || parts.with_calls().flat_map(|part| &part.grants);
+        let make = || {
+            let grants: Arc<[_]> = grants().cloned().collect();
+            let identities = parts.with_calls().flat_map(|part| &part.identities);
+            let secrets = identities.filter_map(|accepted| Some(accepted.with_trust_bundle(bundle?)));
             AccessPart {
                 secrets: secrets.map(|secret| VersionedResource::new(Arc::new(secret))).collect(),
                 runtime: Layer::from_ordered(vec![self.share(encode_grants(&grants, []))]),
                 grants,
+                _bundle: bundle.cloned(),
             }
-        }))
+        };
+        // Accepted identities are made together with the grants of their chain.
+        let key = digest((grants().map(Arc::as_ptr).collect::<Vec<_>>(), bundle.map(Arc::as_ptr)));
+        Some(Keyed::renew(former, key, |key| self.shared().access.get_or_make(key, make)))
     }
 }

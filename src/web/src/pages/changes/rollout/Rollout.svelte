@@ -42,7 +42,8 @@
     <Answer {tone} {title}>
       {advice}
       {#if !isExact}This control plane cannot tell this change from others, so it reports on all resources.{/if}
-      {#if report.deniesCalls}Callers that it denies keep running streams, and connections that are drained, for about 30 seconds.{/if}
+      {#if report.deniesCalls}Callers that it denies keep running streams, and connections that are drained, for about
+        30 seconds.{/if}
     </Answer>
     <Unanswered unknown={report.unknown} />
     {#each report.refusedByZones ?? [] as refusal}
