@@ -85,7 +85,7 @@ codes! {
         "operate/upgrade.md";
     OUTDATED_PROXY = Warning "OutdatedProxy":
         "a proxy runs an older `kuma-dp` or Envoy than the release of the control plane",
-        "install the release on its machine and run `systemctl reload kuma-dp`, or restart its Pod",
+        "install the release on its machine and run `systemctl reload kuma-dp` or `kuma-dp reload`, or restart its Pod",
         "operate/upgrade.md#find-outdated-proxies";
     DISK_SPACE_LOW = Warning "DiskSpaceLow":
         "the disk of a replica is almost full; the replica exits when it cannot store a write",

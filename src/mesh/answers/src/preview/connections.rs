@@ -39,13 +39,14 @@ fn describe(cause: ClosureCause, form: ListenerForm) -> [&'static str; 2] {
     match cause {
         ClosureCause::Revoked => ["only those of callers that lose their permission", ""],
         ClosureCause::Narrowed => [
-            "those of callers that lose their permission, and TCP connections and streams that are older than the permission \
+            "at once those of callers that lose their permission, and TCP connections and streams that are older than the permission \
              that still allows them",
             "; to avoid that, add the new permission first, and remove the previous one after callers have reconnected",
         ],
-        ClosureCause::PartialDenial => {
-            [DRAINED, "Envoy cannot apply a deny within a wider allow to single connections"]
-        }
+        ClosureCause::PartialDenial => [
+            DRAINED,
+            "Envoy cannot apply a deny within a wider allow to single connections; until then a denied caller keeps them too",
+        ],
         ClosureCause::Removed => [DRAINED, "the proxy no longer has this port or destination"],
         ClosureCause::Protocol => [DRAINED, "the protocol changes"],
         ClosureCause::Tls | ClosureCause::Listener if form == ListenerForm::Whole => [
@@ -53,6 +54,6 @@ fn describe(cause: ClosureCause, form: ListenerForm) -> [&'static str; 2] {
             "the listener changes; these proxies keep connections through most changes once they are restarted with a current Envoy",
         ],
         ClosureCause::Tls => [DRAINED, "the TLS mode, TLS settings or the MeshIdentity change"],
-        ClosureCause::Listener => [DRAINED, "a setting of the listener itself changes"],
+        ClosureCause::Listener => [DRAINED, "Envoy cannot change this setting in a running listener"],
     }
 }

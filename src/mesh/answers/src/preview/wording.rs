@@ -5,7 +5,12 @@ use model::Kri;
 use xds::{ResourceType, names};
 
 /// Settings whose values say nothing to a reader, by a part of their path.
-const WITHOUT_VALUES: &[(&str, &str)] = &[("rbac", "permissions"), ("directResponse.body", "content")];
+const WITHOUT_VALUES: &[(&str, &str)] = &[
+    ("rbac", "permissions"),
+    ("httpFilters.matcher", "permissions"),
+    ("httpFilters.shadowMatcher", "permissions"),
+    ("directResponse.body", "content"),
+];
 
 /// The other settings. The first that a path contains names it, together with the rest of the path.
 const SETTINGS: &[(&str, &str)] = &[

@@ -136,7 +136,7 @@ impl<'a> ChainSplit<'a> {
             if self.origin == Origin::Inbound {
                 http::renew_outdated_connections(&mut hcm, &mut routes, handshake);
             }
-            self.move_filter("http", pack(&*hcm), Some(pack(&http::build_fallback(&hcm))))
+            self.move_filter(&http::name_role(&hcm), pack(&*hcm), Some(pack(&http::build_fallback(&hcm))))
         } else {
             NetworkFilter::Hcm(hcm).pack()
         };

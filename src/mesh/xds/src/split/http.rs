@@ -77,6 +77,17 @@ fn is_self_contained(config: &Any) -> bool {
     package.and_then(|name| name.split('.').next()).is_some_and(|name| SELF_CONTAINED_FILTERS.contains(&name))
 }
 
+/// The end of the name of a connection manager. With another name, Envoy drains the chain, and frees the previous one only then.
+///
+/// Envoy 1.40 can crash when it frees a Datadog tracer that has unsent spans. So only tracers that are known to be safe are
+/// replaced under the same name.
+pub(super) fn name_role(hcm: &HttpConnectionManager) -> String {
+    let tracer = hcm.tracing.as_ref().and_then(|tracing| tracing.provider.as_ref());
+    let unsafe_tracer =
+        tracer.filter(|it| !["envoy.tracers.opentelemetry", "envoy.tracers.zipkin"].contains(&&*it.name));
+    unsafe_tracer.map_or_else(|| "http".to_owned(), |it| format!("http-{}", ContentHash::from_content(&canonical(it))))
+}
+
 /// See [`CONNECTION_AGE_S`]. An HTTP/1.1 connection is closed only with a response, so that no request can cross the close.
 pub(super) fn limit_connection_age(hcm: &mut HttpConnectionManager) {
     let age = &mut hcm.common_http_protocol_options.get_or_insert_default().max_connection_duration;

@@ -89,6 +89,12 @@ pub(crate) async fn version(binary: &Path) -> Result<Version> {
         .output()
         .await
         .with_context(|| format!("could not run {} --version", binary.display()))?;
+    anyhow::ensure!(
+        output.status.success(),
+        "{} --version has ended with {}: install Envoy again",
+        binary.display(),
+        output.status
+    );
     parse(&String::from_utf8_lossy(&output.stdout))
 }
 

@@ -132,7 +132,7 @@ impl EnvoyProcess {
                     tracing::info!("Envoy finished");
                     return Ok(());
                 }
-                bail!("Envoy terminated with an error: {}", describe(status));
+                bail!("{}; the log of the proxy has the messages of Envoy", describe(status));
             }
             () = stop.cancelled() => {}
         }

@@ -41,7 +41,14 @@ impl SharedMemory {
         let text = String::from_utf8_lossy(&output.stderr);
         let parse = |(version, size): (&str, &str)| version.parse::<u64>().ok().zip(size.parse::<u64>().ok());
         let numbers = text.lines().last().and_then(|line| line.split_once('.')).and_then(parse);
-        let (version, size) = numbers.with_context(|| format!("{} does not support hot restarts", envoy.display()))?;
+        let (version, size) = numbers.with_context(|| {
+            format!(
+                "{} --hot-restart-version has printed no version ({}): {}",
+                envoy.display(),
+                output.status,
+                text.trim()
+            )
+        })?;
         std::fs::write(&self.path, [size, version].map(u64::to_ne_bytes).concat())?;
         Ok(self.file.set_len(size)?)
     }

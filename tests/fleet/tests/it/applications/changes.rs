@@ -97,7 +97,7 @@ impl HeldConnection {
             machine.get(7000, &connection.path)
         };
         test_support::poll_blocking(target, test_support::WAIT_TIMEOUT, attempt, |it| it.as_deref() == Some(expected))
-            .unwrap();
+            .expect("the connection opens");
         connection
     }
 

@@ -145,6 +145,16 @@ fn other_changes_name_their_cause() {
     }
 }
 
+#[test]
+fn a_datadog_tracer_is_freed_only_after_a_drain() {
+    let backends = json!([{"type": "Datadog", "datadog": {"url": "http://agent:8126"}}]);
+    let trace = json!({"type": "MeshTrace", "name": "p", "spec": {"default": {"backends": backends}}});
+    let log = inbound("MeshAccessLog", &json!({"backends": [{"type": "File", "file": {"path": "/dev/null"}}]}));
+    let mut world = world_with(std::slice::from_ref(&trace));
+    assert_eq!(causes_of(&mut world, |world| world.put(&log)), []);
+    assert_eq!(causes_of(&mut world, |world| world.delete(&trace)), [Listener]);
+}
+
 /// Otherwise Envoy crashes at the next change of that connection manager.
 #[test]
 fn no_chain_with_a_separate_connection_manager_outlives_a_change_of_its_listener() {

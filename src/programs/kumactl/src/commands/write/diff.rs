@@ -16,7 +16,7 @@ use crate::output::faults::{format_unreachable, in_zone};
 use crate::{key_values, manifests, output};
 
 /// How long a write waits for its preview. It may be urgent.
-const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
+const WARNING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The writes would change something. As in `kubectl diff`, that is exit code 1, and errors have code 2.
 #[derive(Debug, thiserror::Error)]
