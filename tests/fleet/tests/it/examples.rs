@@ -14,6 +14,8 @@ use sandbox::manual::code_blocks;
 const INDEX: &str = include_str!("../../../../docs/tasks/README.md");
 /// The examples that all others assume, in order.
 const SETUP: [&str; 2] = ["Turn on mTLS", "Allow a workload"];
+/// The kinds whose examples may warn that they close connections.
+const CLOSING_KINDS: [&str; 5] = ["MeshIdentity", "MeshTLS", "MeshPassthrough", "MeshScope", "MeshTrafficPermission"];
 
 struct Example {
     title: String,
@@ -56,7 +58,10 @@ impl Example {
         let control_plane = fleet.machine("cp");
         control_plane.write("policy.yaml", &self.resources);
         let applied = control_plane.run(&code_blocks(INDEX, "sh").concat());
-        assert!(applied.code == 0 && !applied.text.to_lowercase().contains("warning"), "{}", applied.text);
+        let may_close = self.values_of("type").any(|kind| CLOSING_KINDS.contains(&kind));
+        let mut warnings = applied.text.lines().filter(|line| line.to_lowercase().contains("warning"));
+        let is_expected = |warning: &str| may_close && warning.contains("closes open connections");
+        assert!(applied.code == 0 && warnings.all(is_expected), "{}", applied.text);
         let mut last = String::new();
         let took = within(seconds(60), &self.transcript, || {
             let printed = self.run(fleet);

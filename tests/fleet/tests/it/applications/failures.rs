@@ -48,6 +48,8 @@ fn an_upload_over_a_slow_link_is_only_slow_and_a_dead_caller_loses_its_session()
         .meshed
         .start("session", "bash -c '. addresses; (echo \"begin;\"; sleep 999) | psql postgres://postgres@$db'");
     until("the transaction is open", || sessions() == "1");
+    // Linux sends no keepalive probes while it retransmits.
+    until("the reply is acknowledged", || db.sh("ss -tno state established sport = 8080").contains("keepalive"));
     fleet.cut("meshed", "db");
     let upload = ("upload", "head -c 4M /dev/zero | curl -sS -T - $web/upload", "b5cfa9d6c8febd618f91ac2843d50a1c");
     applications.compare(&[upload], || {
