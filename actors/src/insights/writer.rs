@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::registry::DATAPLANE;
 use store::{CommitError, Op};
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
@@ -158,8 +159,13 @@ async fn flush(shared: &SharedContext, due: Urgency) -> Written {
 
 /// Writes these streams in one transaction. After an error they must be written again.
 async fn commit(shared: &SharedContext, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
-    let state = shared.store.snapshot();
-    let txn = transaction(&shared.settings, &state, batch);
+    let mut txn = transaction(&shared.settings, &shared.store.snapshot(), batch);
+    // This resets the health of a restarted instance. A leader that has just lost its quorum would keep the write in its log,
+    // and take the instance out of service when the quorum returns. A read fails without leaving anything behind.
+    if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
+        let state = shared.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
+        txn = transaction(&shared.settings, &state, batch);
+    }
     let count = txn.ops.len();
     written.bytes +=
         txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();
