@@ -1,4 +1,4 @@
-//! The fields of delta xDS that the cache reads, with the numbers of Envoy's `discovery.proto` and `secret.proto`.
+//! The fields of delta xDS that the cache and the relay read, with the numbers of Envoy's `discovery.proto` and `secret.proto`.
 
 use std::collections::BTreeMap;
 
@@ -46,15 +46,17 @@ impl DiscoveryRequest {
 /// A `DeltaDiscoveryResponse`.
 #[derive(Message)]
 pub(crate) struct DiscoveryResponse {
+    #[prost(string, tag = "1")]
+    pub(crate) system_version: String,
     /// Each is an encoded `Resource`.
     #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub(super) resources: Vec<Bytes>,
+    pub(crate) resources: Vec<Bytes>,
     #[prost(string, tag = "4")]
-    pub(super) type_url: String,
+    pub(crate) type_url: String,
     #[prost(string, tag = "5")]
-    pub(super) nonce: String,
+    pub(crate) nonce: String,
     #[prost(string, repeated, tag = "6")]
-    pub(super) removed: Vec<String>,
+    pub(crate) removed: Vec<String>,
 }
 
 /// A `Resource` without its content.

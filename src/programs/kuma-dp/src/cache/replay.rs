@@ -54,7 +54,13 @@ impl CacheReplay {
         let respond = |resources| {
             self.last_nonce += 1;
             let (type_url, nonce) = (request.type_url.clone(), format!("cache-{}", self.last_nonce));
-            DiscoveryResponse { resources, type_url, nonce, removed: std::mem::take(&mut removed) }
+            DiscoveryResponse {
+                resources,
+                type_url,
+                nonce,
+                removed: std::mem::take(&mut removed),
+                ..Default::default()
+            }
         };
         batches.into_iter().map(respond).collect()
     }

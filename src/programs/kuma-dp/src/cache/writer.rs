@@ -24,7 +24,7 @@ const DEFERRED_PAUSE_MAX: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How long the previous configuration stays on disk while Envoy has only a part of the next one.
 const PARTIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a slow disk may delay an ACK.
+/// How long a slow disk may delay an ACK, and the messages after it.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What should be on disk.
@@ -43,6 +43,7 @@ struct Desired {
 pub(crate) struct CacheUpdates {
     desired: watch::Sender<Desired>,
     attempted: watch::Receiver<u64>,
+    logged: RepeatFilter,
 }
 
 impl CacheUpdates {
@@ -58,9 +59,21 @@ impl CacheUpdates {
                 let Desired { serial, urgent: previous, .. } = *self.desired.borrow();
                 let urgent = if urgency == SaveUrgency::Immediate { serial + 1 } else { previous };
                 self.desired.send_replace(Desired { sections, serial: serial + 1, urgent, deletion: None });
-                if Generation::current().phase() == Phase::Serving && *self.attempted.borrow() >= previous {
-                    drop(timeout(WRITE_WAIT_MAX, self.attempted.wait_for(|serial| *serial >= urgent)).await);
+                if urgency == SaveUrgency::Immediate && Generation::current().phase() == Phase::Serving {
+                    self.wait_for_write(urgent, previous).await;
                 }
+            }
+        }
+    }
+
+    /// A stalled disk must not keep changes from Envoy. So it gets no time while the `previous` urgent change is unwritten.
+    async fn wait_for_write(&mut self, serial: u64, previous: u64) {
+        let limit = if *self.attempted.borrow() >= previous { WRITE_WAIT_MAX } else { Duration::ZERO };
+        if timeout(limit, self.attempted.wait_for(|attempted| *attempted >= serial)).await.is_err() {
+            let warning = "the configuration cache is slow to write: until it has caught up, a restart without a \
+                           control plane would undo the last change";
+            if self.logged.allows(warning) {
+                tracing::warn!("{warning}");
             }
         }
     }
@@ -93,7 +106,8 @@ pub(crate) struct CacheWriter {
 impl CacheWriter {
     pub(super) fn new(file: CacheFile, origin: OriginSource, bootstrap: Bootstrap) -> (Self, CacheUpdates) {
         let ((sender, desired), attempted) = (watch::channel(Desired::default()), watch::Sender::new(0));
-        let updates = CacheUpdates { desired: sender, attempted: attempted.subscribe() };
+        let updates =
+            CacheUpdates { desired: sender, attempted: attempted.subscribe(), logged: RepeatFilter::default() };
         let (file, next_write, logged) = (Arc::new(file), Instant::now(), RepeatFilter::default());
         (
             Self { file, origin, bootstrap, desired, attempted, written: 0, written_origin: None, next_write, logged },

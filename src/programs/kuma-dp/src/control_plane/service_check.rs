@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::ProxyClient;
 use crate::envoy::admin::AdminClient;
 use crate::health::probe_connection::Dialer;
-use crate::health::readiness::Readiness;
+use crate::health::readiness::{NOT_IN_SERVICE, Readiness, ServiceWait};
 
 /// The first pause between two requests. It grows with the time that has passed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -23,6 +23,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than a control plane holds instances back while many start at once.
 const WAIT_MAX: Duration = Duration::from_secs(20);
+/// The pause between two requests after that time.
+const OVERDUE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Why the instance is not known to be in service.
 #[derive(Debug, thiserror::Error)]
@@ -54,17 +56,17 @@ impl ServiceCheck {
         envoy: AdminClient,
         stop: CancellationToken,
     ) -> impl Future<Output = Result<()>> {
-        readiness.set_waits_for_service(true);
+        readiness.set_service_wait(ServiceWait::Pending);
         async move {
-            stop.run_until_cancelled(self.wait(&envoy)).await;
-            readiness.set_waits_for_service(false);
+            stop.run_until_cancelled(self.wait(&envoy, &readiness)).await;
+            readiness.set_service_wait(ServiceWait::Over);
             stop.cancelled().await;
             Ok(())
         }
     }
 
     /// It waits neither for an unreachable control plane nor for the application, which may itself wait for the proxy.
-    async fn wait(&self, envoy: &AdminClient) {
+    async fn wait(&self, envoy: &AdminClient, readiness: &Readiness) {
         while !envoy.get("/ready").await.is_ok_and(|answer| answer.status().is_success()) {
             sleep(PAUSE).await;
         }
@@ -73,8 +75,15 @@ impl ServiceCheck {
             match self.confirm().await {
                 Ok(()) | Err(Unconfirmed::Unsupported) => return,
                 Err(Unconfirmed::Pending) if start.elapsed() < WAIT_MAX => sleep(PAUSE + start.elapsed() / 4).await,
-                Err(why) => return tracing::info!("the proxy is ready, but {why}"),
+                Err(Unconfirmed::Pending) => break,
+                Err(why @ Unconfirmed::NoApplication(..)) => return tracing::info!("the proxy is ready, but {why}"),
+                Err(why @ Unconfirmed::NoAnswer(_)) => return tracing::warn!("the proxy is ready, but {why}"),
             }
+        }
+        tracing::warn!(waited = ?WAIT_MAX, "the proxy is ready, but {NOT_IN_SERVICE}");
+        readiness.set_service_wait(ServiceWait::Overdue);
+        while matches!(self.confirm().await, Err(Unconfirmed::Pending | Unconfirmed::NoAnswer(_))) {
+            sleep(OVERDUE_PAUSE).await;
         }
     }
 

@@ -1,9 +1,10 @@
 //! The xDS server that a bootstrap names. kuma-dp connects to it in place of Envoy.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use failover::AddressList;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -22,6 +23,13 @@ pub(crate) struct XdsServer {
     pub(crate) ca_cert: String,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SocketAddress {
+    address: String,
+    port_value: u16,
+}
+
 impl XdsServer {
     /// Removes the address, the CA and the token from a bootstrap.
     ///
@@ -30,12 +38,12 @@ impl XdsServer {
     pub(crate) fn take(bootstrap: &mut Value, control_plane: &ControlPlane) -> Result<Self> {
         let [ads, _] = ["/dynamicResources/adsConfig/grpcServices", "/hdsConfig/grpcServices"]
             .map(|services| bootstrap.pointer_mut(services).map(Value::take).unwrap_or_default());
-        let cluster = take_static(bootstrap, "clusters", &ads[0]["envoyGrpc"]["clusterName"]).unwrap_or_default();
-        let secret = take_static(bootstrap, "secrets", &CA_SECRET.into()).unwrap_or_default();
-        let encoded = secret["validationContext"]["trustedCa"]["inlineBytes"].as_str().unwrap_or_default();
-        let named = cluster.pointer(FIRST_ADDRESS).and_then(|address| {
-            Some((address["address"].as_str()?, u16::try_from(address["portValue"].as_u64()?).ok()?))
-        });
+        let cluster_name: Option<String> = read(Some(ads), "/0/envoyGrpc/clusterName")?;
+        let cluster = cluster_name.and_then(|name| take_static(bootstrap, "clusters", &name));
+        let address: Option<SocketAddress> = read(cluster, FIRST_ADDRESS)?;
+        let secret = take_static(bootstrap, "secrets", CA_SECRET);
+        let encoded: String = read(secret, "/validationContext/trustedCa/inlineBytes")?.unwrap_or_default();
+        let named = address.as_ref().map(|it| (it.address.as_str(), it.port_value));
         // A bootstrap names only the host that it was requested from, and one port for all replicas.
         let (current, initial) = (addresses(control_plane)?, control_plane.url.parse::<AddressList>()?);
         let is_list = current.hosts().len() > 1 || control_plane.learned_url.is_some();
@@ -52,9 +60,15 @@ impl XdsServer {
     }
 }
 
-fn take_static(bootstrap: &mut Value, list: &str, name: &Value) -> Option<Value> {
+/// `None` if the part or its field is absent. The bootstrap as a whole has no type, because Envoy must get all of its fields.
+fn read<T: DeserializeOwned>(part: Option<Value>, pointer: &str) -> Result<Option<T>> {
+    let field = part.as_ref().and_then(|part| part.pointer(pointer));
+    field.map(T::deserialize).transpose().with_context(|| format!("the bootstrap has an invalid {pointer}"))
+}
+
+fn take_static(bootstrap: &mut Value, list: &str, name: &str) -> Option<Value> {
     let resources = bootstrap.get_mut("staticResources")?.get_mut(list)?.as_array_mut()?;
-    Some(resources.remove(resources.iter().position(|resource| resource["name"] == *name)?))
+    Some(resources.remove(resources.iter().position(|resource| resource["name"] == name)?))
 }
 
 #[cfg(test)]
@@ -77,6 +91,8 @@ mod tests {
             let api = json!({"grpcServices": [{"envoyGrpc": {"clusterName": "ads"}, "initialMetadata": "token"}]});
             let mut bootstrap = json!({"dynamicResources": {"adsConfig": api}, "hdsConfig": api, "staticResources": {"clusters": [cluster]}});
             let control_plane = ControlPlane { url: own.to_owned(), ..Settings::default().control_plane };
+            let mut malformed = serde_json::from_str(&bootstrap.to_string().replace("5678", "70000")).unwrap();
+            assert!(XdsServer::take(&mut malformed, &control_plane).is_err());
             assert_eq!(XdsServer::take(&mut bootstrap, &control_plane).unwrap().url.as_deref(), expected);
             assert!(!bootstrap.to_string().contains("token"));
         }

@@ -25,6 +25,21 @@ use crate::machine::is_ipv6;
 /// How long a missing DNS configuration holds readiness back after Envoy has become ready.
 const DNS_GATE_MAX: Duration = Duration::from_secs(15);
 
+/// What a proxy says in [`ServiceWait::Overdue`].
+pub(crate) const NOT_IN_SERVICE: &str =
+    "gets no calls: the control plane has not put the instance into service; see `kumactl check`";
+
+/// How a starting proxy waits for the control plane to put its instance into service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServiceWait {
+    /// The proxy is not ready yet.
+    Pending,
+    /// It is ready, because its application may wait for that to make calls, but says that it gets none.
+    Overdue,
+    /// The instance is in service, or there is nothing to wait for.
+    Over,
+}
+
 /// What readiness depends on; shared with the parts that change it.
 #[derive(Debug)]
 pub(crate) struct Readiness {
@@ -33,8 +48,7 @@ pub(crate) struct Readiness {
     terminating: AtomicBool,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
-    /// True while the control plane is about to put the instance into service.
-    waits_for_service: AtomicBool,
+    service_wait: watch::Sender<ServiceWait>,
     /// Set when Envoy's admin interface is on a Unix socket and can be asked.
     envoy: Option<EnvoyState>,
     /// Why Envoy has no stream to the control plane.
@@ -57,7 +71,7 @@ impl Readiness {
             waiting_since: watch::Sender::new(Instant::now()),
             terminating: AtomicBool::new(false),
             waits_for_dns: AtomicBool::new(dns_enabled),
-            waits_for_service: AtomicBool::new(false),
+            service_wait: watch::Sender::new(ServiceWait::Over),
             envoy,
             outage: watch::Sender::default(),
             cached: watch::Sender::default(),
@@ -81,8 +95,12 @@ impl Readiness {
         self.waits_for_dns.store(false, Ordering::Release);
     }
 
-    pub(crate) fn set_waits_for_service(&self, waits: bool) {
-        self.waits_for_service.store(waits, Ordering::Release);
+    pub(crate) fn set_service_wait(&self, wait: ServiceWait) {
+        self.service_wait.send_replace(wait);
+    }
+
+    fn is_service_overdue(&self) -> bool {
+        *self.service_wait.borrow() == ServiceWait::Overdue
     }
 
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
@@ -119,6 +137,9 @@ impl Readiness {
             }
             let outage = self.describe_outage();
             let (state, text) = match (is_ready, outage) {
+                (true, None) if self.is_service_overdue() => {
+                    (SystemdState::Ready, format!("Degraded: {NOT_IN_SERVICE}"))
+                }
                 (true, None) => (SystemdState::Ready, "Ready".to_owned()),
                 (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
                 (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
@@ -129,10 +150,10 @@ impl Readiness {
         }
     }
 
-    /// The state, and in a second line the cause of an outage.
+    /// The state, and in a second line why the proxy gets no changes or no calls.
     async fn answer(&self) -> Response<Body> {
         let (status, state) = self.state().await;
-        match self.describe_outage() {
+        match self.describe_outage().or_else(|| self.is_service_overdue().then(|| NOT_IN_SERVICE.to_owned())) {
             Some(why) => respond(status, format!("{}\n{why}\n", state.trim_end())),
             None => respond(status, state),
         }
@@ -149,7 +170,7 @@ impl Readiness {
         };
         if !answer.0.is_success() {
             self.waiting_since.send_replace(Instant::now());
-        } else if self.waits_for_service.load(Ordering::Acquire) {
+        } else if *self.service_wait.borrow() == ServiceWait::Pending {
             return not_ready("NOT_IN_SERVICE");
         } else if self.waits_for_dns.load(Ordering::Acquire) {
             if self.waiting_since.borrow().elapsed() < DNS_GATE_MAX {
@@ -219,7 +240,7 @@ mod tests {
     async fn text(readiness: &Readiness) -> (u16, String) {
         let response = readiness.answer().await;
         let status = response.status().as_u16();
-        let body = axum::body::to_bytes(response.into_body(), 100).await.unwrap();
+        let body = axum::body::to_bytes(response.into_body(), 1000).await.unwrap();
         (status, String::from_utf8(body.to_vec()).unwrap())
     }
 
@@ -238,6 +259,19 @@ mod tests {
         let readiness = Readiness::new(true, None).unwrap();
         readiness.dns_configured();
         assert_eq!(text(&readiness).await, (200, "READY".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn an_instance_that_is_not_in_service_says_so() {
+        let readiness = Readiness::new(false, None).unwrap();
+        for (wait, status, body) in [
+            (ServiceWait::Pending, 503, "NOT_IN_SERVICE"),
+            (ServiceWait::Overdue, 200, &format!("READY\n{NOT_IN_SERVICE}\n")),
+            (ServiceWait::Over, 200, "READY"),
+        ] {
+            readiness.set_service_wait(wait);
+            assert_eq!(text(&readiness).await, (status, body.to_owned()));
+        }
     }
 
     #[tokio::test]

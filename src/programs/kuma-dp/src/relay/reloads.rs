@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::cache::{DiscoveryRequest, LISTENERS, ResourceId};
+use crate::cache::{DiscoveryRequest, DiscoveryResponse, LISTENERS, ResourceId};
 use crate::generation::{Generation, GenerationReport, Phase};
 
 /// The listeners that accept redirected connections, and pass them to the others.
@@ -44,21 +44,6 @@ fn encode_gate() -> Bytes {
     [text(1, "1"), message(2, &[text(1, LISTENERS), listener]), text(3, GATE)].concat().into()
 }
 
-/// The fields of a `DeltaDiscoveryResponse` that Envoy needs.
-#[derive(Message)]
-struct Response {
-    #[prost(string, tag = "1")]
-    system_version: String,
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    resources: Vec<Bytes>,
-    #[prost(string, tag = "4")]
-    type_url: String,
-    #[prost(string, tag = "5")]
-    nonce: String,
-    #[prost(string, repeated, tag = "6")]
-    removed: Vec<String>,
-}
-
 /// Works around how Envoy treats listeners when it takes over, and when it drains.
 #[derive(Default)]
 pub(super) struct ListenerEdits {
@@ -85,13 +70,13 @@ impl ListenerEdits {
     pub(super) fn remove_gate(&mut self, phase: Phase) -> Option<Bytes> {
         (phase == Phase::Starting && !self.has_rejected && std::mem::take(&mut self.has_gate)).then(|| {
             let (type_url, nonce, removed) = (LISTENERS.into(), GATE.into(), vec![GATE.into()]);
-            Response { type_url, nonce, removed, ..Response::default() }.encode_to_vec().into()
+            DiscoveryResponse { type_url, nonce, removed, ..DiscoveryResponse::default() }.encode_to_vec().into()
         })
     }
 
     /// The response to send in place of `encoded`.
     pub(super) fn apply(&mut self, encoded: Bytes, phase: Phase) -> Bytes {
-        let decoded = Response::decode(encoded.clone()).ok().filter(|response| response.type_url == LISTENERS);
+        let decoded = DiscoveryResponse::decode(encoded.clone()).ok().filter(|response| response.type_url == LISTENERS);
         let Some(mut response) = decoded else { return encoded };
         let is_first = self.inbound_versions.is_none();
         if is_first {
@@ -133,8 +118,8 @@ mod tests {
             let listener =
                 |name: &str| ResourceId { name: name.into(), version: version.into() }.encode_to_vec().into();
             let resources = [INBOUND, PASSTHROUGH].map(listener).into();
-            let sent = Response { resources, type_url: LISTENERS.into(), ..Response::default() };
-            let edited = Response::decode(edits.apply(sent.encode_to_vec().into(), phase)).unwrap();
+            let sent = DiscoveryResponse { resources, type_url: LISTENERS.into(), ..DiscoveryResponse::default() };
+            let edited = DiscoveryResponse::decode(edits.apply(sent.encode_to_vec().into(), phase)).unwrap();
             assert_eq!(edited.resources.iter().map(|it| ResourceId::read(it).name).collect::<Vec<_>>(), kept);
             assert_eq!(edited.removed, removed);
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 
@@ -26,6 +26,16 @@ pub(super) struct ReloadRequest {
 /// Lines for the operator, or the reason of the failure.
 pub(super) type Outcome = Result<Vec<String>, String>;
 
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("the process has exited during the reload; see its log")]
+    Closed,
+    #[error("the message exceeds the limit of {LINE_LEN_MAX} bytes")]
+    TooLong,
+    #[error("the message is malformed: {0}")]
+    Malformed(serde_json::Error),
+}
+
 /// Passes on the requests of root and of our own user.
 pub(super) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender<Outcome>)>) {
     let listener = match UnixListener::bind(format!("\0{PREFIX}/{}/{}", std::process::id(), uuid::Uuid::new_v4())) {
@@ -42,9 +52,15 @@ pub(super) async fn serve(requests: mpsc::Sender<(ReloadRequest, oneshot::Sender
         }
         let requests = requests.clone();
         tokio::spawn(async move {
-            let (reply, outcome) = oneshot::channel();
-            requests.send((read_line(&mut stream).await.ok()?, reply)).await.ok()?;
-            write_line(&mut stream, &outcome.await.ok()?).await.ok()
+            let outcome = match read_line(&mut stream).await {
+                Ok(request) => {
+                    let (reply, outcome) = oneshot::channel();
+                    requests.send((request, reply)).await.ok()?;
+                    outcome.await.ok()?
+                }
+                Err(error) => Err(format!("the proxy could not read the request: {error}")),
+            };
+            write_line(&mut stream, &outcome).await.ok()
         });
     }
 }
@@ -68,19 +84,38 @@ pub(super) async fn request(process: i32, request: &ReloadRequest) -> Result<Out
             bail!("process {process} belongs to another user: run this command as that user, or as root");
         }
         write_line(&mut stream, request).await?;
-        return read_line(&mut stream).await.context("the proxy has exited during the reload; see its log");
+        return read_line(&mut stream).await.context("could not read the answer of the proxy");
     }
     bail!(
         "process {process} is not the main process of a proxy that can reload; if it runs an older release, restart it"
     )
 }
 
-async fn read_line<T: serde::de::DeserializeOwned>(stream: &mut UnixStream) -> Result<T> {
-    let mut line = String::new();
-    BufReader::new(stream.take(LINE_LEN_MAX)).read_line(&mut line).await?;
-    Ok(serde_json::from_str(&line)?)
+async fn read_line<T: serde::de::DeserializeOwned>(stream: impl AsyncRead + Unpin) -> Result<T, ReadError> {
+    let mut line = Vec::new();
+    match BufReader::new(stream.take(LINE_LEN_MAX)).read_until(b'\n', &mut line).await {
+        Ok(_) if line.ends_with(b"\n") => serde_json::from_slice(&line).map_err(ReadError::Malformed),
+        Ok(len) if len as u64 == LINE_LEN_MAX => Err(ReadError::TooLong),
+        Ok(_) | Err(_) => Err(ReadError::Closed),
+    }
 }
 
 pub(super) async fn write_line(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> Result<()> {
     Ok(stream.write_all((serde_json::to_string(message)? + "\n").as_bytes()).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unreadable_message_has_its_cause() {
+        let longest = " ".repeat(LINE_LEN_MAX as usize - 2) + "7\n";
+        assert_eq!(read_line::<u8>(longest.as_bytes()).await.unwrap(), 7);
+        for (line, expected) in [(&*format!(" {longest}"), "1048576 bytes"), ("7", "has exited"), ("x\n", "malformed")]
+        {
+            let error = read_line::<u8>(line.as_bytes()).await.unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 }

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use logging::SystemdState;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -28,13 +28,22 @@ pub(super) struct Supervisor {
     serving: u32,
     newest: u32,
     /// That of the serving generation, or why it cannot be replaced.
-    broker: Result<PathBuf, String>,
+    broker: Result<PathBuf, NotReloadable>,
     reload: Option<Reload>,
     is_stopping: bool,
     /// Whether the serving generation has a stream to the control plane.
     is_connected: bool,
     /// How the serving generation has ended.
     result: Option<Result<()>>,
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+enum NotReloadable {
+    #[error("the proxy has not started Envoy yet: wait for it, or restart it")]
+    Starting,
+    /// The reason is a text, because it can come from a later release.
+    #[error("this proxy can only be restarted: {0}")]
+    Unsupported(String),
 }
 
 struct Reload {
@@ -65,7 +74,7 @@ impl Supervisor {
             running: [(0, first)].into(),
             serving: 0,
             newest: 0,
-            broker: Err("the proxy has not started Envoy yet: wait for it, or restart it".to_owned()),
+            broker: Err(NotReloadable::Starting),
             reload: None,
             is_stopping: false,
             is_connected: false,
@@ -119,7 +128,7 @@ impl Supervisor {
             "{} previous processes still have open connections: wait until one exits, or restart the proxy, which closes them",
             self.running.len() - 1
         );
-        let predecessor = Some(self.broker.clone().map_err(|why| anyhow!(why))?);
+        let predecessor = Some(self.broker.clone()?);
         self.newest += 1;
         tracing::info!(generation = self.newest, "reloading");
         let inheritance =
@@ -145,9 +154,7 @@ impl Supervisor {
                 if is_ready { SystemdState::Ready } else { SystemdState::Waiting }.report(&text);
             }
             GenerationReport::Connected(is_connected) => self.is_connected = is_connected,
-            GenerationReport::NotReloadable(why) => {
-                self.broker = Err(format!("this proxy can only be restarted: {why}"));
-            }
+            GenerationReport::NotReloadable(why) => self.broker = Err(NotReloadable::Unsupported(why)),
             GenerationReport::Serving { description, broker } => {
                 self.broker = Ok(broker);
                 if let Some(Step::Switching { serving, .. }) = self.step() {
