@@ -29,6 +29,13 @@ export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 [ $mode != all ] || export LONG_TESTS=1
 # Incremental compilation slows down a first build by a third. It is used once you build by hand or run single tests.
 [ $mode = named ] || compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
+first_targets=(--all-targets)
+if [ -n "${CI:-}" ]; then
+    # Clippy compiles our crates, because `cargo clippy` would analyze them and all dependencies a second time.
+    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+    # The step `lints` builds the tests. With the examples, dependencies already get the features that tests need.
+    first_targets=(--bins --examples)
+fi
 mkdir -p "$target"
 : >"$log"
 : >"$steps"
@@ -88,21 +95,28 @@ install_tools() {
         unpack_promtool
 }
 
-# With this list, nextest does not wait for the lock that clippy holds on the target directory.
-list_test_programs() {
-    cargo nextest list --workspace --cargo-quiet --list-type binaries-only --message-format json >"$target/test-programs.json"
-}
-
-run_tests() { cargo nextest run --binaries-metadata "$target/test-programs.json" "$@" 2>&1 | tee -a "$log"; }
+run_tests() { cargo nextest run --workspace --cargo-quiet "$@" 2>&1 | tee -a "$log"; }
 
 run_browser_tests() { tests/web.sh "$@" 2>&1 | tee -a "$log"; }
 
-# Warnings fail too: text in angle brackets is taken for HTML, and disappears.
-build_manual() {
+# deny_warnings COMMAND...: fails if the command fails, or prints anything.
+deny_warnings() {
     local output
-    output=$(MDBOOK_LOG=warn mdbook build docs --dest-dir "$target/book" 2>&1) && [ -z "$output" ] && return
+    output=$("$@" 2>&1) && [ -z "$output" ] && return
     echo "$output"
     return 1
+}
+
+# Text in angle brackets is taken for HTML, and disappears with only a warning.
+build_manual() { MDBOOK_LOG=warn deny_warnings mdbook build docs --dest-dir "$target/book"; }
+
+lint_crates() {
+    if [ -n "${CI:-}" ]; then
+        # Cargo repeats the warnings of the crates that it has already built.
+        deny_warnings nice -n 19 cargo build --workspace --all-targets --quiet
+    else
+        nice -n 19 cargo clippy --workspace --all-targets --quiet -- -D warnings
+    fi
 }
 
 lint_scripts() {
@@ -152,17 +166,16 @@ finish() {
 
 PATH=$target/tools/bin:$PATH
 start_step tools install_tools
-step build cargo build --workspace --all-targets --quiet || { finish_step; finish; }
+step build cargo build --workspace "${first_targets[@]}" --quiet || { finish_step; finish; }
 finish_step
 has_conda && tools=$(tests/tools.sh) && PATH=$tools:$PATH
-step "test list" list_test_programs || finish
 if [ $mode = named ]; then
     step tests run_tests --profile long "$@"
     finish
 fi
 
 # Clippy uses the CPU time that the following steps leave.
-start_step lints nice -n 19 cargo clippy --workspace --all-targets --quiet -- -D warnings
+start_step lints lint_crates
 step format cargo fmt --all --check
 can_run dependencies cargo-deny && step dependencies cargo-deny --log-level error check bans licenses sources
 can_run manual mdbook && step manual build_manual
@@ -176,8 +189,8 @@ if ! has_conda; then
 elif can_run "web interface" "${CHROMIUM:-/usr/bin/chromium}"; then
     step "web interface" run_browser_tests "${browser_tests[@]}"
 fi
-step tests run_tests --profile $profile
 finish_step
+step tests run_tests --profile $profile
 [ $mode = all ] || finish
 
 step fuzzing "$target/debug/fuzz" --seed 1 --inputs 15000
