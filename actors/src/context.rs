@@ -10,6 +10,7 @@ use store::Store;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
+use traffic::TrafficTable;
 
 use crate::ads::write_permits::WritePermits;
 use crate::arbiters::Arbiters;
@@ -63,6 +64,8 @@ pub(crate) struct SharedContext {
     differences: AtomicU64,
     /// How long recent changes took to reach the proxies.
     pub(crate) commit_latency: CommitLatency,
+    /// The calls that proxies have reported.
+    pub(crate) traffic: Arc<TrafficTable>,
     publishers: Mutex<BTreeMap<Arc<str>, Arc<MeshPublisher>>>,
     streams: AtomicU64,
 }
@@ -72,6 +75,7 @@ impl SharedContext {
         let certificate_issuer = CertificateIssuer::new(&settings);
         let first_configurations = Arc::new(Semaphore::new(2 * arbiters.count()));
         Self {
+            traffic: Arc::new(TrafficTable::new(rand::random(), settings.traffic_series_max)),
             settings,
             store,
             runtime: Handle::current(),

@@ -13,6 +13,7 @@ use crate::admission::{AdmissionError, follow_token_secrets};
 use crate::ads::AdsService;
 use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
+use crate::dataplane::expire_traffic;
 use crate::health::{self, HealthService, InstanceState};
 use crate::insights;
 use crate::mesh;
@@ -55,6 +56,7 @@ impl ControlPlane {
         shared.spawn(background::named("insight writer", insights::write(Arc::clone(&shared))));
         shared.spawn(background::named("token secrets", follow_token_secrets(Arc::clone(&shared))));
         shared.spawn(background::named("reconnect period", wait_for_reconnects(Arc::clone(&shared))));
+        shared.spawn(background::named("traffic expiry", expire_traffic(Arc::clone(&shared))));
         if shared.settings.health.is_some() {
             shared.spawn(background::named("health checks", health::follow(Arc::clone(&shared))));
         }
@@ -121,6 +123,11 @@ impl ControlPlane {
     /// The newest view of a mesh, and the last revision at which it is known to be current; `None` before the first view.
     pub fn view(&self, mesh: &str) -> Option<(Arc<MeshView>, Revision)> {
         self.shared.existing_publisher(mesh)?.current_view()
+    }
+
+    /// The calls that the proxies of this process have reported. Its times are those of [`crate::read_traffic_clock`].
+    pub fn traffic(&self) -> Arc<traffic::TrafficTable> {
+        Arc::clone(&self.shared.traffic)
     }
 
     /// The proxies connected to this process, by mesh and name.

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `admission` | who may open a stream: the token is checked in `authenticate.rs`, the inline Dataplane stored, and each proxy gets one connection |
 //! | `ads` | the aggregated discovery service: gRPC streams in, encoded responses out |
-//! | `dataplane` | the actor of one connected proxy; `nack_diagnosis.rs` finds the cause of a NACK |
+//! | `dataplane` | the actor of one connected proxy; `nack_diagnosis.rs` finds the cause of a NACK, and `call_reports.rs` takes its reports |
 //! | `health` | the health discovery service (HDS): proxies report the health of their workloads |
 //! | `identities` | certificates of proxies, and the certificate authority of a mesh |
 //! | `ingress_replica` | the non-voting replica of a zone ingress: its feed in the group, its log on disk, and its reports |
@@ -45,6 +45,7 @@ pub use admission::{
 pub use ads::AdsService;
 pub use arbiters::{Arbiters, RuntimeError};
 pub use control_plane::ControlPlane;
+pub use dataplane::read_traffic_clock;
 pub use dns_resolver::{DnsResolver, SystemResolver};
 pub use health::{HealthService, InstanceState};
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};

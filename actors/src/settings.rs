@@ -71,6 +71,8 @@ pub struct ActorSettings {
     /// Compares every view and every configuration with one built from scratch, to find bugs in
     /// incremental updates. This needs a lot of CPU time.
     pub verify_views: bool,
+    /// `traffic.maxSeries`: the size of the table of calls.
+    pub traffic_series_max: usize,
 }
 
 impl ActorSettings {
@@ -108,6 +110,7 @@ impl ActorSettings {
             issuers: None,
             arbiters: None,
             verify_views: tree.get(keys::XDS_VERIFY_VIEWS),
+            traffic_series_max: tree.get(keys::TRAFFIC_MAX_SERIES),
         }
     }
 

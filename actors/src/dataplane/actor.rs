@@ -28,6 +28,7 @@ use certificates::{ClockJumped, Readiness};
 pub(crate) use replica::Delivery;
 use startup::Startup;
 
+use super::call_reports::CallReports;
 use super::exchange_log::ExchangeLog;
 use super::nacks::{Nacks, Queue};
 use super::propagation_timer::PropagationTimer;
@@ -91,6 +92,8 @@ pub(crate) struct DataplaneActor {
     checked_dataplane: Option<Arc<DataplaneEntry>>,
     /// For each queue, whether the causes of a rejection are being searched.
     is_diagnosing: [bool; Queue::ALL.len()],
+    /// `None` for a zone ingress with a replica.
+    call_reports: Option<CallReports>,
     _counted: StreamCounts,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
@@ -127,6 +130,7 @@ impl DataplaneActor {
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {
+                call_reports: matches!(delivery, Delivery::Direct).then(|| CallReports::open(&actor_shared, &admitted)),
                 shared: actor_shared,
                 session: Session::with_seed(Timestamp::now().as_microsecond().unsigned_abs()),
                 delivery,
@@ -185,6 +189,8 @@ impl DataplaneActor {
         let excluded_len = self.exclusions.excluded().len();
         match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
             Some(config) => {
+                // Only now is it known whose calls it would report.
+                self.call_reports.iter_mut().for_each(|reports| reports.start(&self.out));
                 let former = self.offered.as_ref().map(|(_, former)| &**former);
                 let is_changed = crate::metrics::record_generation(&config, former, started);
                 if let Some(rebuilt) = published.rebuilt.as_ref().filter(|_| self.exclusions.is_empty()) {
@@ -283,6 +289,9 @@ impl DataplaneActor {
         if let Delivery::ToReplica(_) = self.delivery {
             return self.receive_report(&request.replica_report, ctx);
         }
+        if let Some(report) = request.call_report {
+            return self.receive_calls(report);
+        }
         let Some(mut request) = delta_request(request) else { return };
         // Envoy's error message can quote a Secret, and everybody can read the message.
         if let Some(reason) = &mut request.error {
@@ -312,6 +321,14 @@ impl DataplaneActor {
         }
         self.pump(ctx);
         self.retry_excluded(ctx);
+    }
+
+    fn receive_calls(&mut self, report: traffic::CallReport) {
+        let (Some(reports), Some(newest)) = (&mut self.call_reports, self.slot.publisher().newest()) else { return };
+        if let Some(own) = &self.checked_dataplane {
+            reports.record(&newest.view, own, report);
+            reports.update_request(&self.out);
+        }
     }
 
     fn offer_newest(&mut self, ctx: &mut Context<Self>) {

@@ -1,6 +1,7 @@
 //! The actor of one connected proxy.
 
 mod actor;
+mod call_reports;
 mod exchange_log;
 mod nack_diagnosis;
 mod nacks;
@@ -8,4 +9,6 @@ mod propagation_timer;
 mod self_check;
 
 pub(crate) use actor::{DataplaneActor, Delivery};
+pub(crate) use call_reports::expire_traffic;
+pub use call_reports::read_traffic_clock;
 pub(crate) use exchange_log::ExchangeLog;

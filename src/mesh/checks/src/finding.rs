@@ -9,10 +9,10 @@ use serde_json::{Map, Value};
 pub struct CheckCode {
     /// It never changes, because scripts use it.
     pub name: &'static str,
-    pub(crate) severity: CheckSeverity,
+    pub severity: CheckSeverity,
     /// What is wrong.
     pub meaning: &'static str,
-    pub(crate) remedy: &'static str,
+    pub remedy: &'static str,
     /// A page with more help, relative to `docs`; may be empty.
     pub(crate) details: &'static str,
 }
@@ -37,10 +37,23 @@ pub struct CheckReport<Item> {
     pub complete: bool,
     /// The proxies of those that were checked.
     pub connected_proxies: usize,
+    /// The calls of the last minute. Absent if the traffic is unknown, or has a finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traffic: Option<CheckedTraffic>,
     /// Fields of a newer release, which `kumactl check -o json` passes on.
     #[serde(flatten)]
     #[schemars(skip)]
     pub other_fields: Map<String, Value>,
+}
+
+/// Traffic that is within the thresholds.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CheckedTraffic {
+    /// Requests and new TCP connections.
+    pub calls_per_second: f64,
+    /// Those that failed.
+    pub failures_per_second: f64,
 }
 
 /// All problems with one code.

@@ -7,5 +7,5 @@ mod reasons;
 mod reference;
 mod settings;
 
-pub use finding::{CheckCode, CheckFinding, CheckReport, CheckSeverity};
+pub use finding::{CheckCode, CheckFinding, CheckReport, CheckSeverity, CheckedTraffic};
 pub use settings::{UNAUTHENTICATED, localhost_is_admin, unsafe_settings, writes_are_open};

@@ -33,7 +33,7 @@
 //! | `faults` | the first collector: what is not in effect |
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `check` | the problems of replicas, zones, proxies and resources, by code |
-//! | `reports` | redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
+//! | `reports` | traffic, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
 //! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
 //! | `control_plane_ca` | the CA of the server certificates of a group, and who its rotation waits for |
 
@@ -52,6 +52,7 @@ mod store_probe;
 mod zone_answers;
 mod zone_vitals;
 
+pub use actors::read_traffic_clock;
 pub use check::versions::describe_outdated;
 pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
@@ -73,6 +74,7 @@ pub use questions::zone_questions::{
 pub use reports::ingress_replicas::list_ingress_replicas;
 pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
+pub use reports::traffic::ZoneTrafficQuestion;
 pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource};
 pub use store_probe::{Reachability, StoreProbe};
 pub use zone_answers::GlobalNames;

@@ -9,6 +9,7 @@ use crate::faults::collect::ReplicaFaultsQuestion;
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::ZoneReply;
+use crate::reports::traffic::ReplicaTrafficQuestion;
 use crate::service::{StatusError, StatusService};
 use crate::zone_vitals::ConnectedZonesQuestion;
 
@@ -19,6 +20,7 @@ impl StatusService {
         let (running, zones) = (self.running.as_deref(), self.zones.as_deref());
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
+            .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .try_on(|question: ReplicaPropagationQuestion| async move {
                 Ok::<_, StatusError>(question.answer(self, running.ok_or(StatusError::NoProxies)?).await)
             })

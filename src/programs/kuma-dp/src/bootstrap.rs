@@ -60,7 +60,7 @@ pub(crate) struct Request {
 
 /// The features that kuma-dp announces, in Kuma's order. The last three are not Kuma's. Only control planes
 /// before Kuma 3.0 read those that are always on.
-pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
+pub(crate) fn features(settings: &Settings, reports_calls: bool) -> Vec<&'static str> {
     let runtime = &settings.dataplane_runtime;
     [
         ("feature-tcp-accesslog-via-named-pipe", true),
@@ -72,6 +72,7 @@ pub(crate) fn features(settings: &Settings) -> Vec<&'static str> {
         ("feature-reuse-port", true),
         ("feature-drop-empty-tags", true),
         ("feature-ca-updates", true),
+        ("feature-call-reports", reports_calls),
         ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()
@@ -228,7 +229,7 @@ mod tests {
         let mut settings = Settings::default();
         settings.dataplane_runtime.bind_outbounds = true;
         assert_eq!(
-            features(&settings),
+            features(&settings, false),
             [
                 "feature-tcp-accesslog-via-named-pipe",
                 "feature-otel-via-kuma-dp",

@@ -35,7 +35,7 @@ use crate::lifecycle::{Components, Drain};
 use crate::machine::{self, RESOLV_CONF, private_files, socket_path};
 use crate::metrics::{self, MetricsHandler, OwnMetrics, Scraper, SharedConfig};
 use crate::otel::{self, OtelHandler, SharedPlan};
-use crate::relay::XdsSource;
+use crate::relay::{CallReporter, XdsSource};
 use crate::reload::{self, Handover};
 use crate::settings::flags::RunFlags;
 use crate::settings::{Settings, TransparentProxy, env};
@@ -267,7 +267,7 @@ async fn request(
         readiness_port: settings.dataplane.readiness_port,
         app_probe_proxy_disabled: settings.application_probe_proxy_port > 0,
         operating_system: std::env::consts::OS.to_owned(),
-        features: bootstrap::features(settings),
+        features: bootstrap::features(settings, CallReporter::is_supported()),
         resources,
         workdir: work_dir.display().to_string(),
         metrics_resources,
@@ -285,12 +285,13 @@ impl Proxy {
         let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
         let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
         let mut components = Components::default();
-        self.start(&mut components, admin_address.as_ref(), &readiness)?;
+        let (reporter, call_log) = CallReporter::start()?;
+        self.start(&mut components, admin_address.as_ref(), &readiness, call_log)?;
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());
         let time = self.settings.dataplane.drain_time;
         let Self { dns, stop_notice, xds, stream, .. } = self;
-        xds.start(&mut components, stream, Arc::clone(&readiness));
+        xds.start(&mut components, stream, Arc::clone(&readiness), reporter);
         if let Some((server, _)) = dns {
             let stop = components.stop_token();
             components.add("dns-server", async move { stop.run_until_cancelled(server).await.unwrap_or(Ok(Ok(())))? });
@@ -304,6 +305,7 @@ impl Proxy {
         components: &mut Components,
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
+        call_log: std::io::PipeWriter,
     ) -> Result<()> {
         let settings = &self.settings;
         let work_dir = self.work_dir.display().to_string();
@@ -335,7 +337,7 @@ impl Proxy {
             readiness: Arc::clone(readiness),
         };
         components.add("connection-monitor", monitor.run(self.stream.closed.subscribe(), stop.clone()));
-        let envoy = envoy.spawn()?;
+        let envoy = envoy.spawn(call_log)?;
         readiness.envoy_started(envoy.id());
         components.add("envoy", envoy.watch(stop.clone()));
 

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{AccessDecision, PolicyField};
+use crate::{AccessDecision, ObservedCalls, PolicyField};
 
 /// The effective values of a proxy.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -202,6 +202,9 @@ pub struct RequestExplanation {
     pub routes: Vec<ExplainedRoute>,
     /// Why reality may differ.
     pub caveats: BTreeSet<Caveat>,
+    /// What really happened to such calls. Absent for an address that is no service, and without the right to view statistics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed: Option<ObservedCalls>,
 }
 
 /// A route of the caller.

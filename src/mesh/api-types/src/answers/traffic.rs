@@ -1,96 +1,63 @@
-//! `GET /meshes/{mesh}/_traffic`: the live traffic of services.
+//! `GET /meshes/{mesh}/_traffic`: what happened to the calls of services in the last hour.
 
+use checks::CheckSeverity;
+use model::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use traffic::FailureCause;
 
-use crate::UnreachablePeer;
-
-/// Live traffic of services.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TrafficReport {
-    /// The time between the two readings of each proxy.
-    pub window_seconds: u8,
-    /// The number of services on all pages.
-    pub total: usize,
-    #[serde(flatten)]
-    pub summary: TrafficSummary,
-    /// The zones that did not answer.
-    pub unknown: Vec<UnreachablePeer>,
-}
+use crate::{NamedResource, UnreachablePeer};
 
 /// The traffic of services. Lists begin with the most errors and denials, and then the most calls.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct TrafficSummary {
-    /// Whether only some proxies were asked. Rates are then estimates for all of them.
-    pub sampled: bool,
-    /// Whether traffic is missing, because proxies or zones could not be read.
+pub struct TrafficReport {
+    /// Rates are averages over at least this time, up to now.
+    pub window_seconds: u32,
+    /// The number of services on all pages.
+    pub total: usize,
+    /// Whether calls are missing. `notes` says why.
     pub partial: bool,
     /// The limits of this answer, as sentences.
     pub notes: Vec<String>,
-    /// The instances and the possible callers of the services.
+    /// The proxies of the mesh.
     pub proxies: ProxyCoverage,
-    /// Up to 20 proxies of each zone that did not answer.
-    pub silent_proxies: Vec<SilentProxy>,
     /// The services.
     pub services: Vec<ServiceTraffic>,
-    /// The calls to the service and to multizone services that select it. Empty in the list of all services.
+    /// The calls to the service, and to multizone services that select it. In the list of all services, only with `edges`.
     pub callers: Vec<TrafficEdge>,
-    /// The calls of the instances of the service. Empty in the list of all services.
+    /// The calls of the instances of the service. Empty in the list of all services, like the next three lists.
     pub outgoing: Vec<TrafficEdge>,
+    /// Where the calls to the service went.
+    pub instances: Vec<InstanceTraffic>,
+    /// What `/check` reports about these calls, whatever the window is.
+    pub problems: Vec<TrafficProblem>,
+    /// Some of the calls to the service that failed in the last hour, newest first.
+    pub failed_calls: Vec<FailedCall>,
+    /// With `history`, for one service: the changes of the last hour, newest first.
+    pub changes: Vec<RecentChange>,
+    /// The zones and replicas that did not answer.
+    pub unknown: Vec<UnreachablePeer>,
 }
 
-impl TrafficSummary {
-    /// Marks the answer as partial, for the reason in this sentence.
-    pub fn add_gap(&mut self, note: String) {
-        self.partial = true;
-        self.notes.push(note);
-    }
-}
-
-/// How many proxies a figure is based on.
+/// How many proxies the figures are based on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ProxyCoverage {
-    /// The proxies that are online.
-    pub total: usize,
-    /// Those of them that were asked.
-    pub asked: usize,
-    /// Those of them that answered.
-    pub answered: usize,
-    /// Further proxies that are not connected to a control plane. They are not asked.
+    /// The connected proxies that report their calls.
+    pub reporting: usize,
+    /// The connected proxies that cannot, because they run Kuma's `kuma-dp` or an older release.
+    pub unsupported: usize,
+    /// The proxies that are not connected to a control plane.
     pub offline: usize,
 }
 
-impl ProxyCoverage {
-    /// Adds the proxies of another zone or service.
-    pub fn add(&mut self, other: Self) {
-        self.total = self.total.saturating_add(other.total);
-        self.asked = self.asked.saturating_add(other.asked);
-        self.answered = self.answered.saturating_add(other.answered);
-        self.offline = self.offline.saturating_add(other.offline);
-    }
-
-    /// For how many proxies each asked one stands. Nothing is assumed for a silent one, which may be down.
-    pub fn weight(self) -> f64 {
-        self.total as f64 / self.asked.max(1) as f64
-    }
-}
-
-/// A proxy whose statistics could not be read.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct SilentProxy {
-    /// The name of its Dataplane on this control plane.
-    pub name: String,
-    pub zone: String,
-    pub why: String,
-}
-
-/// A MeshService, MeshMultiZoneService or MeshExternalService.
-#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+/// A MeshService, MeshMultiZoneService or MeshExternalService. All calls to other addresses count for the service `passthrough`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficService {
+    /// Its identifier, or `passthrough`.
     pub kri: String,
+    /// Empty for `passthrough`.
     #[serde(rename = "type")]
     pub kind: String,
     /// The name of the resource on this control plane.
@@ -99,88 +66,194 @@ pub struct TrafficService {
     pub display_name: String,
     /// Empty if it belongs to no zone.
     pub zone: String,
+    /// Empty outside Kubernetes.
+    pub namespace: String,
 }
 
-/// All calls to a service.
+/// All calls to a service: as its callers saw them, or as its instances did if those got more.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceTraffic {
     pub service: TrafficService,
-    /// Absent if no instance was read and no caller reported a call.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub traffic: Option<TrafficRates>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub measured_at: Option<MeasuredAt>,
-    /// The proxies that get its calls: zone egresses for an external service, none for a multizone service.
-    pub instances: ProxyCoverage,
+    pub traffic: TrafficRates,
+    /// With `history`: the minutes of the last hour in which calls were reported, oldest first.
+    pub history: Vec<TrafficPoint>,
 }
 
-/// Which proxies have counted the calls to a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum MeasuredAt {
-    /// Its instances. Each retry counts as a call.
-    Instances,
-    /// Its callers, because no instance was read.
-    Callers,
-    /// The callers saw more failures than the instances. Each rate is the higher one of both.
-    Both,
-}
-
-/// The calls of one workload to one service, as the proxies of the workload count them: a call with retries counts once.
+/// The calls of one minute.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TrafficEdge {
-    /// `workload[.namespace]`.
-    pub caller: String,
-    /// The zone of the caller.
-    pub zone: String,
-    /// The name on this control plane of a Dataplane that made such calls; refused ones, if there are any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub dataplane: Option<String>,
-    /// The identity of that Dataplane.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub spiffe_id: Option<String>,
-    pub service: TrafficService,
-    /// The identifier of the port that it called.
-    pub port: String,
-    /// Whether it called another service, and a route led here. These calls also count for that service.
-    pub routed: bool,
-    /// The proxies of the workload.
-    pub proxies: ProxyCoverage,
+pub struct TrafficPoint {
+    /// Its start, in RFC 3339.
+    #[schemars(with = "String")]
+    pub time: Timestamp,
     pub traffic: TrafficRates,
 }
 
+/// The calls of one workload to one port, as the proxies of the workload count them: a call with retries counts once.
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficEdge {
+    /// `workload[.namespace]`. With `@zone`, `_explain` takes it as a name.
+    pub caller: String,
+    /// The zone of the caller.
+    pub zone: String,
+    /// The identifiers of the MeshServices of the caller.
+    pub caller_services: Vec<String>,
+    pub service: TrafficService,
+    /// The name or number of the port; empty for `passthrough`.
+    pub port: String,
+    /// The service that the workload called, if a route led here.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routed_from: Option<TrafficService>,
+    pub traffic: TrafficRates,
+}
+
+/// The calls to one endpoint of a service, including those that could not reach it.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InstanceTraffic {
+    /// The name that its Dataplane has in its zone, or `IP:port`.
+    pub name: String,
+    pub role: EndpointRole,
+    /// Empty for an address.
+    pub zone: String,
+    /// The name of its Dataplane on this control plane, if that exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dataplane: Option<String>,
+    pub traffic: TrafficRates,
+}
+
+/// What an endpoint is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum EndpointRole {
+    /// A proxy in front of the application.
+    Instance,
+    /// The way into another zone. Its calls also count for the instances behind it.
+    ZoneIngress,
+    /// The way to an external service.
+    ZoneEgress,
+    /// A server without a proxy, or an instance that is gone.
+    Address,
+}
+
 /// Calls per second.
-#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TrafficRates {
-    /// Requests to HTTP and gRPC ports, including those that failed.
+    /// Requests to HTTP and gRPC ports, including those that failed. Absent if there were none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub requests: Option<f64>,
-    /// New connections to TCP ports, including those that failed.
+    /// New connections to TCP ports, including those that failed. Absent if there were none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connections: Option<f64>,
-    /// Status 5xx, server errors of gRPC, requests that ended without a response, failed connections and TLS handshakes.
+    /// Calls that failed, except those in `denied`.
     pub errors: f64,
-    /// Calls that no MeshTrafficPermission allows. Absent if unknown; they are then in `clientErrors`, or for TCP in `errors`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub denied: Option<f64>,
-    /// Status 4xx without denials, such as 403 from the application or 429 from a rate limit.
+    /// Calls that a MeshTrafficPermission, MeshScope or MeshPassthrough does not allow.
+    pub denied: f64,
+    /// Responses of the application with the status 4xx. They count as successful.
     pub client_errors: f64,
-    /// Requests that the proxies of callers repeated. Absent if no caller reported a request.
+    /// Attempts that the proxies of callers repeated.
+    pub retries: f64,
+    /// Attempts to connect that failed, whether or not a retry saved the call.
+    pub failed_connects: f64,
+    /// Not a rate: how many requests had been waiting for a response for over 10 s, on average.
+    pub waiting: f64,
+    /// The share of calls that neither failed nor were denied, from 0 to 100. Absent without calls.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub retries: Option<f64>,
-    /// Absent if no request ended in Envoy's last flush interval of 5 s.
+    pub success_percent: Option<f64>,
+    /// The errors and denials by cause, the most frequent first.
+    pub causes: Vec<CauseRate>,
+    /// Absent if no server responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<LatencyPercentiles>,
 }
 
-/// Durations of requests in milliseconds, rounded down to two digits. 0 means under 1 ms.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// The calls that failed for one reason.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct CauseRate {
+    pub cause: FailureCause,
+    /// The cause in a few words.
+    pub label: String,
+    /// Calls per second.
+    pub rate: f64,
+}
+
+/// The time until the first byte of a response, in milliseconds, to about a fifth. 0 means under 1 ms.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LatencyPercentiles {
     pub p50_ms: u32,
     pub p95_ms: u32,
     pub p99_ms: u32,
+}
+
+/// Calls to a service that fail, hang or are slow now.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TrafficProblem {
+    /// Its code in `/check`.
+    pub code: String,
+    pub severity: CheckSeverity,
+    pub service: TrafficService,
+    /// Which calls, and why.
+    pub message: String,
+    /// Lines of the form `Label: text`: where it happens, an example, the policy, and what changed before.
+    pub details: Vec<String>,
+    pub remedy: String,
+    /// When it began, in RFC 3339; at most an hour ago.
+    #[schemars(with = "String")]
+    pub since: Timestamp,
+}
+
+/// A call that failed. Texts that do not apply, or are unknown, are empty.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FailedCall {
+    /// When it was reported, in RFC 3339. That is up to 10 s after its end.
+    #[schemars(with = "String")]
+    pub time: Timestamp,
+    /// The Dataplane that made it; empty if only the instance reported it.
+    pub caller: String,
+    /// Named as in `instances`.
+    pub instance: String,
+    pub method: String,
+    /// Without the query, and at most 200 characters.
+    pub path: String,
+    /// The HTTP status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<u32>,
+    pub cause: FailureCause,
+    /// The cause in a few words.
+    pub label: String,
+    /// What Envoy says about it.
+    pub detail: String,
+}
+
+/// A write of a user in the mesh, or a new instance of the service.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RecentChange {
+    /// In RFC 3339.
+    #[schemars(with = "String")]
+    pub time: Timestamp,
+    /// Such as `MeshTimeout orders was updated`.
+    pub description: String,
+    pub resource: NamedResource,
+    /// Its entry in `/history`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The zone of that entry; only set by a global control plane.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+}
+
+/// What really happened to the calls of a workload to a port, with any method and path.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ObservedCalls {
+    /// Rates are averages over at least this time, up to now.
+    pub window_seconds: u32,
+    pub traffic: TrafficRates,
+    /// What `/check` reports about these calls.
+    pub problems: Vec<TrafficProblem>,
+    /// Why calls may be missing, as sentences.
+    pub notes: Vec<String>,
 }

@@ -7,6 +7,7 @@ use actors::ConnectedProxy;
 use api_types::PropagationStatus;
 use model::Unapplied;
 use store::Revision;
+use traffic::TrafficTable;
 use xds::MeshView;
 
 use super::reports;
@@ -28,6 +29,9 @@ pub trait RunningControlPlane: Send + Sync + 'static {
 
     /// The resources that are not in effect, whichever proxies are connected.
     fn unapplied(&self) -> Vec<Unapplied>;
+
+    /// The calls that the connected proxies have reported.
+    fn traffic(&self) -> Arc<TrafficTable>;
 }
 
 impl RunningControlPlane for actors::ControlPlane {
@@ -53,5 +57,9 @@ impl RunningControlPlane for actors::ControlPlane {
 
     fn unapplied(&self) -> Vec<Unapplied> {
         actors::ControlPlane::unapplied(self)
+    }
+
+    fn traffic(&self) -> Arc<TrafficTable> {
+        actors::ControlPlane::traffic(self)
     }
 }

@@ -5,3 +5,4 @@ pub(crate) mod ingress_replicas;
 pub(crate) mod proxy_health;
 pub(crate) mod readiness;
 mod redundancy;
+pub(crate) mod traffic;

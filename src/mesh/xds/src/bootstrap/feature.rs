@@ -19,12 +19,15 @@ pub enum Feature {
     CaUpdates,
     /// Envoy asks for the runtime keys of allowed callers. The control plane sets this flag in the bootstrap that makes it do so.
     SplitListeners,
+    /// `kuma-dp` reads a line for each call from Envoy, and reports their sums (Kuma's does not).
+    CallReports,
 }
 
 impl Feature {
     pub const fn flag(self) -> &'static str {
         match self {
             Self::BindOutbounds => "feature-bind-outbounds",
+            Self::CallReports => "feature-call-reports",
             Self::CaUpdates => "feature-ca-updates",
             Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",

@@ -269,6 +269,11 @@ impl ProxyMetadata {
         self.version.as_ref().is_some_and(|version| version.envoy.is_old())
     }
 
+    /// Whether Envoy logs its calls for the reports of `kuma-dp`.
+    pub fn reports_calls(&self) -> bool {
+        self.has(Feature::CallReports) && !self.has_old_envoy()
+    }
+
     /// Whether Envoy's SPIFFE validator checks the SANs in the filter state. Before 1.40 it ignores them.
     pub(crate) fn verifies_sans_per_connection(&self) -> bool {
         self.version.as_ref().is_none_or(|version| !version.envoy.is_before([1, 40, 0]))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use model::{Kind, registry};
 
 use super::assemble::{EncodedPart, Problems};
+use super::call_log;
 use super::context::ProxyContext;
 use super::endpoints::EdsCluster;
 use super::inputs::ListenerForm;
@@ -60,13 +61,17 @@ impl ProxyContext<'_> {
         if part == Part::Passthrough {
             problems.unapplied.extend(self.divert_calls_to_pods(set));
         }
-        Problems { left_out: remove_invalid(set), ..problems }
+        let left_out = remove_invalid(set);
+        if self.inputs.metadata.reports_calls() {
+            call_log::add_loggers(set);
+        }
+        Problems { left_out, ..problems }
     }
 
     fn add_failover(&self, set: &mut ResourceSet) {
         failover::connections::close_silent(self.view, set);
         failover::connections::limit_age(self.rules.get(&registry::MESH_TIMEOUT), set);
-        failover::marked_failures::mark(set);
+        failover::marked_failures::mark(self.inputs.metadata.reports_calls(), set);
         if !self.inputs.metadata.has_old_envoy() {
             failover::marked_failures::drain_after_unsent(set);
         }

@@ -10,6 +10,7 @@
 mod apply_policies;
 mod assemble;
 mod base_resources;
+mod call_log;
 mod context;
 mod endpoints;
 mod generate;

@@ -135,7 +135,8 @@ impl ProxyContext<'_> {
         let mut hasher = InputsHasher::default();
         let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
-        (tls, self.internal(), has_values, self.inputs.metadata.has_old_envoy(), self.inputs.form).hash(&mut hasher);
+        let features = (self.inputs.metadata.has_old_envoy(), self.inputs.metadata.reports_calls(), self.inputs.form);
+        (tls, self.internal(), has_values, features).hash(&mut hasher);
         let patches = self.rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
         patches.map(|conf| hash_proxy_conf(conf)).hash(&mut hasher);
         for backend in &self.otel_backends {

@@ -6,6 +6,7 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType, Presence};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
+use model::labels::{NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
 use model::{Kind, Labels, Resource, registry};
 use policy::label_index::LabelIndex;
 use policy::policy_spec::PolicySpecError;
@@ -112,11 +113,30 @@ impl DataplaneEntry {
 
     /// The names by which `directAccessServices` selects it.
     pub(crate) fn direct_access_names(&self) -> impl Iterator<Item = &str> {
-        [model::labels::WORKLOAD, "kuma.io/service"]
+        [WORKLOAD, "kuma.io/service"]
             .into_iter()
             .filter_map(|key| self.labels.get(key))
             .map(String::as_str)
     }
+}
+
+/// The name of a Dataplane as a caller: `workload[.namespace]`.
+pub fn workload(entry: &DataplaneEntry) -> String {
+    match (application(&entry.labels), entry.labels.get(NAMESPACE)) {
+        (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
+        (Some(workload), None) => workload.clone(),
+        (None, _) => entry.name().to_string(),
+    }
+}
+
+/// What people call a workload. By default that of a Pod has the name of its service account, which a whole namespace may share.
+pub fn application(labels: &Labels) -> Option<&String> {
+    let workload = labels.get(WORKLOAD)?;
+    let of_pod = ["app.kubernetes.io/name", "app"].into_iter().find_map(|label| labels.get(label));
+    // A machine chooses these labels itself, and must not pose as another caller. A namespace has to be in its token.
+    of_pod
+        .filter(|_| labels.contains_key(NAMESPACE) && labels.get(SERVICE_ACCOUNT) == Some(workload))
+        .or(Some(workload))
 }
 
 /// The labels of a resource, including its display name.
@@ -176,7 +196,7 @@ impl Dataplanes {
         if let Some(gone) = &gone {
             self.pod_addresses.remove(&(Arc::<str>::from(gone.spec.address()), Arc::clone(name)));
         }
-        if let Some(pod) = entry.filter(|entry| entry.labels.contains_key(model::labels::SERVICE_ACCOUNT)) {
+        if let Some(pod) = entry.filter(|entry| entry.labels.contains_key(SERVICE_ACCOUNT)) {
             self.pod_addresses.insert((pod.spec.address().into(), Arc::clone(name)));
         }
         for (names, is_member) in [

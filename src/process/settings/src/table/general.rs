@@ -43,6 +43,16 @@ settings! {
     /// Maximum pause after failures to issue a workload certificate.
     GENERAL_CERT_GENERATION_MAX_BACKOFF: Duration = "5m", "general.certGenerationMaxBackoff", "GENERAL_CERT_GENERATION_MAX_BACKOFF";
     GENERAL_CERT_GENERATION_CIRCUIT_BREAKER_MIN_PROXIES: u32 = 10, "general.certGenerationCircuitBreakerMinProxies", "GENERAL_CERT_GENERATION_CIRCUIT_BREAKER_MIN_PROXIES";
+    /// `kumactl check` takes up to this share of failed calls for background errors. From 0 to 99.
+    TRAFFIC_FAILURE_PERCENT: u32 = 5, "traffic.failurePercent", "TRAFFIC_FAILURE_PERCENT";
+    /// `kumactl check` reports nothing unless at least this many calls have failed or were slow in five minutes.
+    TRAFFIC_MIN_CALLS: u32 = 5, "traffic.minCalls", "TRAFFIC_MIN_CALLS";
+    /// A response is slow if it takes this many times as long as usual, and at least `traffic.slowMargin` longer.
+    TRAFFIC_SLOW_FACTOR: u32 = 3, "traffic.slowFactor", "TRAFFIC_SLOW_FACTOR";
+    /// See `traffic.slowFactor`.
+    TRAFFIC_SLOW_MARGIN: Duration = "100ms", "traffic.slowMargin", "TRAFFIC_SLOW_MARGIN";
+    /// For how many callers and instances of services a replica keeps the calls of the last hour, in about 1.5 KiB each. Further ones count only in the totals of their services, and answers say so.
+    TRAFFIC_MAX_SERIES: usize = 150000, "traffic.maxSeries", "TRAFFIC_MAX_SERIES";
     DNS_SERVER_DOMAIN: str = "mesh", "dnsServer.domain", "DNS_SERVER_DOMAIN";
     DNS_SERVER_SERVICE_VIP_PORT: u16 = 80, "dnsServer.serviceVipPort", "DNS_SERVER_SERVICE_VIP_PORT";
     REPORTS_ENABLED: bool = false, "reports.enabled", "REPORTS_ENABLED";

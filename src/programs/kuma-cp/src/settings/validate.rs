@@ -39,6 +39,15 @@ pub(super) fn all(tree: &SettingsTree) -> Messages {
     section("General", general);
     section("Access", access(tree));
     section("clientLimits", client_limits::validate(tree));
+    section("traffic", traffic(tree));
+    errors
+}
+
+fn traffic(tree: &SettingsTree) -> Messages {
+    let mut errors = Vec::new();
+    check(&mut errors, tree.get(keys::TRAFFIC_FAILURE_PERCENT) < 100, "failurePercent must be from 0 to 99");
+    check(&mut errors, tree.get(keys::TRAFFIC_MIN_CALLS) > 0, "minCalls must be at least 1");
+    check(&mut errors, tree.get(keys::TRAFFIC_SLOW_FACTOR) > 1, "slowFactor must be at least 2");
     errors
 }
 

@@ -70,7 +70,7 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self) -> Result<EnvoyProcess> {
+    pub(crate) fn spawn(&self, call_log: std::io::PipeWriter) -> Result<EnvoyProcess> {
         // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
         let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
         let mut child = Command::new(crate::machine::own_path()?)
@@ -80,10 +80,12 @@ impl Invocation {
             .arg("--")
             .arg(&self.binary)
             .args(self.arguments())
+            // Failed calls would reach the reports ten seconds late.
+            .args(["--file-flush-interval-msec", "1000"])
             .env_clear()
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
-            // Ours may be a file with a join token.
-            .stdin(Stdio::null())
+            // See `traffic::LOG_PATH`.
+            .stdin(call_log)
             .stdout(if is_socket { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())
             .kill_on_drop(true)

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
+use super::call_reports::CallReporter;
 use super::reloads::ListenerEdits;
 use super::socket::AdsCall;
 use super::upstream::{XdsConnection, XdsDialer};
@@ -44,6 +45,7 @@ pub(super) struct AdsRelay {
     pub(super) readiness: Arc<Readiness>,
     pub(super) recorder: ConfigRecorder,
     pub(super) edits: ListenerEdits,
+    pub(super) reporter: CallReporter,
     pub(super) cache: CacheUpdates,
     /// `None` once Envoy has a configuration, or was refused.
     pub(super) fallback: Option<CacheUse>,
@@ -117,6 +119,7 @@ impl AdsRelay {
             self.record(&request).await;
         }
         call.send(Err(Status::new(attempt.status.code(), attempt.status.message())));
+        self.reporter.end_stream();
         self.recorder.end_stream();
         self.save().await;
         Some(attempt)
@@ -144,6 +147,7 @@ impl AdsRelay {
                 }
                 response = responses.next() => {
                     let response = match response {
+                        Some(Ok(response)) if self.reporter.take_request(&response) => continue,
                         Some(Ok(response)) => response,
                         Some(Err(status)) => break status,
                         None => break Status::unavailable("the control plane has closed the stream"),
@@ -157,6 +161,7 @@ impl AdsRelay {
                     }
                     call.send(Ok(if is_delta { self.edits.apply(response, Generation::current().phase()) } else { response }));
                 }
+                report = self.reporter.next_report() => drop(requests.unbounded_send(report)),
                 () = Generation::current().role_changed(standby_key) => break Status::cancelled("the proxy reloads"),
                 () = sleep(FIRST_RESPONSE_TIMEOUT), if !was_served && self.fallback.is_some() => {
                     break Status::unavailable("the control plane sends no configuration");

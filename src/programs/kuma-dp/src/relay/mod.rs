@@ -1,13 +1,16 @@
 //! Envoy's streams to the control plane pass through kuma-dp, on a Unix socket.
 //!
 //! So Envoy needs no token, CA or addresses of the control plane, and kuma-dp can cache its configuration. Messages are
-//! forwarded unchanged (except in `reloads.rs`), and each stream of Envoy is one stream to the control plane.
+//! forwarded unchanged (except in `reloads.rs`), and each stream of Envoy is one stream to the control plane. Reports about
+//! calls travel on it too.
 
 mod ads;
+mod call_reports;
 mod codec;
 mod reloads;
 mod setup;
 mod socket;
 mod upstream;
 
+pub(crate) use call_reports::CallReporter;
 pub(crate) use setup::XdsSource;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::ads::AdsRelay;
+use super::call_reports::CallReporter;
 use super::reloads::{CLUSTER, ListenerEdits};
 use super::socket::RelaySocket;
 use super::upstream::XdsDialer;
@@ -57,7 +58,7 @@ impl XdsSource {
     }
 
     /// Starts serving Envoy and writing the cache.
-    pub(crate) fn start(self, components: &mut Components, status: StreamStatus, readiness: Arc<Readiness>) {
+    pub(crate) fn start(self, components: &mut Components, status: StreamStatus, readiness: Arc<Readiness>, reporter: CallReporter) {
         let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
         components.add_serving("cache-writer", |stop| writer.run(stop));
         readiness.set_cached(None);
@@ -73,6 +74,7 @@ impl XdsSource {
                     readiness,
                     recorder,
                     edits: ListenerEdits::default(),
+                    reporter,
                     cache,
                     fallback,
                 };

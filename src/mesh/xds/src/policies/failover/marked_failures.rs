@@ -3,8 +3,10 @@
 //! The proxy in front of a server marks its own responses with a header. A caller then treats them like the same failure of
 //! its own connection: it retries an unsent request as a failed connect, and a broken connection as a reset.
 
+use traffic::PROXY_FAILURE_HEADER as FAILURE_HEADER;
+
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
-use crate::envoy::accesslog::{AccessLogFilter, ResponseFlagFilter};
+use crate::envoy::accesslog::{AccessLogFilter, NotHealthCheckFilter, ResponseFlagFilter};
 use crate::envoy::hcm::ResponseMapper;
 use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::route::RetryPolicy;
@@ -16,7 +18,6 @@ use crate::policies::mesh_retry::retry_policy::{
 };
 use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet, add_http_filter};
 
-const FAILURE_HEADER: &str = "x-kuma-failure";
 /// The application has received nothing of the request.
 const UNSENT: &str = "unsent";
 /// The connection to the application broke before the response.
@@ -24,16 +25,20 @@ const RESET: &str = "reset";
 /// Envoy retries no response with this header, whatever its status.
 const FINAL_HEADER: &str = "x-envoy-ratelimited";
 
-/// Marks the failures of inbounds and zone egresses.
-pub(crate) fn mark(set: &mut ResourceSet) {
+/// Marks the failures of inbounds and zone egresses. With `names_causes`, also those that no caller retries, for its reports.
+pub(crate) fn mark(names_causes: bool, set: &mut ResourceSet) {
     for listener in set.listeners.values_mut() {
-        let connect_failure = match listener.origin {
+        let mut connect_failure = match listener.origin {
             Origin::Inbound => add_header_on(&["UF"], FAILURE_HEADER, UNSENT),
             // It has tried the other endpoints itself. Retries of the caller would multiply the attempts.
             Origin::Egress => add_header_on(&["UF"], FINAL_HEADER, "true"),
             _ => continue,
         };
-        let mappers = [connect_failure, add_header_on(&["UC", "UR"], FAILURE_HEADER, RESET)];
+        if names_causes && listener.origin == Origin::Egress {
+            connect_failure.headers_to_add.push(added_header(FAILURE_HEADER, "proxy,UF %RESPONSE_CODE_DETAILS%"));
+        }
+        let mut mappers = vec![connect_failure, add_header_on(&["UC", "UR"], FAILURE_HEADER, RESET)];
+        mappers.extend(names_causes.then(mark_all_others));
         for hcm in listener.hcms_mut() {
             hcm.local_reply_config.get_or_insert_default().mappers.extend(mappers.clone());
         }
@@ -78,12 +83,21 @@ pub(super) fn retry_marked(policy: &mut RetryPolicy) {
 
 /// Adds a header to the responses that Envoy creates with one of these response flags.
 fn add_header_on(flags: &[&str], name: &str, value: &str) -> ResponseMapper {
+    let filter = Some(has_response_flag(flags));
+    ResponseMapper { filter, headers_to_add: vec![added_header(name, value)], ..Default::default() }
+}
+
+/// It has no details: those of a denial would tell the caller the name of a policy.
+fn mark_all_others() -> ResponseMapper {
+    let filter_specifier = Some(FilterSpecifier::NotHealthCheckFilter(NotHealthCheckFilter {}));
+    let headers_to_add = vec![added_header(FAILURE_HEADER, "proxy,%RESPONSE_FLAGS%")];
+    ResponseMapper { filter: Some(AccessLogFilter { filter_specifier }), headers_to_add, ..Default::default() }
+}
+
+/// Matches the calls with one of these response flags.
+pub(crate) fn has_response_flag(flags: &[&str]) -> AccessLogFilter {
     let flags = ResponseFlagFilter { flags: flags.iter().map(|&flag| flag.to_owned()).collect() };
-    ResponseMapper {
-        filter: Some(AccessLogFilter { filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(flags)) }),
-        headers_to_add: vec![added_header(name, value)],
-        ..Default::default()
-    }
+    AccessLogFilter { filter_specifier: Some(FilterSpecifier::ResponseFlagFilter(flags)) }
 }
 
 fn remove_response_header(listener: &mut ListenerResource, name: &str) {

@@ -3,6 +3,7 @@
 //! For a Kubernetes Service, its EndpointSlices decide. For other services, the selector, the state of inbounds and the presence
 //! of proxies do.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Labels;
@@ -69,6 +70,32 @@ impl MeshView {
         let is_called = |inbound: &Inbound| inbound.is_ready() && inbound.is_target_port(target);
         let found = self.selected_dataplanes(selector).into_iter().flat_map(|entry| instances(entry, is_called));
         select_endpoints(found.collect(), |(entry, _)| entry.presence())
+    }
+
+    /// The ports of MeshServices that lead to a dataplane, ready or not, by service. Each comes with the port of its inbound.
+    pub fn list_served_ports(&self, entry: &DataplaneEntry) -> Vec<(&Destination, &Port, u32)> {
+        let (name, mut served) = (&**entry.name(), Vec::new());
+        let candidates: BTreeSet<_> = self.destinations.candidates(name, &entry.labels).collect();
+        for service in candidates.into_iter().filter_map(|key| self.destinations.get(key)) {
+            let Details::Service { selector, .. } = &service.details else { continue };
+            let listed = self.listed_endpoints(service).filter(|listed| !listed.partial);
+            let is_selected = match selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
+                Some(reference) => reference.name == name,
+                None => selector.dataplane_labels.as_ref().is_some_and(|wanted| {
+                    wanted.match_labels.iter().flatten().all(|(key, value)| entry.labels.get(key) == Some(value))
+                }),
+            };
+            for port in &service.ports {
+                let is_target = |inbound: &&Inbound| match listed {
+                    Some(listed) => {
+                        listed.list_for_port(&port.section).any(|(pod, at)| u32::from(at) == inbound.port && *pod.name == *name)
+                    }
+                    None => is_selected && port.target.as_ref().is_some_and(|target| inbound.is_target_port(target)),
+                };
+                served.extend(entry.spec.inbounds().iter().find(is_target).map(|it| (&**service, port, it.port)));
+            }
+        }
+        served
     }
 
     /// The dataplanes that a selector matches, ready or not.

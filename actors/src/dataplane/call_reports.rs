@@ -1,0 +1,140 @@
+//! Takes the reports of a proxy about its calls. Its Dataplane, and not the report, says who made or received them.
+
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+use bytes::BufMut;
+use model::kinds::dataplane::ListenerType;
+use model::registry::MESH_EXTERNAL_SERVICE;
+use model::{Kri, Timestamp};
+use prost::Message;
+use traffic::{
+    CallReport, CallRole, CallSide, CalledPort, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest,
+    ReportingProxy, TrafficGap, TrafficTable,
+};
+use xds::MeshView;
+use xds::view::{DataplaneEntry, Destination, Port, workload};
+
+use crate::admission::Admitted;
+use crate::ads::response_body::{Outgoing, OutgoingSender};
+use crate::context::SharedContext;
+use crate::proxy_id::ProxyId;
+
+const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
+
+static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), Timestamp::now()));
+
+/// The time for the table of traffic, in seconds since 1970. It does not follow jumps of the system clock.
+pub fn read_traffic_clock() -> u32 {
+    to_table_time(START.0.elapsed())
+}
+
+fn to_table_time(since_start: Duration) -> u32 {
+    (START.1.as_duration().unsigned_abs() + since_start).as_secs() as u32
+}
+
+pub(crate) async fn expire_traffic(shared: Arc<SharedContext>) {
+    let mut ticks = tokio::time::interval(EXPIRY_INTERVAL);
+    while shared.draining.run_until_cancelled(ticks.tick()).await.is_some() {
+        shared.traffic.expire(read_traffic_clock());
+        metrics::gauge!("traffic_series").set(shared.traffic.series() as f64);
+    }
+}
+
+/// Counts a proxy as connected until it is dropped.
+pub(super) struct CallReports {
+    table: Arc<TrafficTable>,
+    id: ProxyId,
+    /// During a reload both Envoys report, but they are one proxy.
+    is_standby: bool,
+    is_supported: bool,
+    requested: Option<ReportRequest>,
+}
+
+impl CallReports {
+    pub(super) fn open(shared: &SharedContext, Admitted { slot, metadata, .. }: &Admitted) -> Self {
+        let (table, id) = (Arc::clone(&shared.traffic), slot.id.clone());
+        if !slot.is_standby {
+            table.connect(&id.mesh, &id.name, metadata.reports_calls());
+        }
+        if shared.store.snapshot().get(&id.dataplane()).is_some_and(|it| it.meta.creation_time < START.1) {
+            table.add_gap(to_table_time(Duration::ZERO), &id.mesh, TrafficGap::Restart);
+        }
+        Self { table, id, is_standby: slot.is_standby, is_supported: metadata.reports_calls(), requested: None }
+    }
+
+    /// Asks the proxy for reports, unless that was done.
+    pub(super) fn start(&mut self, out: &OutgoingSender) {
+        if self.is_supported && self.requested.is_none() {
+            self.update_request(out);
+        }
+    }
+
+    /// Tells the proxy if its interval has changed. If its queue is full, that is repeated after its next report.
+    pub(super) fn update_request(&mut self, out: &OutgoingSender) {
+        let request = Some(self.table.request());
+        if request != self.requested {
+            let (message, mut frame) = (ReportEnvelope { report: None, request }.encode_to_vec(), vec![0]);
+            frame.put_u32(message.len() as u32);
+            frame.extend(message);
+            self.requested = out.try_send(Box::new(Outgoing::Encoded(frame.into()))).ok().and(request);
+        }
+    }
+
+    /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
+    pub(super) fn record(&self, view: &MeshView, own: &DataplaneEntry, mut report: CallReport) {
+        let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
+        report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
+        if report.has_gap {
+            self.table.add_gap(now, mesh, TrafficGap::Disconnected);
+        }
+        let mut services: Vec<_> = served.iter().map(|(service, ..)| service.kri.to_string()).collect();
+        services.dedup();
+        let workload = Arc::new(CallingWorkload { name: workload(own), services });
+        let proxy = ReportingProxy { name: Arc::clone(&self.id.name), workload };
+        let describe = |service: &Destination, port: &Port| CalledPort {
+            service: service.kri.to_string(),
+            section: Arc::clone(&port.section),
+            mesh: Arc::clone(mesh),
+        };
+        let find = |name: &str, only_external: bool| {
+            let kri = Kri::parse(name).filter(|kri| !only_external || kri.kind == MESH_EXTERNAL_SERVICE)?;
+            let service = view.destination(&kri)?;
+            Some(describe(service, service.port(&kri.section)?))
+        };
+        for calls in &mut report.targets {
+            if calls.side() == CallSide::Inbound {
+                calls.peers.iter_mut().for_each(|peer| peer.address.clear());
+            }
+            let record = |port, role| self.table.record(now, &proxy, port, role, calls);
+            match calls.side() {
+                CallSide::Outbound => match (find(&calls.port, false), find(&calls.backend, false)) {
+                    (called, Some(backend)) => record(backend, CallRole::Caller(called.map(Arc::new))),
+                    (Some(called), None) => record(called, CallRole::Caller(None)),
+                    (None, None) => {}
+                },
+                CallSide::Passthrough => {
+                    let port = CalledPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
+                    record(port, CallRole::Caller(None));
+                }
+                CallSide::Inbound => {
+                    for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
+                        record(describe(service, port), CallRole::Server);
+                    }
+                }
+                CallSide::Egress => {
+                    let port = find(&calls.port, true).filter(|_| own.spec.has_listener(ListenerType::ZoneEgress));
+                    port.into_iter().for_each(|port| record(port, CallRole::Server));
+                }
+            }
+        }
+    }
+}
+
+impl Drop for CallReports {
+    fn drop(&mut self) {
+        if !self.is_standby {
+            self.table.disconnect(&self.id.mesh, &self.id.name);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Adds up the lines between two reports.
+
+use std::collections::BTreeMap;
+
+use super::line::{Event, Line};
+use super::outcome::{Outcome, classify_connection, classify_request, describe};
+use crate::cause::FailureCause;
+use crate::report::{CallSide, FailureSample, PeerCalls, TargetCalls};
+use crate::tally::CallTally;
+
+/// Calls to further endpoints are reported without their address.
+const PEERS_MAX: usize = 2000;
+/// The samples of one target and cause in a report.
+const SAMPLES_MAX: usize = 2;
+
+/// The calls since the last report. Its size depends on the configuration of the proxy, and not on the number of calls.
+#[derive(Debug, Default)]
+pub struct CallCollector {
+    targets: BTreeMap<String, Target>,
+    peers: usize,
+}
+
+#[derive(Debug, Default)]
+struct Target {
+    side: CallSide,
+    peers: BTreeMap<String, CallTally>,
+    samples: Vec<FailureSample>,
+}
+
+impl CallCollector {
+    /// Counts a line of Envoy, without its line break.
+    pub fn add_line(&mut self, text: &str) {
+        let Some(line) = Line::parse(text) else { return };
+        let (earlier, host) = line.hosts.rsplit_once(',').unwrap_or(("", line.hosts));
+        match line.event {
+            Event::RequestEnded => self.add_request(&line, host),
+            Event::RequestPending if line.result > Some(0) => self.count(&line, host, |it| it.streaming += 1),
+            Event::RequestPending => self.count(&line, host, |it| it.waiting += 1),
+            Event::ConnectFailed => self.count(&line, host, |it| it.failed_connects += 1),
+            Event::ConnectionOpened => self.add_connection(&line, earlier, host),
+            Event::ConnectionEnded => match classify_connection(&line) {
+                Some(cause) => {
+                    if !line.is_connected {
+                        self.add_connection(&line, earlier, host);
+                    }
+                    self.add_failure(&line, host, cause);
+                }
+                None if line.is_connected && line.result == Some(0) => self.count(&line, host, |it| it.unanswered += 1),
+                None => {}
+            },
+        }
+    }
+
+    fn add_request(&mut self, line: &Line<'_>, host: &str) {
+        let outcome = classify_request(line);
+        self.count(line, host, |tally| {
+            tally.requests += 1;
+            tally.retries = tally.retries.saturating_add(line.attempts.saturating_sub(1));
+            tally.client_errors += u64::from(outcome == Outcome::ClientError);
+            if let Some(millis) = line.latency_ms.filter(|_| line.mark.is_empty()) {
+                tally.add_latencies(millis, 1);
+            }
+        });
+        if let Outcome::Failure(cause) = outcome {
+            self.add_failure(line, host, cause);
+        }
+    }
+
+    fn add_connection(&mut self, line: &Line<'_>, earlier_hosts: &str, host: &str) {
+        self.count(line, host, |tally| tally.connections += 1);
+        for host in earlier_hosts.split_terminator(',') {
+            self.count(line, host, |tally| (tally.failed_connects, tally.retries) = (tally.failed_connects + 1, tally.retries + 1));
+        }
+    }
+
+    fn add_failure(&mut self, line: &Line<'_>, host: &str, cause: FailureCause) {
+        self.count(line, host, |tally| tally.add_failures(cause, 1));
+        if let Some(Target { samples, .. }) = self.targets.get_mut(line.target)
+            && samples.iter().filter(|sample| sample.cause() == cause).count() < SAMPLES_MAX
+        {
+            // Parameters of a path can hold a session ID, like its query.
+            let path = line.path.split(['?', '#', ';']).next().unwrap_or_default();
+            let [address, method, path] = [host, line.method, path].map(str::to_owned);
+            let status = line.result.filter(|_| line.event == Event::RequestEnded).unwrap_or_default() as u32;
+            samples.push(FailureSample { cause: cause.into(), address, method, path, status, detail: describe(line) }.sanitize());
+        }
+    }
+
+    fn count(&mut self, line: &Line<'_>, host: &str, change: impl FnOnce(&mut CallTally)) {
+        // The passthrough reaches any number of addresses. Its samples name those that fail.
+        let host = if line.side == CallSide::Passthrough { "" } else { host };
+        if let Some(tally) = self.targets.get_mut(line.target).and_then(|target| target.peers.get_mut(host)) {
+            return change(tally);
+        }
+        self.peers = self.peers.saturating_add(1);
+        let target = self.targets.entry(line.target.to_owned()).or_default();
+        target.side = line.side;
+        change(target.peers.entry(if self.peers > PEERS_MAX { "" } else { host }.to_owned()).or_default());
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.targets.is_empty()
+    }
+
+    /// The calls, for a report.
+    pub fn finish(self) -> Vec<TargetCalls> {
+        let targets = self.targets.into_iter().map(|(name, Target { side, peers, samples })| {
+            let mut names = name.split(' ').skip(1);
+            let port = names.next().unwrap_or_default();
+            let backend = names.next().filter(|cluster| ![port, "-"].contains(cluster)).unwrap_or_default();
+            let peers = peers.into_iter().map(|(address, tally)| PeerCalls { address, tally }).collect();
+            TargetCalls { side: side.into(), port: port.to_owned(), backend: backend.to_owned(), peers, samples }
+        });
+        targets.collect()
+    }
+}

@@ -1,0 +1,125 @@
+//! The line that Envoy writes for a call: fields with tabs between them.
+//!
+//! The control plane configures the format and `kuma-dp` reads it, so another order needs a new feature flag. Each operator
+//! costs a request about 0.3 % of its CPU time, so a format leaves those empty that it does not need.
+
+use crate::report::{CallSide, TEXT_LEN_MAX};
+
+/// `kuma-dp` gives Envoy the writing end of a pipe as its standard input. So all proxies share the same configuration, and each
+/// of the two Envoys of a reload has its own pipe.
+pub const LOG_PATH: &str = "/dev/fd/0";
+/// A request that has not ended is logged at this interval.
+pub const PENDING_INTERVAL_S: u32 = 10;
+/// Marks a response that the proxy in front of a server has created. Its value is `unsent`, `reset`, or `proxy,` with Envoy's
+/// response flags, optionally followed by a space and the details.
+pub const PROXY_FAILURE_HEADER: &str = "x-kuma-failure";
+
+/// What a logger records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFormat {
+    /// An HTTP request.
+    Request,
+    /// An attempt of a request that could not connect.
+    FailedConnect,
+    /// A TCP connection, when it is opened and when it ends.
+    Connection,
+    /// A connection for which a listener has no filter chain.
+    Unmatched,
+}
+
+impl LogFormat {
+    /// Envoy's format string. `port` is that of [`crate::TargetCalls`].
+    pub fn render(self, side: CallSide, port: &str) -> String {
+        let of_callers = |operator| if side == CallSide::Inbound { "" } else { operator };
+        let cluster = if side == CallSide::Outbound { "%UPSTREAM_CLUSTER_RAW%" } else { "" };
+        let hosts = match (self, side) {
+            (_, CallSide::Passthrough) => "%DOWNSTREAM_LOCAL_ADDRESS%",
+            (Self::Connection, _) => of_callers("%UPSTREAM_HOSTS_ATTEMPTED%"),
+            _ => of_callers("%UPSTREAM_HOST%"),
+        };
+        const STATE: &str = "%ACCESS_LOG_TYPE%\t%UPSTREAM_CONNECTION_ID%\t%RESPONSE_FLAGS%";
+        let rest = match self {
+            Self::Request => {
+                let (attempts, mark) = (of_callers("%UPSTREAM_REQUEST_ATTEMPT_COUNT%"), format!("%RESP({PROXY_FAILURE_HEADER})%"));
+                format!(
+                    "{STATE}\t%RESPONSE_CODE_DETAILS%\t%RESPONSE_CODE%\t%GRPC_STATUS_NUMBER%\t%RESPONSE_DURATION%\t{attempts}\t\
+                     %REQ(:METHOD):20%\t{}\t%PATH(NQ:PATH):{TEXT_LEN_MAX}%",
+                    if side == CallSide::Outbound { &mark } else { "" }
+                )
+            }
+            Self::Connection if matches!(side, CallSide::Inbound | CallSide::Egress) => format!(
+                "{STATE}\t%CONNECTION_TERMINATION_DETAILS% %DOWNSTREAM_LOCAL_CLOSE_REASON% \
+                 %UPSTREAM_TRANSPORT_FAILURE_REASON% %DOWNSTREAM_TRANSPORT_FAILURE_REASON%"
+            ),
+            Self::Connection => format!("{STATE}\t%UPSTREAM_TRANSPORT_FAILURE_REASON%\t%BYTES_SENT%"),
+            Self::FailedConnect => "FailedConnect".to_owned(),
+            Self::Unmatched => "TcpConnectionEnd\t\tNR".to_owned(),
+        };
+        format!("{} {port} {cluster}\t{hosts}\t{rest}\n", side as i32)
+    }
+}
+
+/// When a line was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    RequestEnded,
+    RequestPending,
+    ConnectFailed,
+    ConnectionOpened,
+    ConnectionEnded,
+}
+
+/// A parsed line. A missing text is empty.
+#[derive(Debug)]
+pub(super) struct Line<'a> {
+    /// The side, the port and the cluster, with spaces between them.
+    pub(super) target: &'a str,
+    pub(super) side: CallSide,
+    /// The endpoints that were tried, with commas between them.
+    pub(super) hosts: &'a str,
+    pub(super) event: Event,
+    pub(super) is_connected: bool,
+    pub(super) flags: &'a str,
+    pub(super) details: &'a str,
+    /// The HTTP status; for TCP, the number of bytes from the server.
+    pub(super) result: Option<u64>,
+    pub(super) grpc_status: Option<u64>,
+    pub(super) latency_ms: Option<u64>,
+    pub(super) attempts: u64,
+    pub(super) method: &'a str,
+    pub(super) mark: &'a str,
+    pub(super) path: &'a str,
+}
+
+impl<'a> Line<'a> {
+    /// `None` for other events, which a MeshProxyPatch can turn on.
+    pub(super) fn parse(text: &'a str) -> Option<Self> {
+        // Only the last two fields can contain a tab.
+        let mut fields = text.split('\t');
+        let mut next = || fields.next().filter(|field| *field != "-").unwrap_or_default();
+        let target = next();
+        Some(Self {
+            target,
+            side: CallSide::try_from(target.get(..1)?.parse::<i32>().ok()?).ok()?,
+            hosts: next(),
+            event: match next() {
+                "DownstreamEnd" => Event::RequestEnded,
+                "DownstreamPeriodic" => Event::RequestPending,
+                "FailedConnect" => Event::ConnectFailed,
+                "TcpUpstreamConnected" => Event::ConnectionOpened,
+                "TcpConnectionEnd" => Event::ConnectionEnded,
+                _ => return None,
+            },
+            is_connected: !matches!(next(), "" | "0"),
+            flags: next(),
+            details: next(),
+            result: next().parse().ok(),
+            grpc_status: next().parse().ok(),
+            latency_ms: next().parse().ok(),
+            attempts: next().parse().unwrap_or_default(),
+            method: next(),
+            mark: next(),
+            path: next(),
+        })
+    }
+}

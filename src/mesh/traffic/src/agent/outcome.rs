@@ -1,0 +1,115 @@
+//! Maps Envoy's response flags and details to a cause.
+//!
+//! The flags are listed under `%RESPONSE_FLAGS%` in Envoy's "Substitution Formatter", the details in "Response Code Details".
+
+use super::line::Line;
+use crate::cause::FailureCause::{self, *};
+use crate::report::CallSide;
+
+/// The gRPC codes that OpenTelemetry counts as errors of a server.
+const GRPC_SERVER_ERRORS: [u64; 6] = [2, 4, 12, 13, 14, 15];
+const GRPC_PERMISSION_DENIED: u64 = 7;
+
+/// How a call ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Success,
+    ClientError,
+    Failure(FailureCause),
+}
+
+pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
+    let status = line.result.unwrap_or_default();
+    let is_cancelled = line.flags.split(',').any(|flag| matches!(flag, "DC" | "DR"))
+        || line.details.starts_with("downstream_")
+        || line.details.ends_with("remote_reset");
+    // Envoy makes up a code for a stream that the client has cancelled.
+    let grpc_status = line.grpc_status.filter(|_| !is_cancelled).unwrap_or_default();
+    let is_error = status >= 400 || grpc_status != 0;
+    let is_forbidden = status == 403 || grpc_status == GRPC_PERMISSION_DENIED;
+    Outcome::Failure(match classify_flags(line.flags, line.details, line.side) {
+        // Either side ends a WebSocket by closing the connection.
+        _ if status == 101 => return Outcome::Success,
+        // A longer timeout would not help.
+        Some(Timeout) if !line.is_connected && !line.hosts.is_empty() => NoConnection,
+        Some(cause) => cause,
+        None if status == 0 && !line.is_connected && !line.hosts.is_empty() => NoConnection,
+        None if status == 0 => NoResponse,
+        None if !is_error => return Outcome::Success,
+        None if !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
+        None if line.details.starts_with("rbac_access_denied") => Denied,
+        None if line.details == "direct_response" && line.side == CallSide::Passthrough => Blocked,
+        None if line.details == "direct_response" => NoRoute,
+        None if line.latency_ms.is_none() => ProxyError,
+        None if status >= 500 || GRPC_SERVER_ERRORS.contains(&grpc_status) => ApplicationError,
+        None => return Outcome::ClientError,
+    })
+}
+
+/// Why a TCP connection failed; `None` if a side has closed it.
+pub(super) fn classify_connection(line: &Line<'_>) -> Option<FailureCause> {
+    let has = |text| line.details.contains(text);
+    if has("rbac_") {
+        Some(Denied)
+    } else if line.is_connected {
+        None
+    } else if has("local_ratelimit") {
+        Some(RateLimit)
+    } else if line.flags.is_empty() && has("TLS_error") {
+        // A TCP port accepts only the identities that have a permission. Other clients are anonymous.
+        Some(if has("SAN_matcher") { Denied } else { Tls })
+    } else if line.side == CallSide::Outbound && has("ALERT_CERTIFICATE_UNKNOWN") {
+        Some(Denied)
+    } else {
+        classify_flags(line.flags, line.details, line.side)
+    }
+}
+
+/// See [`crate::PROXY_FAILURE_HEADER`].
+fn classify_mark(mark: &str, is_forbidden: bool) -> FailureCause {
+    match mark.split_once(' ').unwrap_or((mark, "")) {
+        ("unsent", _) => ApplicationDown,
+        ("reset", _) => ConnectionReset,
+        (flags, details) => {
+            classify_flags(flags, details, CallSide::Egress).unwrap_or(if is_forbidden { Denied } else { ProxyError })
+        }
+    }
+}
+
+/// `DC` and `DR` (the client left), `DI` (injected delay), `URX` (no more retries) and `RFCF` (from a cache) name no cause.
+fn classify_flags(flags: &str, details: &str, side: CallSide) -> Option<FailureCause> {
+    flags.split(',').find_map(|flag| {
+        Some(match flag {
+            "UF" | "UC" if details.contains("TLS_error") && details.contains("SSL_routines") => Tls,
+            "UF" if side == CallSide::Inbound => ApplicationDown,
+            "UF" | "DF" => NoConnection,
+            "UPE" if details.contains("after_response_started") => ConnectionReset,
+            "UC" | "UR" | "LR" => ConnectionReset,
+            "UPE" | "DPE" => WrongProtocol,
+            "NR" | "NC" | "UH" if side == CallSide::Passthrough => Blocked,
+            "NR" | "NC" => NoRoute,
+            "UH" | "LH" => NoInstance,
+            // Envoy also sets it on a response that it could not retry.
+            "UO" if details != "via_upstream" => CircuitBreaker,
+            "RL" => RateLimit,
+            "UT" | "SI" | "DT" | "UMSDR" => Timeout,
+            "FI" => InjectedFault,
+            "UAEX" => Denied,
+            "OM" | "DO" | "UDO" => ProxyOverloaded,
+            "RLSE" | "IH" | "NFCF" => ProxyError,
+            _ => return None,
+        })
+    })
+}
+
+/// The part of Envoy's details that tells a person more than the cause.
+pub(super) fn describe(line: &Line<'_>) -> String {
+    let details = line.mark.split_once(' ').map_or(line.details, |(_, details)| details);
+    if details == "via_upstream" {
+        return line.grpc_status.map(|code| format!("gRPC status {code}")).unwrap_or_default();
+    }
+    let markers = ["OPENSSL_internal:", "connect_error:_", "started{"];
+    let reason = markers.iter().find_map(|marker| details.split_once(marker)).map_or(details, |(_, rest)| rest);
+    let reason = reason.split(":TLS_error_end").next().unwrap_or_default().split(['{', '}', ' ', '_']);
+    reason.filter(|word| !matches!(*word, "" | "-")).collect::<Vec<_>>().join(" ")
+}

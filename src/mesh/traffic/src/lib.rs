@@ -1,0 +1,31 @@
+//! What happened to the calls of proxies. This crate does no I/O and reads no clock.
+//!
+//! ```text
+//! Envoy --a line for each call--> kuma-dp --CallReport, on the xDS stream--> TrafficTable --TrafficSnapshot--> answers
+//! ```
+//!
+//! | module | what it contains |
+//! |---|---|
+//! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
+//! | `cause`, `tally` | why a call failed, and the counts of many calls |
+//! | `report` | the messages between `kuma-dp` and a replica |
+//! | `table` | the last hour in the memory of a replica, and the questions that it answers |
+//! | `symptoms` | whether calls fail, hang or are slow, and since when |
+
+mod agent;
+mod cause;
+mod report;
+mod symptoms;
+mod table;
+mod tally;
+
+pub use agent::collector::CallCollector;
+pub use agent::line::{LOG_PATH, LogFormat, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER};
+pub use cause::FailureCause;
+pub use report::{CallReport, CallSide, FailureSample, PeerCalls, ReportEnvelope, ReportRequest, TargetCalls};
+pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
+pub use table::query::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
+pub use table::series::{CalledPort, CallingWorkload, PASSTHROUGH, RecordedFailure, SeriesSubject};
+pub use table::storage::{CallRole, ReportingProxy, TrafficGap, TrafficTable};
+pub use table::timeline::{RETENTION_S, TimeBucket, Timeline, window_start};
+pub use tally::{CallTally, FailureCount};

@@ -1,0 +1,117 @@
+//! The messages between `kuma-dp` and a replica. They travel on the xDS stream of the proxy, which says whose calls they are.
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::cause::FailureCause;
+use crate::tally::CallTally;
+
+/// The longest text in a sample, in bytes.
+pub(crate) const TEXT_LEN_MAX: usize = 200;
+
+/// A delta xDS request or response that has none of Envoy's fields. Envoy never sees it.
+#[derive(Clone, PartialEq, Message)]
+pub struct ReportEnvelope {
+    #[prost(message, optional, tag = "1001")]
+    pub report: Option<CallReport>,
+    #[prost(message, optional, tag = "1002")]
+    pub request: Option<ReportRequest>,
+}
+
+/// Asks a proxy for reports. Without it a proxy sends none, so other control planes get nothing that they do not know.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct ReportRequest {
+    /// The shortest time between two reports.
+    #[prost(uint32, tag = "1")]
+    pub interval_s: u32,
+    /// Identifies the table of this replica until it restarts.
+    #[prost(uint32, tag = "2")]
+    pub table: u32,
+}
+
+/// The calls of a proxy since its last report.
+#[derive(Clone, PartialEq, Message)]
+pub struct CallReport {
+    #[prost(message, repeated, tag = "1")]
+    pub targets: Vec<TargetCalls>,
+    /// The table that got the previous report, if that was another one.
+    #[prost(uint32, optional, tag = "2")]
+    pub previous_table: Option<u32>,
+    /// Whether calls were discarded, because the proxy had no control plane.
+    #[prost(bool, tag = "3")]
+    pub has_gap: bool,
+}
+
+/// What a proxy is in a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+pub enum CallSide {
+    /// It calls a service.
+    Outbound = 0,
+    /// It passes the call to its application.
+    Inbound = 1,
+    /// It passes the call to an external service.
+    Egress = 2,
+    /// It calls an address that is no service.
+    Passthrough = 3,
+}
+
+/// The calls through one listener to one cluster.
+#[derive(Clone, PartialEq, Message)]
+pub struct TargetCalls {
+    #[prost(enumeration = "CallSide", tag = "1")]
+    pub side: i32,
+    /// The identifier of the called port; for an inbound, its port number.
+    #[prost(string, tag = "2")]
+    pub port: String,
+    /// The identifier of the port that a route chose instead; otherwise empty.
+    #[prost(string, tag = "3")]
+    pub backend: String,
+    #[prost(message, repeated, tag = "4")]
+    pub peers: Vec<PeerCalls>,
+    /// A few of the calls that failed.
+    #[prost(message, repeated, tag = "5")]
+    pub samples: Vec<FailureSample>,
+}
+
+/// The calls whose last attempt went to one endpoint.
+#[derive(Clone, PartialEq, Message)]
+pub struct PeerCalls {
+    /// `IP:port`; empty if none was chosen, or the report has too many.
+    #[prost(string, tag = "1")]
+    pub address: String,
+    #[prost(message, required, tag = "2")]
+    pub tally: CallTally,
+}
+
+/// A call that failed. It has no query, headers or body.
+#[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
+pub struct FailureSample {
+    #[prost(enumeration = "FailureCause", tag = "1")]
+    pub cause: i32,
+    /// The endpoint, as `IP:port`; may be empty.
+    #[prost(string, tag = "2")]
+    pub address: String,
+    /// Empty for TCP.
+    #[prost(string, tag = "3")]
+    pub method: String,
+    #[prost(string, tag = "4")]
+    pub path: String,
+    /// The HTTP status; 0 if there was none.
+    #[prost(uint32, tag = "5")]
+    pub status: u32,
+    /// What Envoy says about it.
+    #[prost(string, tag = "6")]
+    pub detail: String,
+}
+
+impl FailureSample {
+    /// The same with short texts that are safe to print.
+    #[must_use]
+    pub fn sanitize(&self) -> Self {
+        let [address, method, path, detail] = [&self.address, &self.method, &self.path, &self.detail].map(|text| {
+            let is_plain = |letter: &char| letter.is_ascii_graphic() || *letter == ' ';
+            text.chars().take(TEXT_LEN_MAX).map(|letter| Some(letter).filter(is_plain).unwrap_or('_')).collect()
+        });
+        Self { cause: self.cause().into(), address, method, path, status: self.status, detail }
+    }
+}

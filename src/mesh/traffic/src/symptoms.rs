@@ -1,0 +1,230 @@
+//! Decides whether the calls of a series fail, hang or are slow, and since when.
+//!
+//! A mesh has thousands of series, so a few of them exceed any percentage by chance. A share counts only if it is well above
+//! the threshold for the number of calls. The time that is looked at grows until there are enough calls.
+
+use serde::{Deserialize, Serialize};
+
+use crate::agent::line::PENDING_INTERVAL_S;
+use crate::cause::FailureCause;
+use crate::table::series::SeriesSubject;
+use crate::table::timeline::{TimeBucket, Timeline, window_start};
+use crate::tally::CallTally;
+
+/// A symptom ends at the latest when no call has had it for this long.
+pub const CURRENT_S: u32 = 60;
+/// How far back the calls of a quiet series are collected.
+const LOOK_BACK_S: u32 = 300;
+/// A shorter episode is no symptom, such as the moment in which an instance stops.
+const DURATION_MIN_S: u32 = 4;
+/// By how many standard deviations a count must differ from what is expected.
+const DEVIATIONS: f64 = 3.0;
+/// A series is slow if this share of its responses is.
+const SLOW_SHARE: f64 = 0.25;
+/// The responses from which the usual latency is taken.
+const USUAL_RESPONSES_MIN: f64 = 20.0;
+
+/// When calls count as failing or slow.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficThresholds {
+    /// Up to this share, failures are background errors.
+    pub failure_percent: f64,
+    /// Fewer calls are no symptom.
+    pub calls_min: u32,
+    /// A response is slow if it takes this many times as long as usual, and `slow_min_ms` longer.
+    pub slow_factor: f64,
+    pub slow_min_ms: f64,
+    /// Among how many replicas the calls are divided. With several, a replica finds each symptom that their sum has, and more.
+    pub replicas: u32,
+}
+
+impl Default for TrafficThresholds {
+    fn default() -> Self {
+        Self { failure_percent: 5.0, calls_min: 5, slow_factor: 3.0, slow_min_ms: 100.0, replicas: 1 }
+    }
+}
+
+/// What is wrong with calls, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Symptom {
+    /// They fail, mostly for this reason.
+    Failing(FailureCause),
+    /// They wait for a response.
+    Waiting,
+    /// Attempts to connect fail, which retries may hide.
+    Unreachable,
+    Slow,
+}
+
+/// A symptom that goes on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Episode {
+    pub symptom: Symptom,
+    pub since: u32,
+    /// Its calls of the last minute, or of a longer time if there are few.
+    pub recent: CallTally,
+    /// The calls of the last hour before it.
+    pub before: CallTally,
+    /// For [`Symptom::Slow`], the usual median.
+    pub usual_ms: Option<f64>,
+}
+
+/// The calls with a symptom, and all calls.
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    bad: f64,
+    all: f64,
+}
+
+impl Counts {
+    /// The sums of the newest bucket, of the newest two, and so on.
+    fn accumulate(buckets: &[TimeBucket], count: impl Fn(&CallTally) -> Self) -> impl Iterator<Item = Self> {
+        buckets.iter().rev().scan(Self::default(), move |sum, bucket| {
+            let Self { bad, all } = count(&bucket.tally);
+            *sum = Self { bad: sum.bad + bad, all: sum.all + all.max(bad) };
+            Some(*sum)
+        })
+    }
+
+    /// By how many standard deviations the bad calls exceed this share.
+    fn deviation(self, share: f64) -> f64 {
+        (self.bad - self.all * share) / (self.all * share * (1.0 - share)).sqrt().max(f64::EPSILON)
+    }
+}
+
+impl TrafficThresholds {
+    /// The symptoms of the series of one port, each with the index of its series.
+    pub fn find_symptoms(&self, series: &[(&SeriesSubject, &Timeline)], now: u32) -> Vec<(usize, Episode)> {
+        let instances = series.iter().filter(|(subject, _)| matches!(subject, SeriesSubject::Instance(_)));
+        let typical = self.find_typical(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
+        let mut found = Vec::new();
+        for (index, (subject, timeline)) in series.iter().enumerate() {
+            let judge = Judge { thresholds: self, timeline, now };
+            let like_others = typical.as_ref().filter(|_| matches!(subject, SeriesSubject::Instance(_)));
+            let slow = like_others.and_then(|usual| judge.find_slow(usual)).or_else(|| judge.find_slow(&judge.sum_oldest()?));
+            let episodes = [judge.find_failing(false), judge.find_failing(true), judge.find_waiting(), judge.find_unreachable(), slow];
+            found.extend(episodes.into_iter().flatten().map(|episode| (index, episode)));
+        }
+        found
+    }
+
+    /// The instance in the middle by latency; of two, the faster one.
+    fn find_typical(&self, instances: impl Iterator<Item = CallTally>) -> Option<CallTally> {
+        let mut busy: Vec<_> = instances.filter(|tally| tally.responses() >= f64::from(self.calls_min)).collect();
+        if busy.len() == 1 && self.replicas > 1 {
+            // The others may report to another replica, and be fast.
+            return Some(CallTally { latencies: vec![1], ..CallTally::default() });
+        }
+        busy.sort_by_cached_key(|tally| tally.latency_ms(0.5).map(|millis| millis as u64));
+        Some(busy.swap_remove(busy.len().checked_sub(1)? / 2))
+    }
+}
+
+struct Judge<'a> {
+    thresholds: &'a TrafficThresholds,
+    timeline: &'a Timeline,
+    now: u32,
+}
+
+impl Judge<'_> {
+    fn find_failing(&self, of_denials: bool) -> Option<Episode> {
+        let count = |tally: &CallTally, is_meant: &dyn Fn(FailureCause) -> bool| Counts {
+            bad: tally.failed(is_meant),
+            all: tally.calls() + tally.streaming as f64,
+        };
+        let is_meant = |cause: FailureCause| cause.is_denial() == of_denials;
+        let start = self.find_evidence(self.failure_share(), |tally| count(tally, &is_meant))?;
+        let cause = self.timeline.sum_since(start).main_cause(is_meant)?;
+        // One cause may have followed another.
+        let of_cause = self.describe(Symptom::Failing(cause), start, |tally| count(tally, &|it| it == cause));
+        of_cause.or_else(|| self.describe(Symptom::Failing(cause), start, |tally| count(tally, &is_meant)))
+    }
+
+    fn find_waiting(&self) -> Option<Episode> {
+        let count = |tally: &CallTally| {
+            let bad = tally.waiting as f64;
+            Counts { bad, all: bad + tally.responses() + tally.streaming as f64 }
+        };
+        let mut episode = self.describe(Symptom::Waiting, self.find_evidence(self.failure_share(), count)?, count)?;
+        episode.since = episode.since.saturating_sub(PENDING_INTERVAL_S);
+        // Long polls wait too, but get their response in the end.
+        let late = self.timeline.sum_since(window_start(self.now, LOOK_BACK_S));
+        (late.responses_after(f64::from(PENDING_INTERVAL_S) * 1e3) * 100.0 < late.waiting as f64).then_some(episode)
+    }
+
+    fn find_unreachable(&self) -> Option<Episode> {
+        let count = |tally: &CallTally| {
+            let bad = tally.failed_connects as f64;
+            Counts { bad, all: bad + tally.calls() }
+        };
+        self.describe(Symptom::Unreachable, self.find_evidence(self.failure_share(), count)?, count)
+    }
+
+    fn find_slow(&self, usual: &CallTally) -> Option<Episode> {
+        let high = usual.latency_ms(0.9)?;
+        let limit = (high * self.thresholds.slow_factor).max(high + self.thresholds.slow_min_ms);
+        let count = |tally: &CallTally| Counts { bad: tally.responses_after(limit), all: tally.responses() };
+        let episode = self.describe(Symptom::Slow, self.find_evidence(SLOW_SHARE, count)?, count)?;
+        Some(Episode { usual_ms: usual.latency_ms(0.5), ..episode })
+    }
+
+    fn failure_share(&self) -> f64 {
+        self.thresholds.failure_percent / 100.0
+    }
+
+    fn sum_oldest(&self) -> Option<CallTally> {
+        let mut sum = CallTally::default();
+        self.timeline.0.iter().find(|bucket| {
+            sum.add(&bucket.tally);
+            sum.responses() * f64::from(self.thresholds.replicas) >= USUAL_RESPONSES_MIN
+        })?;
+        Some(sum)
+    }
+
+    /// The start of the shortest time up to now in which the bad calls exceed `share`; `None` if they have stopped since.
+    fn find_evidence(&self, share: f64, count: impl Fn(&CallTally) -> Counts) -> Option<u32> {
+        self.timeline.since(window_start(self.now, CURRENT_S)).iter().find(|bucket| count(&bucket.tally).bad > 0.0)?;
+        let buckets = self.timeline.since(window_start(self.now, LOOK_BACK_S));
+        let (sums, parts) = (Vec::from_iter(Counts::accumulate(buckets, count)), f64::from(self.thresholds.replicas));
+        let index = sums.iter().position(|sum| {
+            sum.bad * parts >= f64::from(self.thresholds.calls_min) && sum.deviation(share) * parts.sqrt() > DEVIATIONS
+        })?;
+        let has_stopped = sums[..index].iter().any(|newer| {
+            let earlier_share = (sums[index].bad - newer.bad) / (sums[index].all - newer.all);
+            newer.bad <= newer.all * share && newer.deviation(earlier_share) < -DEVIATIONS
+        });
+        (!has_stopped).then_some(buckets[buckets.len() - 1 - index].start)
+    }
+
+    /// The episode began where the share of bad calls rose to half of what it is since `evidence_start`.
+    fn describe(&self, symptom: Symptom, evidence_start: u32, count: impl Fn(&CallTally) -> Counts) -> Option<Episode> {
+        let evidence = Counts::accumulate(self.timeline.since(evidence_start), &count).last()?;
+        let half = evidence.bad / evidence.all / 2.0;
+        let (mut first, mut best) = (None, 0.0);
+        for (sum, bucket) in Counts::accumulate(&self.timeline.0, &count).zip(self.timeline.0.iter().rev()) {
+            let excess = sum.bad - sum.all * half;
+            if excess > best {
+                (first, best) = (Some(bucket), excess);
+            } else if best - excess > f64::from(self.thresholds.calls_min) {
+                // Calls worked here, so earlier failures are another episode.
+                break;
+            }
+        }
+        let start = first?.start;
+        // It may have begun at the end of the previous bucket.
+        let previous = self.timeline.0.iter().rfind(|bucket| bucket.start < start).filter(|it| count(&it.tally).bad > 0.0);
+        let first = previous.filter(|it| start - it.start <= CURRENT_S).or(first)?;
+        let since = first.first_failure().filter(|_| matches!(symptom, Symptom::Failing(_))).unwrap_or(start);
+        (self.now.saturating_sub(since) >= DURATION_MIN_S || symptom == Symptom::Waiting).then(|| Episode {
+            symptom,
+            since,
+            recent: self.timeline.sum_since(start.max(window_start(self.now, CURRENT_S).min(evidence_start))),
+            before: self.timeline.sum_before(first.start),
+            usual_ms: None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

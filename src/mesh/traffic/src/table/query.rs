@@ -1,0 +1,216 @@
+//! Reads a part of the table, and adds up the parts of several replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use super::series::{CalledPort, RecordedFailure, SeriesSubject};
+use super::storage::{PortSeries, TrafficGap, TrafficTable, lock};
+use super::timeline::{RETENTION_S, STEPS_S, Timeline, window_start};
+use crate::symptoms::{CURRENT_S, TrafficThresholds};
+
+/// When an answer has about this many bytes, it gets only totals and series with current failures; at twice as many, only totals.
+const ANSWER_BYTES: usize = 5 << 20;
+/// About the size of the name of a series.
+const SUBJECT_BYTES: usize = 150;
+const EXAMPLES_MAX: usize = 3;
+
+/// What a replica or a zone is asked for.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TrafficQuery {
+    /// `None` for all.
+    pub mesh: Option<String>,
+    /// Identifiers of services; `None` for all.
+    pub services: Option<BTreeSet<String>>,
+    pub series: SeriesFilter,
+    /// The clock of the one who asks. The times of the answer refer to it.
+    pub now: u32,
+}
+
+/// Which series of those services are wanted.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum SeriesFilter {
+    /// The totals, and optionally the callers, each as one bucket for the window.
+    Sums { window_s: u32, with_callers: bool },
+    /// The totals over the last hour.
+    History,
+    /// All series and samples. With `with_outgoing`, also the series in which the services are callers.
+    Details { with_outgoing: bool },
+    /// The totals of the last minute, and whether any series has a symptom.
+    Suspects(TrafficThresholds),
+}
+
+/// The answer to a [`TrafficQuery`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TrafficSnapshot {
+    pub ports: Vec<PortSnapshot>,
+    pub coverage: MeshCoverage,
+    /// When each gap last occurred.
+    pub gaps: BTreeMap<TrafficGap, u32>,
+    /// The table that has answered.
+    table: u32,
+    /// Tables with earlier calls of its proxies, and until when.
+    previous_tables: Vec<(u32, u32)>,
+}
+
+/// The selected series of a port.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PortSnapshot {
+    pub port: Arc<CalledPort>,
+    pub series: Vec<(SeriesSubject, Timeline)>,
+    pub failures: Vec<RecordedFailure>,
+    pub is_suspect: bool,
+}
+
+/// The connected proxies.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MeshCoverage {
+    pub reporting: usize,
+    /// Those that cannot report.
+    pub unsupported: usize,
+    /// The names of a few of them.
+    pub examples: Vec<Arc<str>>,
+}
+
+impl MeshCoverage {
+    pub fn add(&mut self, other: &Self) {
+        self.reporting = self.reporting.saturating_add(other.reporting);
+        self.unsupported = self.unsupported.saturating_add(other.unsupported);
+        self.examples.extend(other.examples.iter().take(EXAMPLES_MAX.saturating_sub(self.examples.len())).cloned());
+    }
+}
+
+impl TrafficQuery {
+    fn has_mesh(&self, mesh: &str) -> bool {
+        self.mesh.as_ref().is_none_or(|wanted| wanted == mesh)
+    }
+
+    fn has_service(&self, service: &String) -> bool {
+        self.services.as_ref().is_none_or(|wanted| wanted.contains(service))
+    }
+
+    fn has_series(&self, has_port: bool, subject: &SeriesSubject) -> bool {
+        use SeriesFilter::{Details, Sums};
+        match (self.series, subject) {
+            (Details { with_outgoing: true }, SeriesSubject::Caller(workload, _))
+                if workload.services.iter().any(|service| self.has_service(service)) => true,
+            (Details { .. } | Sums { with_callers: true, .. }, SeriesSubject::Caller(_, routed_from)) => {
+                has_port || routed_from.as_ref().is_some_and(|called| self.has_service(&called.service))
+            }
+            (Details { .. }, _) => has_port,
+            _ => has_port && subject.is_total(),
+        }
+    }
+}
+
+/// One query on one table.
+struct Reader<'a> {
+    query: &'a TrafficQuery,
+    now: u32,
+    bytes: usize,
+    is_truncated: bool,
+}
+
+impl Reader<'_> {
+    /// Converts a time of this table to the clock of the query, by whole buckets.
+    fn shift(&self, time: u32) -> u32 {
+        let skew = i64::from(self.query.now) - i64::from(self.now);
+        u32::try_from(i64::from(time) + skew - skew % i64::from(STEPS_S[0])).unwrap_or_default()
+    }
+
+    fn read_port(&mut self, port: Arc<CalledPort>, stored: &PortSeries) -> PortSnapshot {
+        let (query, now, current) = (self.query, self.now, window_start(self.now, CURRENT_S));
+        let window_s = match query.series {
+            SeriesFilter::Sums { window_s, .. } => Some(window_s),
+            SeriesFilter::Suspects(_) => Some(CURRENT_S),
+            SeriesFilter::History | SeriesFilter::Details { .. } => None,
+        };
+        let (has_port, start) = (query.has_service(&port.service), window_start(now, window_s.unwrap_or(RETENTION_S)));
+        let mut snapshot = PortSnapshot { port, series: Vec::new(), failures: Vec::new(), is_suspect: false };
+        for (subject, timeline) in &stored.series {
+            if !query.has_series(has_port, subject) || timeline.last_report() < start {
+                continue;
+            }
+            if !subject.is_total() && self.bytes > ANSWER_BYTES << usize::from(timeline.last_failure >= current) {
+                self.is_truncated = true;
+                continue;
+            }
+            let mut timeline = timeline.read(now);
+            timeline.0.iter_mut().for_each(|bucket| bucket.start = self.shift(bucket.start));
+            if let Some(start) = window_s.map(|length| window_start(query.now, length)) {
+                timeline = Timeline::regroup(timeline.since(start), |_| start);
+            }
+            self.bytes += SUBJECT_BYTES + timeline.0.iter().map(Message::encoded_len).sum::<usize>();
+            snapshot.series.push((subject.clone(), timeline));
+        }
+        match query.series {
+            SeriesFilter::Details { .. } if has_port => {
+                let shifted = |it: &RecordedFailure| RecordedFailure { time: self.shift(it.time), ..it.clone() };
+                snapshot.failures = stored.failures.iter().map(shifted).collect();
+            }
+            SeriesFilter::Suspects(thresholds) => {
+                let active = stored.series.iter().filter(|(_, timeline)| timeline.last_report() >= current);
+                let active: Vec<_> = active.map(|(subject, timeline)| (subject, timeline.read(now))).collect();
+                let active: Vec<_> = active.iter().map(|(subject, timeline)| (*subject, timeline)).collect();
+                snapshot.is_suspect = !thresholds.find_symptoms(&active, now).is_empty();
+            }
+            _ => {}
+        }
+        snapshot
+    }
+}
+
+impl TrafficTable {
+    /// With [`SeriesFilter::Suspects`] it reads the whole table, so call it on a blocking thread.
+    pub fn query(&self, now: u32, query: &TrafficQuery) -> TrafficSnapshot {
+        let mut reader = Reader { query, now, bytes: 0, is_truncated: false };
+        let ports = self.list_ports().into_iter().filter(|(port, _)| query.has_mesh(&port.mesh));
+        let ports = ports.map(|(port, stored)| reader.read_port(port, &lock(&stored)));
+        let ports = ports.filter(|port| !port.series.is_empty()).collect();
+        let mut snapshot = TrafficSnapshot { ports, table: self.id, ..TrafficSnapshot::default() };
+        snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));
+        for (_, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
+            let examples: Vec<_> = mesh.proxies.iter().filter(|(_, reports)| !**reports).map(|(name, _)| Arc::clone(name)).collect();
+            let unsupported = examples.len();
+            snapshot.coverage.add(&MeshCoverage { reporting: mesh.proxies.len() - unsupported, unsupported, examples });
+            mesh.gaps.iter().for_each(|(gap, time)| snapshot.add_gap(*gap, reader.shift(*time)));
+            snapshot.previous_tables.extend(mesh.previous_tables.iter().map(|(id, time)| (*id, reader.shift(*time))));
+        }
+        snapshot
+    }
+}
+
+impl TrafficSnapshot {
+    /// The answer of a zone, from those of its replicas.
+    pub fn merge(replicas: Vec<Self>) -> Self {
+        let tables: BTreeSet<_> = replicas.iter().map(|replica| replica.table).collect();
+        let (mut all, mut ports) = (Self::default(), BTreeMap::<_, (BTreeMap<_, Timeline>, Vec<_>, bool)>::new());
+        for replica in replicas {
+            all.coverage.add(&replica.coverage);
+            let lost = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
+            lost.map(|(_, time)| (TrafficGap::Restart, time)).chain(replica.gaps).for_each(|(gap, time)| all.add_gap(gap, time));
+            for part in replica.ports {
+                let (series, failures, is_suspect) = ports.entry(part.port).or_default();
+                for (subject, timeline) in part.series {
+                    let merge = |known: &mut Timeline| *known = Timeline::regroup(known.0.iter().chain(&timeline.0), |it| it);
+                    series.entry(subject).and_modify(merge).or_insert(timeline);
+                }
+                failures.extend(part.failures);
+                *is_suspect |= part.is_suspect;
+            }
+        }
+        all.ports.extend(ports.into_iter().map(|(port, (series, failures, is_suspect))| {
+            PortSnapshot { port, series: series.into_iter().collect(), failures, is_suspect }
+        }));
+        all
+    }
+
+    fn add_gap(&mut self, gap: TrafficGap, time: u32) {
+        self.gaps.entry(gap).and_modify(|known| *known = time.max(*known)).or_insert(time);
+    }
+}

@@ -1,0 +1,69 @@
+//! What the table counts separately.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::report::FailureSample;
+
+/// Stands for the service in calls to addresses that are no service.
+pub const PASSTHROUGH: &str = "passthrough";
+
+/// A port of a service.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct CalledPort {
+    /// The identifier of the service, or [`PASSTHROUGH`].
+    pub service: String,
+    /// Its name or number.
+    pub section: Arc<str>,
+    pub mesh: Arc<str>,
+}
+
+/// The proxies that count as one caller.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct CallingWorkload {
+    /// `workload[.namespace]`.
+    pub name: String,
+    /// The identifiers of its own MeshServices.
+    pub services: Vec<String>,
+}
+
+/// Which of the calls to a port a series counts. Dataplanes have their names in their zone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SeriesSubject {
+    /// All, as callers saw them.
+    Sent,
+    /// All, as instances or zone egresses saw them.
+    Received,
+    /// Those of one workload. If a route led them here, also the port that it called.
+    Caller(Arc<CallingWorkload>, Option<Arc<CalledPort>>),
+    /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
+    FailingCaller(Arc<CallingWorkload>, Arc<str>),
+    /// Those that callers or zone egresses sent to one `IP:port`.
+    Endpoint(String),
+    /// Those that one Dataplane received.
+    Instance(Arc<str>),
+}
+
+impl SeriesSubject {
+    pub fn is_total(&self) -> bool {
+        matches!(self, Self::Sent | Self::Received)
+    }
+
+    /// The caller, if the series has one.
+    pub fn workload(&self) -> Option<&CallingWorkload> {
+        if let Self::Caller(workload, _) | Self::FailingCaller(workload, _) = self { Some(workload) } else { None }
+    }
+}
+
+/// A sample, with who reported it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecordedFailure {
+    pub time: u32,
+    /// The Dataplane that reported it.
+    pub proxy: Arc<str>,
+    /// Its workload, if it made the call; `None` if it received it.
+    pub caller: Option<String>,
+    pub sample: FailureSample,
+}

@@ -1,0 +1,189 @@
+//! The counts of many calls.
+
+use prost::Message;
+
+use crate::cause::FailureCause;
+
+/// The last latency class begins at about half an hour.
+const LATENCY_CLASSES: u32 = 80;
+
+/// What happened to some calls. It may come from a proxy, so no method relies on consistent values.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct CallTally {
+    /// HTTP requests that have ended, including those that failed.
+    #[prost(uint64, tag = "1")]
+    pub requests: u64,
+    /// TCP connections that were opened, or failed to open.
+    #[prost(uint64, tag = "2")]
+    pub connections: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub failures: Vec<FailureCount>,
+    /// Responses of the application with the status 4xx, or a client error of gRPC. They are no failures.
+    #[prost(uint64, tag = "4")]
+    pub client_errors: u64,
+    #[prost(uint64, tag = "5")]
+    pub retries: u64,
+    /// Attempts to connect that failed. A retry may have saved the call.
+    #[prost(uint64, tag = "6")]
+    pub failed_connects: u64,
+    /// Requests without a response yet. Each counts once in [`crate::PENDING_INTERVAL_S`].
+    #[prost(uint64, tag = "7")]
+    pub waiting: u64,
+    /// The same for responses that have begun.
+    #[prost(uint64, tag = "8")]
+    pub streaming: u64,
+    /// TCP connections that ended without a byte from the server. Only the server knows whether it refused them.
+    #[prost(uint64, tag = "9")]
+    pub unanswered: u64,
+    /// The class of the first item of `latencies`.
+    #[prost(uint32, tag = "10")]
+    pub first_latency_class: u32,
+    /// Responses by the time until their first byte, in four classes for each power of two milliseconds.
+    #[prost(uint64, repeated, tag = "11")]
+    pub latencies: Vec<u64>,
+}
+
+/// The calls that failed for one reason.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct FailureCount {
+    #[prost(enumeration = "FailureCause", tag = "1")]
+    pub cause: i32,
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+}
+
+impl CallTally {
+    /// The sum of some tallies.
+    pub fn sum<'a>(tallies: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut sum = Self::default();
+        tallies.into_iter().for_each(|tally| sum.add(tally));
+        sum
+    }
+
+    /// The size of the result is bounded, whatever `other` contains.
+    pub fn add(&mut self, other: &Self) {
+        for (own, added) in [
+            (&mut self.requests, other.requests),
+            (&mut self.connections, other.connections),
+            (&mut self.client_errors, other.client_errors),
+            (&mut self.retries, other.retries),
+            (&mut self.failed_connects, other.failed_connects),
+            (&mut self.waiting, other.waiting),
+            (&mut self.streaming, other.streaming),
+            (&mut self.unanswered, other.unanswered),
+        ] {
+            *own = own.saturating_add(added);
+        }
+        other.failures.iter().for_each(|failure| self.add_failures(failure.cause(), failure.count));
+        other.latency_classes().for_each(|(class, count)| self.add_to_class(class, count));
+    }
+
+    /// Marks so many of the calls as failed.
+    pub fn add_failures(&mut self, cause: FailureCause, count: u64) {
+        match self.failures.iter_mut().find(|failure| failure.cause == cause as i32) {
+            Some(failure) => failure.count = failure.count.saturating_add(count),
+            None if count > 0 => self.failures.push(FailureCount { cause: cause as i32, count }),
+            None => {}
+        }
+    }
+
+    /// Records so many responses that began after `millis`.
+    pub fn add_latencies(&mut self, millis: u64, count: u64) {
+        let shift = millis.max(4).ilog2() - 2;
+        self.add_to_class((4 * shift + (millis >> shift) as u32).min(LATENCY_CLASSES - 1), count);
+    }
+
+    fn add_to_class(&mut self, class: u32, count: u64) {
+        if self.latencies.is_empty() {
+            self.first_latency_class = class;
+        } else if class < self.first_latency_class {
+            self.latencies.splice(..0, (class..self.first_latency_class).map(|_| 0));
+            self.first_latency_class = class;
+        }
+        let index = (class - self.first_latency_class) as usize;
+        if index >= self.latencies.len() {
+            self.latencies.resize(index + 1, 0);
+        }
+        self.latencies[index] = self.latencies[index].saturating_add(count);
+    }
+
+    fn latency_classes(&self) -> impl Iterator<Item = (u32, u64)> {
+        (self.first_latency_class..LATENCY_CLASSES).zip(self.latencies.iter().copied()).filter(|(_, count)| *count > 0)
+    }
+
+    /// Requests and connections.
+    pub fn calls(&self) -> f64 {
+        self.requests as f64 + self.connections as f64
+    }
+
+    /// The calls that failed with one of these causes.
+    pub fn failed(&self, is_meant: impl Fn(FailureCause) -> bool) -> f64 {
+        self.failures.iter().filter(|it| is_meant(it.cause())).fold(0.0, |sum, it| sum + it.count as f64)
+    }
+
+    /// The most frequent of these causes.
+    pub fn main_cause(&self, is_meant: impl Fn(FailureCause) -> bool) -> Option<FailureCause> {
+        self.failures.iter().filter(|it| is_meant(it.cause())).max_by_key(|it| it.count).map(FailureCount::cause)
+    }
+
+    /// The responses of servers that took at least about this long.
+    pub fn responses_after(&self, millis: f64) -> f64 {
+        let slower = self.latency_classes().filter(|(class, _)| lower_bound_ms(class + 1) > millis);
+        slower.fold(0.0, |sum, (_, count)| sum + count as f64)
+    }
+
+    /// The responses of servers, with any status.
+    pub fn responses(&self) -> f64 {
+        self.responses_after(0.0)
+    }
+
+    /// The milliseconds within which this share of the responses began, to about a fifth. `None` without responses.
+    pub fn latency_ms(&self, share: f64) -> Option<f64> {
+        let mut rest = self.responses() * share;
+        for (class, count) in self.latency_classes() {
+            if rest <= count as f64 {
+                let (lower, upper) = (lower_bound_ms(class), lower_bound_ms(class + 1));
+                return Some(lower + (upper - lower) * rest / count as f64);
+            }
+            rest -= count as f64;
+        }
+        None
+    }
+}
+
+fn lower_bound_ms(class: u32) -> f64 {
+    let shift = (class / 4).saturating_sub(1);
+    f64::from((class - 4 * shift) << shift)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn with_latencies(latencies: &[u64]) -> CallTally {
+        let mut tally = CallTally::default();
+        latencies.iter().for_each(|millis| tally.add_latencies(*millis, 1));
+        tally
+    }
+
+    proptest! {
+        #[test]
+        fn merged_parts_have_the_median_of_the_whole(mut all in prop::collection::vec(0..100_000_u64, 21), cut in 0..21_usize) {
+            let merged = CallTally::sum(&[with_latencies(&all[..cut]), with_latencies(&all[cut..])]);
+            prop_assert_eq!(&merged, &with_latencies(&all));
+            all.sort_unstable();
+            let (exact, estimate) = (all[10] as f64, merged.latency_ms(0.5).unwrap());
+            prop_assert!((estimate - exact).abs() <= 1.0 + exact / 4.0, "{estimate} for {exact}");
+        }
+
+        #[test]
+        fn forged_values_leave_a_sum_small(first_latency_class in prop_oneof![0..99_u32, any::<u32>()], values: Vec<u64>) {
+            let failures = values.iter().map(|count| FailureCount { cause: *count as i32, count: *count }).collect();
+            let forged = CallTally { requests: u64::MAX, first_latency_class, latencies: values, failures, ..CallTally::default() };
+            let sum = CallTally::sum([&forged, &with_latencies(&[1]), &forged]);
+            prop_assert!(sum.encoded_len() < 1200 && sum.latency_ms(0.5).is_some());
+        }
+    }
+}

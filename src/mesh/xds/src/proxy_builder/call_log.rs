@@ -1,0 +1,95 @@
+//! Makes Envoy write a line for each call, from which `kuma-dp` builds its reports. It follows the patches, so none removes it.
+
+use envoy_types::pb::envoy::data::accesslog::v3::AccessLogType;
+use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
+use envoy_types::pb::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
+use traffic::{CallSide, LOG_PATH, LogFormat, PENDING_INTERVAL_S};
+
+use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
+use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};
+use crate::envoy::core::substitution_format_string::Format;
+use crate::envoy::core::{DataSource, SubstitutionFormatString, data_source};
+use crate::envoy::hcm::HttpConnectionManager;
+use crate::envoy::hcm::http_filter::ConfigType;
+use crate::envoy::http::router::v3::Router;
+use crate::envoy::tcp_proxy::TcpProxy;
+use crate::envoy::{pack, seconds, unpack};
+use crate::names::PASSTHROUGH_OUTBOUND;
+use crate::policies::failover::marked_failures::has_response_flag;
+use crate::resource_set::{Origin, ResourceSet};
+
+/// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
+pub(super) fn add_loggers(set: &mut ResourceSet) {
+    for listener in set.listeners.values_mut() {
+        let (side, port) = match (listener.origin, &listener.destination, listener.address()) {
+            (Origin::Outbound, Some(destination), _) => (CallSide::Outbound, destination.to_string()),
+            (Origin::Inbound, _, Some((_, port))) => (CallSide::Inbound, port.to_string()),
+            (Origin::Egress, ..) => (CallSide::Egress, String::new()),
+            (Origin::DirectAccess, ..) => (CallSide::Passthrough, String::new()),
+            _ if listener.name().starts_with(PASSTHROUGH_OUTBOUND) => (CallSide::Passthrough, String::new()),
+            _ => continue,
+        };
+        if side == CallSide::Passthrough {
+            let filter = Some(has_response_flag(&["NR"]));
+            listener.listener.access_log.push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, "") });
+        }
+        for chain in &mut listener.chains {
+            let port = if side == CallSide::Egress { &chain.chain.name.clone() } else { &port };
+            if let Some(hcm) = chain.hcm_mut() {
+                log_requests(hcm, side, port);
+            } else if let Some(proxy) = chain.tcp_proxy_mut() {
+                log_connections(proxy, side, port);
+            }
+        }
+    }
+}
+
+#[allow(deprecated, reason = "Envoy rejects the options beside the fields that they replace, which a patch may set")]
+fn log_requests(hcm: &mut HttpConnectionManager, side: CallSide, port: &str) {
+    if hcm.access_log_flush_interval.is_none() && !hcm.flush_access_log_on_new_request {
+        hcm.access_log_options.get_or_insert_default().access_log_flush_interval.get_or_insert_with(|| {
+            exclude(&mut hcm.access_log, AccessLogType::DownstreamPeriodic);
+            seconds(PENDING_INTERVAL_S.into())
+        });
+    }
+    hcm.access_log.push(build_logger(LogFormat::Request, side, port));
+    if matches!(side, CallSide::Outbound | CallSide::Egress)
+        && let Some(ConfigType::TypedConfig(config)) = hcm.http_filters.last_mut().and_then(|it| it.config_type.as_mut())
+        && let Some(mut router) = unpack::<Router>(config)
+    {
+        let filter = Some(has_response_flag(&["UF"]));
+        router.upstream_log.push(AccessLog { filter, ..build_logger(LogFormat::FailedConnect, side, port) });
+        *config = pack(&router);
+    }
+}
+
+#[allow(deprecated, reason = "Envoy rejects the options beside the fields that they replace, which a patch may set")]
+fn log_connections(proxy: &mut TcpProxy, side: CallSide, port: &str) {
+    let options = proxy.access_log_options.get_or_insert_default();
+    options.access_log_flush_interval = proxy.access_log_flush_interval.take().or(options.access_log_flush_interval);
+    if !std::mem::take(&mut proxy.flush_access_log_on_connected) && !options.flush_access_log_on_connected {
+        exclude(&mut proxy.access_log, AccessLogType::TcpUpstreamConnected);
+    }
+    options.flush_access_log_on_connected = true;
+    proxy.access_log.push(build_logger(LogFormat::Connection, side, port));
+}
+
+/// Envoy passes an event to all loggers. Those of users must not get one that was turned on for the reports.
+fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
+    let wrap = |specifier| AccessLogFilter { filter_specifier: Some(specifier) };
+    for logger in loggers {
+        let others = wrap(FilterSpecifier::LogTypeFilter(LogTypeFilter { types: vec![event.into()], exclude: true }));
+        logger.filter = Some(match logger.filter.take() {
+            Some(own) => wrap(FilterSpecifier::AndFilter(AndFilter { filters: vec![others, own] })),
+            None => others,
+        });
+    }
+}
+
+fn build_logger(format: LogFormat, side: CallSide, port: &str) -> AccessLog {
+    let specifier = Some(data_source::Specifier::InlineString(format.render(side, &port.replace('%', "%%"))));
+    let format = Some(Format::TextFormatSource(DataSource { specifier, ..Default::default() }));
+    let access_log_format = Some(AccessLogFormat::LogFormat(SubstitutionFormatString { format, ..Default::default() }));
+    let file = FileAccessLog { path: LOG_PATH.to_owned(), access_log_format };
+    AccessLog { name: "calls".to_owned(), filter: None, config_type: Some(access_log::ConfigType::TypedConfig(pack(&file))) }
+}

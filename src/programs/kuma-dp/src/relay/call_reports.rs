@@ -1,0 +1,129 @@
+//! Reads the lines that Envoy writes for its calls, and adds reports about them to its xDS stream.
+
+use std::io::{BufRead, BufReader, PipeReader, PipeWriter};
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use prost::Message;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use traffic::{CallCollector, CallReport, ReportEnvelope, ReportRequest};
+
+/// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
+const AGE_MAX: Duration = Duration::from_secs(20);
+/// Responses for Envoy are longer than a request for reports.
+const REQUEST_LEN_MAX: usize = 32;
+/// Envoy writes when it has this much, and once a second.
+const READ_BYTES: usize = 64 << 10;
+
+/// The calls that were not reported yet.
+#[derive(Default)]
+struct Unreported {
+    calls: CallCollector,
+    since: Option<Instant>,
+}
+
+/// Builds the reports. It does nothing while there are no calls.
+pub(crate) struct CallReporter {
+    unreported: Arc<watch::Sender<Unreported>>,
+    /// What the replica of the current stream has asked for.
+    request: Option<ReportRequest>,
+    /// The table that got the last report.
+    last_table: Option<u32>,
+    due: Instant,
+}
+
+impl CallReporter {
+    /// Whether Envoy will be able to open [`traffic::LOG_PATH`]. Otherwise it would reject its listeners.
+    pub(crate) fn is_supported() -> bool {
+        let reopen = |(_reader, writer): (PipeReader, PipeWriter)| {
+            std::fs::File::options().append(true).open(format!("/dev/fd/{}", writer.as_raw_fd()))
+        };
+        let warn = |error: &_| tracing::warn!(%error, "calls are not reported, because /dev/fd is unusable: mount /proc");
+        std::io::pipe().and_then(reopen).inspect_err(warn).is_ok()
+    }
+
+    /// Returns the standard input for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
+    /// logs in memory.
+    pub(crate) fn start() -> Result<(Self, PipeWriter)> {
+        let (reader, writer) = std::io::pipe().context("could not create the pipe for the calls of Envoy")?;
+        let unreported = Arc::new(watch::Sender::default());
+        let shared = Arc::clone(&unreported);
+        std::thread::Builder::new().name("call-log".to_owned()).spawn(move || read_lines(reader, &shared))?;
+        Ok((Self { unreported, request: None, last_table: None, due: Instant::now() }, writer))
+    }
+
+    pub(super) fn end_stream(&mut self) {
+        self.request = None;
+    }
+
+    /// Returns `false` if the message of the control plane is for Envoy.
+    pub(super) fn take_request(&mut self, message: &[u8]) -> bool {
+        let short = Some(message).filter(|message| message.len() <= REQUEST_LEN_MAX);
+        let request = short.and_then(|message| ReportEnvelope::decode(message).ok()?.request);
+        self.request = request.or(self.request);
+        request.is_some()
+    }
+
+    /// Waits until a report is due. It loses nothing if it is cancelled.
+    pub(super) async fn next_report(&mut self) -> Bytes {
+        let Some(ReportRequest { interval_s, table }) = self.request else { return std::future::pending().await };
+        let previous_table = self.last_table.filter(|last| *last != table);
+        sleep_until(self.due).await;
+        drop(self.unreported.subscribe().wait_for(|it| it.since.is_some() || previous_table.is_some()).await);
+        let Unreported { calls, since } = self.unreported.send_replace(Unreported::default());
+        let has_gap = since.is_some_and(|since| since.elapsed() > AGE_MAX);
+        // A little early, so that the next report follows a write of Envoy at once.
+        self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
+        self.last_table = Some(table);
+        let targets = if has_gap { Vec::new() } else { calls.finish() };
+        ReportEnvelope { report: Some(CallReport { targets, previous_table, has_gap }), request: None }.encode_to_vec().into()
+    }
+}
+
+fn read_lines(pipe: PipeReader, unreported: &watch::Sender<Unreported>) {
+    let (mut pipe, mut line) = (BufReader::with_capacity(READ_BYTES, pipe), Vec::new());
+    while pipe.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
+        let text = String::from_utf8_lossy(&line);
+        unreported.send_if_modified(|Unreported { calls, since }| {
+            calls.add_line(text.trim_end_matches('\n'));
+            // The lines of one write are reported together.
+            since.is_none() && !calls.is_empty() && !pipe.buffer().contains(&b'\n') && since.replace(Instant::now()).is_none()
+        });
+        line.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_need_a_request_and_calls_and_say_what_is_missing() {
+        let (mut reporter, mut envoy) = CallReporter::start().unwrap();
+        let request = |table| ReportEnvelope { report: None, request: Some(ReportRequest { interval_s: 0, table }) };
+        let next = async |reporter: &mut CallReporter| ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap();
+        let mut call = async |reporter: &CallReporter| {
+            envoy.write_all(b"1 80 \t\tTcpUpstreamConnected\t1\n").unwrap();
+            drop(reporter.unreported.subscribe().wait_for(|it| it.since.is_some()).await);
+        };
+        call(&reporter).await;
+        assert!(!reporter.take_request(b"\x0a\x011") && reporter.next_report().now_or_never().is_none());
+        assert!(reporter.take_request(&request(7).encode_to_vec()));
+        assert_eq!(next(&mut reporter).await.targets[0].peers[0].tally.connections, 1);
+        assert!(tokio::time::timeout(AGE_MAX * 10, reporter.next_report()).await.is_err(), "an idle proxy sends nothing");
+
+        reporter.end_stream();
+        call(&reporter).await;
+        tokio::time::advance(AGE_MAX * 2).await;
+        reporter.take_request(&request(8).encode_to_vec());
+        assert_eq!(next(&mut reporter).await, CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true });
+    }
+}
