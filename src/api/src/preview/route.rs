@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use answers::preview::rank_by_rate;
 use api_types::{Excerpt, NamedResource, PreviewReport, PreviewRequest, WriteAction, WriteOutcome, ZoneEffects};
 use futures::future::join_all;
 use http::Method;
-use identity::Action;
+use identity::{AccessTarget, Action};
 use inspection::{EffectsError, PreviewQuestion};
 use model::kinds::references::is_for_tokens;
 use model::registry::{DATAPLANE, MESH};
@@ -31,8 +32,8 @@ pub(crate) fn add(routes: &mut Routes) {
         .on(Method::POST, "/preview", Needs::Write(MESH), BodyKind::Resource, preview)
         .summary("Preview writes")
         .description(
-            "Writes nothing. Shows which writes would be refused, which proxies would change, which calls would become \
-             allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused.",
+            "Writes nothing. Shows which writes would be refused, which proxies would change, which calls would fail \
+             or become allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused.",
         )
         .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
         .body::<PreviewRequest>()
@@ -78,6 +79,7 @@ async fn preview(call: Call) -> Answer {
     }
     let computed = call.compute(move || report(&api, draft, resources)).await?;
     let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
+    call.api.inspector.add_call_rates(&mut report.effects).await;
     let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
     for ((zone, _), answer) in queries.iter().zip(answers) {
         match answer {
@@ -85,15 +87,24 @@ async fn preview(call: Call) -> Answer {
             Err(why) => report.unknown.push(why.for_zone(zone)),
         }
     }
-    let effects = &mut report.effects;
+    hide_forbidden(&call, &mut report.effects);
+    report.complete = report.unknown.is_empty() && report.effects.not_covered.is_empty();
+    json::bounded_response(&report)
+}
+
+/// Removes what needs more than the permission to write.
+fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
+    for preview in &mut effects.meshes {
+        if call.may(Action::ViewStats(AccessTarget { mesh: &preview.mesh, ..DATAPLANE.into() })).is_err() {
+            rank_by_rate(&mut preview.effect.broken_calls, None);
+        }
+    }
     if call.may(Action::ViewConfigDump(DATAPLANE.into())).is_err() && !effects.meshes.is_empty() {
         effects.meshes.iter_mut().for_each(|mesh| mesh.effect.groups = Excerpt::new([]));
         effects
             .not_covered
             .push("the differences of proxies: they need the permission access.static.viewConfigDump".to_owned());
     }
-    report.complete = report.unknown.is_empty() && effects.not_covered.is_empty();
-    json::bounded_response(&report)
 }
 
 /// The report of this control plane alone, and the query for each zone.

@@ -18,6 +18,7 @@ mod json;
 pub mod neighbors;
 mod policy_field;
 pub mod preview;
+mod route_match;
 pub mod search;
 pub mod traffic;
 

@@ -16,11 +16,13 @@
 //! | `search` | what a text refers to |
 //! | `traffic` | live traffic, from the statistics of a sample of proxies |
 //! | `preview` | the effects of writes before they are made |
+//! | `call_rates` | how often the calls are made that a write would break |
 //! | `history_questions` | the questions about the writes that users made in a zone |
 //! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
 
 mod admin_pages;
+mod call_rates;
 mod config;
 mod envoy_admin;
 mod explain;

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use answers::preview::{MeshComparison, compare};
+use answers::preview::{MeshComparison, compare, rank_by_rate};
 use api_types::{MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
 use model::{Change, KdsFlags, Key, Resource, Timestamp, UnappliedReason};
@@ -18,6 +18,9 @@ use zones::link::{ProposedCopies, RefusedResource};
 
 use crate::config::read_metadata;
 use crate::inspector::Inspector;
+
+/// `kumactl apply` waits five seconds for a preview, and a warning without rates is better than none.
+const RATES_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Asks a zone what these changes of its copies would do to its proxies.
 #[derive(Debug, Serialize, Deserialize)]
@@ -40,7 +43,8 @@ pub enum EffectsError {
 }
 
 impl Inspector {
-    /// Adds the writes of the controllers to a draft, and compares the proxies of this zone.
+    /// Adds the writes of the controllers to a draft, and compares the proxies of this zone. Complete the result with
+    /// [`Self::add_call_rates`].
     ///
     /// # Errors
     /// If a write of the controllers fails, or a generated resource cannot be read.
@@ -75,6 +79,17 @@ impl Inspector {
         Ok(effects)
     }
 
+    /// Adds the current rates to the broken calls of this zone, and keeps the busiest.
+    pub async fn add_call_rates(&self, effects: &mut ZoneEffects) {
+        let deadline = tokio::time::Instant::now() + RATES_TIMEOUT;
+        for MeshPreview { mesh, effect, .. } in effects.meshes.iter_mut().filter(|it| it.effect.broken_calls.total > 0)
+        {
+            let services = effect.broken_calls.items.iter().map(|calls| calls.service_kri.clone()).collect();
+            let rates = tokio::time::timeout_at(deadline, self.collect_call_rates(mesh, services)).await;
+            rank_by_rate(&mut effect.broken_calls, rates.ok().flatten().as_ref());
+        }
+    }
+
     fn add_mesh(
         &self,
         state: &State,
@@ -93,18 +108,19 @@ impl Inspector {
         }
         let failing =
             distrusted.iter().map(|domain| format!("calls that fail because a CA of {domain} is no longer trusted"));
-        effects.not_covered.extend(failing);
+        effects.not_covered.extend(failing.chain(effect.unchecked_calls.iter().cloned()));
         let offline_proxies = effect.changed_proxies.iter().filter(|name| !is_connected(name)).count();
         effects.meshes.push(MeshPreview { zone: String::new(), mesh: mesh.to_owned(), offline_proxies, effect });
         Ok(())
     }
 
     /// The effects in this zone of writes at its global control plane.
-    pub(crate) fn preview_copies(&self, copies: ProposedCopies) -> Result<ZoneEffects, EffectsError> {
+    pub(crate) async fn preview_copies(&self, copies: ProposedCopies) -> Result<ZoneEffects, EffectsError> {
         let mut draft = DraftState::new(self.status.store.snapshot(), Timestamp::now());
         let (txn, refused) = copies.receive(draft.base(), self.status.store.namespace_of_copies());
         draft.apply(&txn)?;
         let mut effects = self.preview_draft(&mut draft)?;
+        self.add_call_rates(&mut effects).await;
         let names = GlobalNames { state: draft.state(), status: &self.status };
         for item in effects.unapplied.iter_mut().chain(&mut effects.warnings) {
             *item = names.replace_item(std::mem::take(item));

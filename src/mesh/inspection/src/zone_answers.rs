@@ -45,7 +45,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|RefusedCallsQuestion { mesh, calls }| ready(zone.are_allowed(&mesh, &calls)))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision }| ready(zone.history.change(&state(), revision)))
-        .try_on(|PreviewQuestion(copies)| ready(zone.preview_copies(copies)))
+        .try_on(|PreviewQuestion(copies)| zone.preview_copies(copies))
 }
 
 async fn read_admin_page(zone: &Inspector, question: AdminPageQuestion) -> Result<String, AdminPageError> {

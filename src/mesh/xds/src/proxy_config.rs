@@ -253,6 +253,13 @@ impl ProxyConfig {
         &self.types[ty as usize]
     }
 
+    /// Generated configurations of the same class share the listeners, clusters and endpoints of their outbounds, which are in
+    /// the first layers. It is valid as long as the configuration exists.
+    pub fn outbound_class(&self) -> [usize; 3] {
+        [ResourceType::Listener, ResourceType::Cluster, ResourceType::Endpoint]
+            .map(|ty| self.resources(ty).first_layer_address())
+    }
+
     pub(crate) fn grants(&self) -> &[Arc<ChainGrants>] {
         self.grants.as_deref().unwrap_or_default()
     }

@@ -39,9 +39,20 @@ async fn diff_predicts_what_apply_does() -> Result<()> {
     expect(kumactl, DIFF, &other_mesh, 2, "mesh of name new is not found").await?;
 
     let typo = crate::status::route("backend", "bakend", 80);
-    for text in ["route added: /* gets status 500", "Would not be in effect:\n  UnresolvedReference"] {
+    for text in [
+        "from client\n    status 500",
+        "route added: /* gets status 500",
+        "Would not be in effect:\n  UnresolvedReference",
+    ] {
         expect(kumactl, DIFF, &typo, 1, text).await?;
     }
+
+    let mut first_route = crate::status::route("backend", "backend", world.backend.inbound_port());
+    first_route["spec"]["to"][0]["rules"][0]["matches"][0]["path"]["value"] = "/beta".into();
+    expect(kumactl, &["apply", "-f", "-"], &first_route, 0, "from client\n  for other requests\n  status 404").await?;
+    world.client.call_until(SOON, |status, _| status == 404).await?;
+    let (code, _, warnings) = kumactl.run(&["delete", "meshhttproute", "route"], "").await?;
+    ensure!(code == Some(0) && !warnings.contains("Warning: this breaks"), "{warnings}");
 
     let to = json!([{"targetRef": {"kind": "Mesh"}, "default": {"http": {"requestTimeout": "7s"}}}]);
     let timeout = resource("MeshTimeout", "fast", json!({"to": to}));
@@ -79,8 +90,9 @@ async fn diff_apply_and_wait_name_open_connections_only_if_calls_become_denied()
         let (_, preview, _) = kumactl.run(DIFF, &input).await?;
         let (_, out, err) = kumactl.run(&["apply", "-f", "-", "--wait"], &input).await?;
         let counts =
-            [(&preview, DRAINED), (&err, DRAINED), (&out, OPEN)].map(|(text, part)| text.matches(part).count());
-        ensure!(counts == [notes; 3] && err.is_empty() == (notes == 0), "{input}: {preview}{out}{err}");
+            [(&preview, DRAINED), (&err, DRAINED), (&err, "Warning: this breaks calls to backend:"), (&out, OPEN)]
+                .map(|(text, part)| text.matches(part).count());
+        ensure!(counts == [notes; 4] && err.is_empty() == (notes == 0), "{input}: {preview}{out}{err}");
     }
     world.client.call_until(SOON, |status, _| status == 403).await.map(drop)
 }
@@ -98,6 +110,7 @@ async fn the_global_control_plane_previews_all_zones_and_names_a_silent_one() ->
     expect(kumactl, &["apply", "-f", "-", "--wait"], permission, 0, "has reached all").await?;
     zones.clients[0].call_until(SOON, |status, _| status == 200).await?;
     expect(kumactl, DIFF, permission, 0, "is unchanged").await?;
+    expect(kumactl, DELETE, permission, 1, &format!("from {id}\n    denied")).await?;
     expect(kumactl, &["apply", "-f", "-", "--wait"], &allow("Exact", &format!("{id}-2")), 0, OPEN).await?;
     expect(kumactl, &["apply", "-f", "-", "--wait"], permission, 0, "has reached").await?;
 

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{Caveat, EndpointGroup, ExplainedBackend, ExplainedService, RequestVerdict};
 use model::Kri;
-use model::registry::{MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
+use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
 use serde_json::Value;
-use xds::ResourceType;
 use xds::generators::outbound::PLAINTEXT_TAG;
-use xds::view::{Destination, Details, Port};
+use xds::view::{DataplaneEntry, Destination, Details, Port};
+use xds::{MeshView, ResourceType};
 
 use super::generated::{Configured, address_of};
 use super::names::{ExplainError, describe_port};
-use super::server::{ArrivingCall, ClientTls, ServerSide, empty_group, instances, trusted_domains};
+use super::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
 use crate::access::identity_of;
 use crate::json::{list, text};
@@ -53,14 +53,22 @@ impl<'a> Backends<'a> {
         let rules = [MESH_TIMEOUT, MESH_LOAD_BALANCING_STRATEGY].map(|kind| self.proxy.rules(kind).to);
         let rules = rules.iter().filter_map(|to| to.for_destination(&service.port_kri(port)));
         let mut values: Vec<_> = rules.flat_map(|rule| values::collect_for_destination(rule)).collect();
+        for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK] {
+            let to = self.proxy.rules(kind).to;
+            values.extend(
+                to.compute(&service.port_kri(port)).into_iter().flat_map(|it| values::collect_for_destination(it)),
+            );
+        }
         probes::cluster(&mut values, &cluster);
-        values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind == MESH_LOAD_BALANCING_STRATEGY.name);
-        let call =
-            ArrivingCall { port: service.port_kri(port).to_string(), tls: client_tls(self.proxy, &cluster.json) };
+        values.retain(|it| it.is(MESH_TIMEOUT, "connectionTimeout") || it.kind != MESH_TIMEOUT.name);
+        let call = ArrivingCall {
+            port: service.port_kri(port).to_string(),
+            tls: client_tls(view, self.proxy.entry, &cluster.json),
+        };
         let assignment = self.proxy.resource(ResourceType::Endpoint, name)?.json;
-        let mut endpoints = self.endpoints(service, port, &call, list(&assignment["endpoints"]));
+        let mut endpoints = self.endpoints(service, port, &call, &assignment);
         if endpoints.is_empty() {
-            let message = format!("no endpoints: {}", self.why_none(service, port));
+            let message = format!("no endpoints: {}", why_none(view, self.proxy.entry, service, port));
             endpoints.push(empty_group(view, RequestVerdict::Failed, message));
         }
         Ok(ExplainedBackend { service: describe_port(service, port), percent, values, endpoints })
@@ -71,34 +79,21 @@ impl<'a> Backends<'a> {
         service: &Destination,
         port: &Port,
         call: &ArrivingCall,
-        localities: &[Value],
+        assignment: &Value,
     ) -> Vec<EndpointGroup> {
         let facts = self.proxy.facts;
         let local = instances(facts.view, service, port);
-        let all =
-            localities.iter().flat_map(|locality| list(&locality["lbEndpoints"]).iter().map(move |it| (locality, it)));
-        let priority = |locality: &Value| locality["priority"].as_u64().unwrap_or_default();
-        let first = all.clone().map(|(locality, _)| priority(locality)).min();
         let (mut here, mut ingresses) = (ServerSide::default(), BTreeMap::<_, Vec<_>>::new());
-        for (locality, endpoint) in all {
-            let (zone, address) = (text(&locality["locality"]["zone"]), address_of(&endpoint["endpoint"]));
-            let standby = Some(priority(locality)) != first;
-            // A Dataplane can have a former name of this zone, and the networks of zones can overlap.
-            let is_in_zone = |own: &str| zone.is_empty() || zone == own;
-            if let Some(instance) =
-                local.get(&address).filter(|it| is_in_zone(&Kri::from_resource(&it.entry.resource).zone))
-            {
-                here.add_instance(facts, call, instance, standby);
-            } else if is_in_zone(&facts.view.settings().zone) {
-                let tags = &endpoint["metadata"]["filterMetadata"]["envoy.transport_socket_match"];
-                let (verdict, message) = if call.tls.is_none() || tags[PLAINTEXT_TAG.0] == PLAINTEXT_TAG.1 {
-                    (RequestVerdict::Allowed, "allowed in plaintext: without a sidecar, no permission is checked")
-                } else {
-                    (RequestVerdict::Unknown, "unknown: no Dataplane has this address")
-                };
-                here.add(EndpointGroup { standby, ..empty_group(facts.view, verdict, message) }, address, None);
-            } else {
-                ingresses.entry((priority(locality), zone.to_owned(), standby)).or_default().push(address);
+        for LocatedEndpoint { address, standby, location } in locate(facts.view, &local, call.tls.is_some(), assignment)
+        {
+            match location {
+                Location::Proxy(instance) => here.add_instance(facts, call, instance, standby),
+                Location::WithoutProxy(verdict, message) => {
+                    here.add(EndpointGroup { standby, ..empty_group(facts.view, verdict, message) }, address, None);
+                }
+                Location::Zone { name, priority } => {
+                    ingresses.entry((priority, name, standby)).or_default().push(address)
+                }
             }
         }
         for ((_, zone, standby), via) in ingresses {
@@ -109,35 +104,87 @@ impl<'a> Backends<'a> {
         self.caveats.extend(here.caveats);
         here.groups
     }
+}
 
-    fn why_none(&self, service: &Destination, port: &Port) -> &'static str {
-        let view = self.proxy.facts.view;
-        let exist = view.port(&service.port_kri(port)).is_some_and(|port| !port.endpoints.endpoints.is_empty());
-        match &service.details {
-            Details::External(_) if view.zone_egresses().is_empty() => {
-                "an external service needs a zone egress in this zone"
+/// An endpoint of a cluster.
+pub(super) struct LocatedEndpoint<'a> {
+    address: String,
+    /// Whether it gets requests only when others fail.
+    pub(super) standby: bool,
+    pub(super) location: Location<'a>,
+}
+
+/// What listens at the address of an endpoint.
+pub(super) enum Location<'a> {
+    Proxy(&'a Instance<'a>),
+    /// Something else in this zone, with the result of a call.
+    WithoutProxy(RequestVerdict, &'static str),
+    /// The ingress of another zone.
+    Zone {
+        name: String,
+        priority: u64,
+    },
+}
+
+/// The endpoints of a load assignment. `local` are the [`instances`] of its port.
+pub(super) fn locate<'a>(
+    view: &MeshView,
+    local: &'a BTreeMap<String, Instance<'a>>,
+    uses_tls: bool,
+    assignment: &Value,
+) -> Vec<LocatedEndpoint<'a>> {
+    let localities = list(&assignment["endpoints"]).iter();
+    let all = localities.flat_map(|locality| list(&locality["lbEndpoints"]).iter().map(move |it| (locality, it)));
+    let priority = |locality: &Value| locality["priority"].as_u64().unwrap_or_default();
+    let first = all.clone().map(|(locality, _)| priority(locality)).min();
+    let located = all.map(|(locality, endpoint)| {
+        let (zone, address) = (text(&locality["locality"]["zone"]), address_of(&endpoint["endpoint"]));
+        // A Dataplane can have a former name of this zone, and the networks of zones can overlap.
+        let is_in_zone = |own: &str| zone.is_empty() || zone == own;
+        let tags = &endpoint["metadata"]["filterMetadata"]["envoy.transport_socket_match"];
+        let location = match local.get(&address).filter(|it| is_in_zone(&Kri::from_resource(&it.entry.resource).zone)) {
+            Some(instance) => Location::Proxy(instance),
+            None if !is_in_zone(&view.settings().zone) => {
+                Location::Zone { name: zone.to_owned(), priority: priority(locality) }
             }
-            Details::Service { .. } if !service.is_local && !view.gets_certificate(self.proxy.entry) => {
-                "calls to other zones need a MeshIdentity"
-            }
-            _ if exist => "load balancing rules exclude all instances, or the caller cannot use their addresses",
-            Details::External(_) => "a Secret in the TLS settings of the service is missing",
-            Details::Service { .. } if service.is_local => "the service has no ready instance",
-            Details::Service { .. } => "the zone of the service has no zone ingress with an address",
-            Details::MultiZone(_) => "no reachable MeshService that it selects has an instance on this port",
+            None if !uses_tls || tags[PLAINTEXT_TAG.0] == PLAINTEXT_TAG.1 => Location::WithoutProxy(
+                RequestVerdict::Allowed,
+                "allowed in plaintext: without a sidecar, no permission is checked",
+            ),
+            None => Location::WithoutProxy(RequestVerdict::Unknown, "unknown: no Dataplane has this address"),
+        };
+        LocatedEndpoint { address, standby: Some(priority(locality)) != first, location }
+    });
+    located.collect()
+}
+
+/// Why a caller has no endpoints for a port.
+pub(super) fn why_none(view: &MeshView, caller: &DataplaneEntry, service: &Destination, port: &Port) -> &'static str {
+    let exist = view.port(&service.port_kri(port)).is_some_and(|port| !port.endpoints.endpoints.is_empty());
+    match &service.details {
+        Details::External(_) if view.zone_egresses().is_empty() => {
+            "an external service needs a zone egress in this zone"
         }
+        Details::Service { .. } if !service.is_local && !view.gets_certificate(caller) => {
+            "calls to other zones need a MeshIdentity"
+        }
+        _ if exist => "load balancing rules exclude all instances, or the caller cannot use their addresses",
+        Details::External(_) => "a Secret in the TLS settings of the service is missing",
+        Details::Service { .. } if service.is_local => "the service has no ready instance",
+        Details::Service { .. } => "the zone of the service has no zone ingress with an address",
+        Details::MultiZone(_) => "no reachable MeshService that it selects has an instance on this port",
     }
 }
 
 /// `None` if the cluster uses plaintext.
-pub(super) fn client_tls(proxy: &Configured<'_>, cluster: &Value) -> Option<ClientTls> {
-    let (view, context) = (proxy.facts.view, cluster["transportSocket"].get("typedConfig")?);
+pub(super) fn client_tls(view: &MeshView, caller: &DataplaneEntry, cluster: &Value) -> Option<ClientTls> {
+    let context = cluster["transportSocket"].get("typedConfig")?;
     let validation = &context["commonTlsContext"]["combinedValidationContext"]["defaultValidationContext"];
     let accepted = list(&validation["matchTypedSubjectAltNames"]).iter();
     Some(ClientTls {
-        spiffe_id: identity_of(view, proxy.entry)?,
+        spiffe_id: identity_of(view, caller)?,
         server_name: text(&context["sni"]).to_owned(),
         accepted_ids: accepted.map(|name| text(&name["matcher"]["exact"]).to_owned()).collect(),
-        trusted_domains: trusted_domains(view, proxy.entry),
+        trusted_domains: trusted_domains(view, caller),
     })
 }

@@ -29,7 +29,7 @@ pub struct MeshFacts<'a> {
 }
 
 impl MeshFacts<'_> {
-    pub(super) fn rules(&self, entry: &DataplaneEntry, kind: Kind) -> Rules {
+    pub(crate) fn rules(&self, entry: &DataplaneEntry, kind: Kind) -> Rules {
         let all = self.view.policies().rules_for(kind);
         all.map_or_else(|| Rules::none(kind), |all| all.rules(&entry.subject, Shadow::Excluded))
     }

@@ -1,6 +1,7 @@
 //! Matches a request against generated routes, as Envoy does. `None` means that a match cannot be evaluated: it has a field that
 //! only a MeshProxyPatch sets, or a regular expression that only RE2 reads.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -11,12 +12,12 @@ use super::names::ExplainError;
 use crate::json::{list, text};
 
 /// The request to explain.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SampleRequest {
-    path: String,
-    query: String,
+    pub(super) path: String,
+    pub(super) query: String,
     /// By name in lower case, with `:method`.
-    headers: BTreeMap<String, String>,
+    pub(super) headers: BTreeMap<String, String>,
 }
 
 impl SampleRequest {
@@ -60,13 +61,13 @@ impl SampleRequest {
     }
 
     /// The routes of a connection manager that take the request, each with its share in percent.
-    pub(super) fn select<'a>(&self, filter: &'a Value) -> Option<Vec<(&'a Value, f64)>> {
+    pub(super) fn select<'a>(&self, filter: &'a Value, regexes: &Regexes) -> Option<Vec<(&'a Value, f64)>> {
         let [_] = list(&filter["routeConfig"]["virtualHosts"]) else { return None };
         let (mut selected, mut taken) = (Vec::new(), 0.0);
         for route in routes(filter) {
             // Envoy draws one random number for all routes.
             let share = route["match"].get("runtimeFraction").map_or(100.0, |it| percent(&it["defaultValue"]));
-            if share > taken && self.matches(&route["match"])? {
+            if share > taken && self.matches(&route["match"], regexes)? {
                 selected.push((route, share - taken));
                 taken = share;
             }
@@ -74,33 +75,33 @@ impl SampleRequest {
         Some(selected)
     }
 
-    fn matches(&self, wanted: &Value) -> Option<bool> {
+    pub(super) fn matches(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
         all(wanted.as_object()?.iter().map(|(field, value)| match field.as_str() {
             "path" => Some(self.path == text(value)),
             "prefix" => Some(self.path.starts_with(text(value))),
-            "safeRegex" => is_full_match(value, &self.path),
-            "headers" => all(list(value).iter().map(|header| self.has_header(header))),
-            "queryParameters" => all(list(value).iter().map(|parameter| self.has_parameter(parameter))),
+            "safeRegex" => regexes.is_full_match(value, &self.path),
+            "headers" => all(list(value).iter().map(|header| self.has_header(header, regexes))),
+            "queryParameters" => all(list(value).iter().map(|parameter| self.has_parameter(parameter, regexes))),
             "runtimeFraction" => Some(true),
             _ => None,
         }))
     }
 
-    fn has_header(&self, wanted: &Value) -> Option<bool> {
+    fn has_header(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
         let (value, is_inverted) =
             (self.headers.get(&text(&wanted["name"]).to_ascii_lowercase()), wanted["invertMatch"] == true);
         if let Some(present) = wanted["presentMatch"].as_bool() {
             return Some((value.is_some() == present) != is_inverted);
         }
         let pattern = wanted.get("stringMatch")?;
-        value.map_or(Some(false), |value| Some(matches_text(pattern, value)? != is_inverted))
+        value.map_or(Some(false), |value| Some(matches_text(pattern, value, regexes)? != is_inverted))
     }
 
     /// Envoy compares the first value, without decoding it.
-    fn has_parameter(&self, wanted: &Value) -> Option<bool> {
+    fn has_parameter(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
         let mut pairs = self.query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         let first = pairs.find(|(name, _)| wanted["name"] == *name);
-        first.map_or(Some(false), |(_, value)| matches_text(&wanted["stringMatch"], value))
+        first.map_or(Some(false), |(_, value)| matches_text(&wanted["stringMatch"], value, regexes))
     }
 }
 
@@ -124,20 +125,28 @@ pub(super) fn all(conditions: impl Iterator<Item = Option<bool>>) -> Option<bool
     result
 }
 
-pub(super) fn matches_text(pattern: &Value, value: &str) -> Option<bool> {
+pub(super) fn matches_text(pattern: &Value, value: &str, regexes: &Regexes) -> Option<bool> {
     let (field, wanted) = pattern.as_object().filter(|fields| fields.len() == 1)?.iter().next()?;
     match field.as_str() {
         "exact" => Some(value == text(wanted)),
         "prefix" => Some(value.starts_with(text(wanted))),
         "suffix" => Some(value.ends_with(text(wanted))),
         "contains" => Some(value.contains(text(wanted))),
-        "safeRegex" => is_full_match(wanted, value),
+        "safeRegex" => regexes.is_full_match(wanted, value),
         _ => None,
     }
 }
 
-fn is_full_match(matcher: &Value, value: &str) -> Option<bool> {
-    Some(regex::Regex::new(&format!(r"\A(?:{})\z", text(&matcher["regex"]))).ok()?.is_match(value))
+/// Compiles each regular expression once.
+#[derive(Default)]
+pub(super) struct Regexes(RefCell<BTreeMap<String, Option<regex::Regex>>>);
+
+impl Regexes {
+    fn is_full_match(&self, matcher: &Value, value: &str) -> Option<bool> {
+        let mut known = self.0.borrow_mut();
+        let compile = |pattern: &String| regex::Regex::new(&format!(r"\A(?:{pattern})\z")).ok();
+        Some(known.entry(text(&matcher["regex"]).to_owned()).or_insert_with_key(compile).as_ref()?.is_match(value))
+    }
 }
 
 fn percent(fraction: &Value) -> f64 {

@@ -57,7 +57,7 @@ fn is_local_service(service: &Destination) -> bool {
     service.is_local && service.key.kind == MESH_SERVICE
 }
 
-pub(super) fn describe_port(service: &Destination, port: &Port) -> ExplainedService {
+pub(crate) fn describe_port(service: &Destination, port: &Port) -> ExplainedService {
     ExplainedService {
         name: format!("{}:{}", service_name(service), port.number),
         kri: service.port_kri(port).to_string(),

@@ -13,6 +13,10 @@ use crate::json::text;
 const HTTP_OPTIONS: &str =
     "/typedExtensionProtocolOptions/envoy.extensions.upstreams.http.v3.HttpProtocolOptions/commonHttpProtocolOptions";
 
+/// The limits of a cluster without a MeshCircuitBreaker.
+pub(super) const ENVOY_LIMITS: [(&str, u64); 4] =
+    [("maxConnections", 1024), ("maxPendingRequests", 1024), ("maxRequests", 1024), ("maxRetries", 3)];
+
 /// Completes the values of one kind from a fragment.
 struct Probe<'a> {
     values: &'a mut Vec<EffectiveValue>,
@@ -68,9 +72,7 @@ pub(super) fn cluster(values: &mut Vec<EffectiveValue>, fragment: &Fragment) {
         probe.at(field, &format!("{HTTP_OPTIONS}/{}", field.trim_start_matches("http.")));
     }
     probe.kind = MESH_CIRCUIT_BREAKER;
-    for (limit, of_envoy) in
-        [("maxConnections", 1024), ("maxPendingRequests", 1024), ("maxRequests", 1024), ("maxRetries", 3)]
-    {
+    for (limit, of_envoy) in ENVOY_LIMITS {
         probe.read(&format!("connectionLimits.{limit}"), |json| {
             Some(json["circuitBreakers"]["thresholds"][0][limit].as_u64().unwrap_or(of_envoy).into())
         });

@@ -8,12 +8,14 @@ use super::address::passthrough;
 use super::address::target::Target;
 use super::endpoints::Backends;
 use super::generated::{Configured, MeshFacts, clusters, is_http};
-use super::matching::SampleRequest;
+use super::matching::{Regexes, SampleRequest};
 use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
 use super::values;
 use super::verdict::CallerSide;
 use crate::json::text;
+
+pub(super) const NO_TCP_BACKEND: &str = "closes the connection: none of its backends exists and has a weight";
 
 /// What the zone of the Dataplane `from` knows about its request to the service or address `to`.
 ///
@@ -36,7 +38,9 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
         Vec::new()
     } else if !is_http(&outbound.filter.json) {
         vec![tcp_route(&outbound, &mut backends)?]
-    } else if let Some(selected) = sample.select(&outbound.filter.json).filter(|routes| !routes.is_empty()) {
+    } else if let Some(selected) =
+        sample.select(&outbound.filter.json, &Regexes::default()).filter(|routes| !routes.is_empty())
+    {
         let routes = selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent));
         routes.collect::<Result<_, _>>()?
     } else {
@@ -67,7 +71,7 @@ fn tcp_route(outbound: &Outbound<'_>, backends: &mut Backends<'_>) -> Result<Exp
     let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
     route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent)?;
     if route.backends.is_empty() {
-        route.message = format!("{name} closes the connection: none of its backends exists and has a weight");
+        route.message = format!("{name} {NO_TCP_BACKEND}");
         route.verdict = Some(RequestVerdict::Failed);
     } else {
         route.message = format!("{name}, as TCP: method, path and headers are not read");
@@ -90,12 +94,7 @@ fn http_route(
     let mut route =
         ExplainedRoute { percent, rule, message, status: status_of(generated), ..ExplainedRoute::default() };
     if let Some(status) = route.status {
-        let cause = match status {
-            _ if is_added => "",
-            ..400 => " with a redirect",
-            404 => ": the service has a MeshHTTPRoute, and none of its rules matches",
-            _ => ": a backend does not exist or has another protocol, or all weights are 0",
-        };
+        let cause = if is_added { "" } else { explain_status(status) };
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
@@ -119,7 +118,7 @@ pub(super) fn is_of_route(value: &EffectiveValue) -> bool {
 }
 
 /// The status of a route that does not forward.
-fn status_of(route: &Value) -> Option<u64> {
+pub(super) fn status_of(route: &Value) -> Option<u64> {
     let Some(redirect) = route.get("redirect") else { return route["directResponse"]["status"].as_u64() };
     Some(match text(&redirect["responseCode"]) {
         "FOUND" => 302,
@@ -128,4 +127,13 @@ fn status_of(route: &Value) -> Option<u64> {
         "PERMANENT_REDIRECT" => 308,
         _ => 301,
     })
+}
+
+/// Why a generated route answers with a status, as the text that follows the number.
+pub(super) fn explain_status(status: u64) -> &'static str {
+    match status {
+        ..400 => " with a redirect",
+        404 => ": the service has a MeshHTTPRoute, and none of its rules matches",
+        _ => ": a backend does not exist or has another protocol, or all weights are 0",
+    }
 }

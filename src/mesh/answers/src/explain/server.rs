@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::{AccessReason, Caveat, CaveatReason, EffectiveValue, EndpointGroup, ExplainedEndpoint, RequestVerdict};
 use model::Kri;
 use model::kinds::dataplane::ListenerType;
-use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION};
+use model::registry::{
+    MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION,
+};
 use model::spiffe::SpiffeId;
 use policy::warnings::KnownWorkloads;
 use policy::{InboundKey, InboundRule};
@@ -15,12 +17,14 @@ use xds::view::{DataplaneEntry, Destination, Details, Port};
 use xds::{MeshView, WorkloadIdentity};
 
 use super::generated::{MeshFacts, host_port};
-use super::values;
+use super::{probes, values};
 use crate::access::{CallerIdentity, InboundAccess, identity_of};
 use crate::policy_field::policy_field;
 
 /// A service can have thousands of instances. A group names this many, and counts all.
 const INSTANCES_MAX: usize = 10;
+
+const HANDSHAKE_FAILS: &str = "the TLS handshake fails";
 
 /// A call as it leaves the proxy of its caller.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -162,16 +166,13 @@ impl<'a> Instance<'a> {
 
     fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
         let (view, tls) = (facts.view, call.tls.as_ref());
-        if let Some(why) = self.handshake_failure(view, tls) {
-            return empty_group(view, RequestVerdict::Failed, format!("the TLS handshake fails: {why}"));
+        let receiver = Receiver::new(view, self);
+        if let Some(failure) = receiver.check_handshake(tls.map(|it| (it, &*it.spiffe_id))) {
+            return empty_group(view, RequestVerdict::Failed, failure);
         }
         let caller =
             CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
-        let mut all = InboundAccess::all(view, self.entry);
-        let own = all.remove(&self.inbound);
-        let of_other_ports =
-            all.into_values().next().filter(|_| self.service.is_none()).map(InboundAccess::for_other_ports);
-        let Some(access) = own.or(of_other_ports).map(|it| it.decide(caller)) else {
+        let Some(access) = receiver.access.map(|it| it.decide(caller)) else {
             return empty_group(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
         };
         let mut group = empty_group(view, RequestVerdict::Denied, access.to_string());
@@ -206,24 +207,6 @@ impl<'a> Instance<'a> {
         caveats
     }
 
-    fn handshake_failure(&self, view: &MeshView, client: Option<&ClientTls>) -> Option<String> {
-        let Some(id) = identity_of(view, self.entry) else {
-            let needs_one = client.is_some() || matches!(self.service, Some(Details::External(_)));
-            return needs_one.then(|| "no MeshIdentity gives this proxy a certificate".to_owned());
-        };
-        let client = client?;
-        let distrust = |who: &str, trusted: &Option<Vec<String>>, id: &str| {
-            let domain = id.split('/').nth(2)?;
-            let is_trusted = trusted.as_ref()?.iter().any(|it| it == domain);
-            (!is_trusted).then(|| format!("the zone of the {who} has no MeshTrust for {domain}"))
-        };
-        distrust("caller", &client.trusted_domains, &id)
-            .or_else(|| distrust("server", &trusted_domains(view, self.entry), &client.spiffe_id))
-            .or_else(|| {
-                (!client.accepted_ids.contains(&id)).then(|| format!("the service does not list the identity {id}"))
-            })
-    }
-
     /// What may end a request that is allowed.
     fn values_for(&self, facts: MeshFacts<'_>, caller: CallerIdentity<'_>) -> Vec<EffectiveValue> {
         let applies = |rule: &&InboundRule| rule.matched.as_ref().is_none_or(|it| caller.matches(it) == Some(true));
@@ -236,6 +219,76 @@ impl<'a> Instance<'a> {
         });
         let is_limit =
             |it: &EffectiveValue| it.field == "http.requestTimeout" && (it.value != "0s" || it.matches.is_some());
-        all.filter(|it| it.kind != MESH_TIMEOUT.name || is_limit(it)).collect()
+        all.filter(|it| it.kind != MESH_TIMEOUT.name || is_limit(it)).chain(self.list_limits(facts)).collect()
+    }
+
+    /// The circuit breaker between an inbound and its application. It is the same for all callers.
+    fn list_limits(&self, facts: MeshFacts<'_>) -> Vec<EffectiveValue> {
+        if self.entry.spec.inbounds().iter().all(|inbound| inbound.port != self.inbound.port) {
+            return Vec::new();
+        }
+        let rules = facts.rules(self.entry, MESH_CIRCUIT_BREAKER).inbound;
+        let rules = rules.get(&self.inbound).into_iter().flat_map(|it| &it.rules).filter(|it| it.matched.is_none());
+        let mut limits = values::collect_for_inbound(MESH_CIRCUIT_BREAKER, rules);
+        for (limit, of_envoy) in probes::ENVOY_LIMITS {
+            let field = format!("connectionLimits.{limit}");
+            if limits.iter().all(|it| it.field != field) {
+                limits.push(EffectiveValue::built_in(MESH_CIRCUIT_BREAKER, &field, of_envoy.into()));
+            }
+        }
+        limits
+    }
+}
+
+/// What decides whether an instance accepts a call.
+pub(super) struct Receiver {
+    spiffe_id: Option<String>,
+    trusted_domains: Option<Vec<String>>,
+    is_egress: bool,
+    /// `None` if the Dataplane has no such inbound.
+    pub(super) access: Option<InboundAccess>,
+}
+
+impl Receiver {
+    pub(super) fn new(view: &MeshView, instance: &Instance<'_>) -> Self {
+        let mut all = InboundAccess::all(view, instance.entry);
+        let own = all.remove(&instance.inbound);
+        let of_other_ports =
+            all.into_values().next().filter(|_| instance.service.is_none()).map(InboundAccess::for_other_ports);
+        Self {
+            spiffe_id: identity_of(view, instance.entry),
+            trusted_domains: trusted_domains(view, instance.entry),
+            is_egress: matches!(instance.service, Some(Details::External(_))),
+            access: own.or(of_other_ports),
+        }
+    }
+
+    /// The instances of a port that have the same class decide alike.
+    pub(super) fn class(&self) -> impl Ord + use<> {
+        (self.spiffe_id.clone(), self.trusted_domains.is_some(), self.access.as_ref().map(InboundAccess::class))
+    }
+
+    /// Why no TLS handshake succeeds.
+    pub(super) fn check_certificate(&self) -> Option<String> {
+        self.spiffe_id.is_none().then(|| format!("{HANDSHAKE_FAILS}: no MeshIdentity gives this proxy a certificate"))
+    }
+
+    /// Why the handshake fails for a client with these settings and this SPIFFE ID, or for one in plaintext.
+    pub(super) fn check_handshake(&self, client: Option<(&ClientTls, &str)>) -> Option<String> {
+        let Some(id) = &self.spiffe_id else {
+            return (client.is_some() || self.is_egress).then(|| self.check_certificate())?;
+        };
+        let (client, client_id) = client?;
+        let distrust = |who: &str, trusted: &Option<Vec<String>>, id: &str| {
+            let domain = id.split('/').nth(2)?;
+            let is_trusted = trusted.as_ref()?.iter().any(|it| it == domain);
+            (!is_trusted).then(|| format!("the zone of the {who} has no MeshTrust for {domain}"))
+        };
+        distrust("caller", &client.trusted_domains, id)
+            .or_else(|| distrust("server", &self.trusted_domains, client_id))
+            .or_else(|| {
+                (!client.accepted_ids.contains(id)).then(|| format!("the service does not list the identity {id}"))
+            })
+            .map(|why| format!("{HANDSHAKE_FAILS}: {why}"))
     }
 }

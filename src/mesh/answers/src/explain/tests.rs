@@ -55,19 +55,19 @@ pub(crate) fn service(name: &str, number: u8, protocol: &str) -> Value {
         "status": {"vips": [{"ip": format!("241.0.0.{number}")}], "addresses": [{"hostname": format!("{name}.mesh")}]}})
 }
 
-fn identity(labels: Value) -> Value {
+pub(crate) fn identity(labels: Value) -> Value {
     let spec =
         json!({"selector": {"dataplane": {"matchLabels": labels}}, "provider": {"type": "Bundled", "bundled": {}}});
     let ready = json!([{"type": "Ready", "status": "True", "reason": "Ready", "message": ""}]);
     with(named("MeshIdentity", "identity", spec), "status.conditions", ready)
 }
 
-fn trust(domain: &str) -> Value {
+pub(crate) fn trust(domain: &str) -> Value {
     let bundle = json!({"type": "Pem", "pem": {"value": include_str!("../../../xds/examples/ca.pem")}});
     named("MeshTrust", "trust", json!({"trustDomain": domain, "caBundles": [bundle]}))
 }
 
-fn inbound(kind: &str, name: &str, conf: Value) -> Value {
+pub(crate) fn inbound(kind: &str, name: &str, conf: Value) -> Value {
     named(kind, name, json!({"rules": [{"default": conf}]}))
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn permission(name: &str, list: &str, path: &str) -> Value {
     )
 }
 
-fn select(kind: &str, name: &str) -> Value {
+pub(crate) fn select(kind: &str, name: &str) -> Value {
     json!({"kind": kind, "labels": {"kuma.io/display-name": name}})
 }
 
@@ -87,12 +87,12 @@ fn timeout(name: &str, to: Value, request: &str) -> Value {
     named("MeshTimeout", name, json!({"to": [{"targetRef": to, "default": {"http": {"requestTimeout": request}}}]}))
 }
 
-fn route(prefix: &str, default: Value) -> Value {
+pub(crate) fn route(prefix: &str, default: Value) -> Value {
     let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": prefix}}], "default": default});
     named("MeshHTTPRoute", "r", json!({"to": [{"targetRef": select("MeshService", "api"), "rules": [rule]}]}))
 }
 
-fn split(weights: &[(&str, u32)]) -> Value {
+pub(crate) fn split(weights: &[(&str, u32)]) -> Value {
     let backend = |(name, weight): &(&str, u32)| {
         with(with(select("MeshService", name), "port", json!(80)), "weight", json!(weight))
     };
@@ -274,6 +274,33 @@ fn a_value_names_its_source_and_why_others_lost() {
 }
 
 #[test]
+fn a_request_lists_circuit_breakers_and_health_checks_with_their_policies() {
+    let to_api = |kind, name, conf| {
+        named(kind, name, json!({"to": [{"targetRef": select("MeshService", "api"), "default": conf}]}))
+    };
+    let limit = |requests| json!({"connectionLimits": {"maxRequests": requests}});
+    let documents = [
+        to_api(
+            "MeshCircuitBreaker",
+            "caller",
+            with(limit(2), "outlierDetection.detectors.totalFailures.consecutive", json!(4)),
+        ),
+        to_api("MeshHealthCheck", "health", json!({"http": {"path": "/up"}})),
+        inbound("MeshCircuitBreaker", "server", limit(3)),
+    ];
+    let backend = &explain(&documents, "api").unwrap()["routes"][0]["backends"][0];
+    for (owner, field, value, policy) in [
+        (backend, "connectionLimits.maxRequests", json!(2), "caller"),
+        (backend, "outlierDetection.detectors.totalFailures.consecutive", json!(4), "caller"),
+        (backend, "http.path", json!("/up"), "health"),
+        (&backend["endpoints"][0], "connectionLimits.maxRequests", json!(3), "server"),
+    ] {
+        let found = list(&owner["values"]).iter().find(|it| it["field"] == field).unwrap();
+        assert!(found["value"] == value && found["policy"]["name"] == policy, "{found}");
+    }
+}
+
+#[test]
 fn a_proxy_lists_defaults_all_permissions_and_policies_without_effect() {
     let shadow = with(permission("new", "deny", ""), "labels", json!({"kuma.io/effect": "shadow"}));
     for (document, parts) in [
@@ -345,6 +372,6 @@ fn what_cannot_be_evaluated_is_not_guessed() {
         [(json!({"prefix": "/", "grpc": {}}), None), (json!({"prefix": "/b", "grpc": {}}), Some(0))]
     {
         let filter = json!({"routeConfig": {"virtualHosts": [{"routes": [{"match": matched}]}]}});
-        assert_eq!(sample.select(&filter).map(|routes| routes.len()), expected);
+        assert_eq!(sample.select(&filter, &Default::default()).map(|routes| routes.len()), expected);
     }
 }

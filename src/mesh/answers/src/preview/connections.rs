@@ -1,5 +1,6 @@
 //! The open connections that changes close.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{ClosedConnections, Excerpt};
@@ -9,22 +10,36 @@ use xds::{ListenerForm, ProxyConfig, ProxyInputs};
 
 use super::wording;
 
+/// The most items for one cause. The last one has all remaining proxies.
+const GROUPS_MAX: usize = 10;
+
 /// Each proxy comes with the configurations that it is sent before and after the changes.
 pub(super) fn list_closed(proxies: &[(&ProxyInputs, [&ProxyConfig; 2])]) -> Vec<ClosedConnections> {
-    let mut groups = BTreeMap::<_, (BTreeSet<_>, BTreeSet<_>)>::new();
+    let mut by_cause = BTreeMap::<_, BTreeMap<_, BTreeSet<_>>>::new();
     for ((inputs, _), closures) in proxies.iter().zip(find_closures(proxies.iter().map(|(_, configs)| *configs))) {
+        let mut own = BTreeMap::<_, BTreeSet<_>>::new();
         for closure in closures {
-            let (closures, names) = groups.entry(describe(closure.cause, inputs.form)).or_default();
-            closures.insert(closure);
-            names.insert(&*inputs.dataplane);
+            own.entry(describe(closure.cause, inputs.form)).or_default().insert(closure);
+        }
+        for (message, closures) in own {
+            by_cause.entry(message).or_default().entry(closures).or_default().insert(&*inputs.dataplane);
         }
     }
-    let groups = groups.into_iter().map(|(message, (closures, names))| ClosedConnections {
-        subjects: Excerpt::new(closures.iter().map(subject).collect::<BTreeSet<_>>()),
-        proxies: Excerpt::new(names.into_iter().map(str::to_owned)),
-        message: message.concat(),
-    });
-    groups.collect()
+    let mut closed = Vec::new();
+    for (message, groups) in by_cause {
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_by_key(|(_, names)| Reverse(names.len()));
+        for (closures, names) in groups.split_off(GROUPS_MAX.min(groups.len())) {
+            groups[GROUPS_MAX - 1].0.extend(closures);
+            groups[GROUPS_MAX - 1].1.extend(names);
+        }
+        closed.extend(groups.into_iter().map(|(closures, names)| ClosedConnections {
+            subjects: Excerpt::new(closures.iter().map(subject).collect::<BTreeSet<_>>()),
+            proxies: Excerpt::new(names.into_iter().map(str::to_owned)),
+            message: message.concat(),
+        }));
+    }
+    closed
 }
 
 fn subject(Closure { listener, chain, .. }: &Closure) -> String {

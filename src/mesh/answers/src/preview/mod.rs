@@ -3,14 +3,20 @@
 //! The changes are folded into the view, and the configuration of each affected proxy is generated from both views. Resources
 //! that proxies share are compared once.
 
-mod calls;
+mod affected_calls;
+mod broken_calls;
 mod connections;
 mod differences;
 mod fields;
+mod permissions;
 mod proxies;
+mod rates;
 mod routes;
+#[cfg(test)]
+mod tests;
 mod wording;
 
-pub use calls::denies_calls;
 pub use fields::field_changes;
+pub use permissions::denies_calls;
 pub use proxies::{MeshComparison, compare};
+pub use rates::{CallRates, rank_by_rate};

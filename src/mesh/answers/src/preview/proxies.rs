@@ -3,22 +3,24 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api_types::{ClosedConnections, MeshEffect};
+use api_types::{BrokenCalls, ClosedConnections, Excerpt, MeshEffect};
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
 use model::{Change, Unapplied};
 use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
-use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, WorkloadIdentity, generate};
+use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, Touched, WorkloadIdentity, generate};
 
+use super::broken_calls::CallComparison;
 use super::differences::Differences;
-use super::{calls, connections};
+use super::{affected_calls, connections, permissions};
+use crate::explain::MeshFacts;
 
 /// A mesh before and after changes.
 #[derive(Debug)]
 pub struct MeshComparison {
-    /// What changes for its proxies.
+    /// What changes for its proxies. The lists of broken calls are whole until [`super::rank_by_rate`] shortens them.
     pub effect: MeshEffect,
     /// What is not in effect afterwards: new problems, and all of the changed resources. Each has the first proxy that it occurs on,
     /// if it depends on one.
@@ -37,6 +39,10 @@ struct ComparedProxy {
 }
 
 impl ComparedProxy {
+    fn new(inputs: ProxyInputs, cache: ProxyCache) -> Self {
+        Self { inputs, cache, identities: [None, None], configs: [None, None] }
+    }
+
     fn identify(&mut self, view: &MeshView) {
         let entry = view.dataplane(&self.inputs.dataplane).filter(|entry| view.gets_certificate(entry));
         match entry.map(|entry| WorkloadIdentity::named(view, entry)) {
@@ -100,11 +106,9 @@ pub fn compare(
     let is_of_services = held().all(|key| key.kind == DATAPLANE || key.kind.is_destination);
     let written: BTreeSet<_> = held().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
     let is_only_caller = |name: &str| is_of_services && !written.contains(name);
-    let proxy = |name: &&str| ComparedProxy {
-        inputs: ProxyInputs::new(name, metadata(name)),
-        cache: if is_only_caller(name) { ProxyCache::without_own_parts() } else { ProxyCache::default() },
-        identities: [None, None],
-        configs: [None, None],
+    let proxy = |name: &&str| {
+        let cache = if is_only_caller(name) { ProxyCache::without_own_parts() } else { ProxyCache::default() };
+        ComparedProxy::new(ProxyInputs::new(name, metadata(name)), cache)
     };
     let mut proxies: Vec<_> = names.iter().map(proxy).collect();
     let changes_identities = held().any(|key| key.kind == MESH_IDENTITY);
@@ -123,7 +127,8 @@ pub fn compare(
         proxy.compare(number, views, &mut differences)?;
     }
     let (changed_proxies, groups) = differences.finish(&names);
-    let [denied_calls, allowed_calls] = calls::compare(views, changes, &touched);
+    let [denied_calls, allowed_calls] = permissions::compare(views, changes, &touched);
+    let (broken_calls, unchecked_calls) = compare_calls(views, changes, &touched, &proxies, &metadata, &secrets);
     let running = proxies.iter().filter(|proxy| proxy.has_changed_listeners() && is_online(&proxy.inputs.dataplane));
     let closed_connections = list_closed_connections(views, running);
     let mut unapplied = new_problems(views, changes, &proxies);
@@ -138,6 +143,8 @@ pub fn compare(
             total_proxies: all.len(),
             changed_proxies,
             groups,
+            broken_calls,
+            unchecked_calls,
             denied_calls,
             allowed_calls,
             closed_connections,
@@ -145,6 +152,43 @@ pub fn compare(
         unapplied,
         distrusted: distrusted.map(|(domain, _)| domain.clone()).collect(),
     })
+}
+
+/// The broken calls, and those whose outcome is unknown. `proxies` are the touched ones.
+fn compare_calls(
+    views @ [before, after]: [&MeshView; 2],
+    changes: &[Change],
+    touched: &Touched,
+    proxies: &[ComparedProxy],
+    metadata: &dyn Fn(&str) -> Arc<ProxyMetadata>,
+    secrets: &[Redactor],
+) -> (Excerpt<BrokenCalls>, Vec<String>) {
+    if !affected_calls::may_change_outcomes(changes) {
+        return Default::default();
+    }
+    let servers = affected_calls::find_changed_servers(after, changes, touched);
+    let users = after.users_of(&servers);
+    let untouched =
+        after.dataplanes().map(|it| it.name()).filter(|name| users.contains(name) && !touched.contains(name));
+    let untouched = untouched.map(|name| {
+        let mut proxy = ComparedProxy::new(ProxyInputs::new(name, metadata(name)), ProxyCache::without_own_parts());
+        proxy.identify(after);
+        proxy.generate(1, after);
+        proxy.configs[0] = proxy.configs[1].clone();
+        proxy
+    });
+    let untouched: Vec<_> = untouched.collect();
+    let callers = proxies
+        .iter()
+        .chain(&untouched)
+        .filter_map(|it| Some((&*it.inputs.dataplane, [it.configs[0].as_deref()?, it.configs[1].as_deref()?])));
+    let facts = MeshFacts { view: after, metadata: &|key| metadata(&key.name), caveats: &|_| Vec::new() };
+    let mut comparison = CallComparison::new(before, facts, &servers);
+    for class in affected_calls::classify_callers(views, callers) {
+        comparison.add_class(&class);
+    }
+    comparison.add_foreign_callers();
+    comparison.finish(secrets)
 }
 
 /// Generates the configurations again, in the form in which the proxies are sent them.

@@ -10,6 +10,7 @@ use xds::Redactor;
 use super::fields::{redacted, shortened_value};
 use super::wording;
 use crate::json::list;
+use crate::route_match;
 
 /// Moves those that only one of two listeners has into `found`, each with the name of its setting.
 pub(super) fn take_unpaired(pair: [&mut Value; 2], secrets: &[Redactor], found: &mut Vec<(String, FieldChange)>) {
@@ -61,18 +62,7 @@ fn take_from_lists(
 
 /// Such as `/v2/* goes to orders:8080`.
 fn route(route: &Value) -> String {
-    let (wanted, action) = (&route["match"], &route["route"]);
-    let path = ["/path", "/safeRegex/regex"].into_iter().find_map(|at| wanted.pointer(at)?.as_str());
-    let mut text = path.map_or_else(|| format!("{}*", wanted["prefix"].as_str().unwrap_or_default()), str::to_owned);
-    // Routes have a copy without retries for the other methods.
-    let is_for_retries = |it: &Value| it["name"] == ":method" && it["invertMatch"] == true;
-    for condition in
-        list(&wanted["headers"]).iter().chain(list(&wanted["queryParameters"])).filter(|it| !is_for_retries(it))
-    {
-        text += &format!(" if {}", condition["name"].as_str().unwrap_or_default());
-        text +=
-            &condition["stringMatch"]["exact"].as_str().map_or_else(|| " matches".to_owned(), |it| format!(" is {it}"));
-    }
+    let (text, action) = (route_match::describe(&route["match"]), &route["route"]);
     let backend = |name: &Value| {
         let name = name.as_str().unwrap_or_default();
         Kri::parse(name).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))

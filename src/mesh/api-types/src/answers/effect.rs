@@ -15,7 +15,13 @@ pub struct MeshEffect {
     pub changed_proxies: Vec<String>,
     /// The differences, grouped by the proxies that have them; the largest group is first. A proxy can be in several groups.
     pub groups: Excerpt<ProxyGroup>,
-    /// The calls that become denied.
+    /// The calls to services that work now and would fail; the busiest are first.
+    #[serde(default)]
+    pub broken_calls: Excerpt<BrokenCalls>,
+    /// The changed calls whose outcome is unknown, in words. They are also in `notCovered`.
+    #[serde(default)]
+    pub unchecked_calls: Vec<String>,
+    /// The calls that become denied at a server, whether or not the caller has a route to it.
     pub denied_calls: Excerpt<CallChange>,
     /// The calls that become allowed.
     pub allowed_calls: Excerpt<CallChange>,
@@ -24,10 +30,46 @@ pub struct MeshEffect {
     pub closed_connections: Vec<ClosedConnections>,
 }
 
+/// Calls to one port of a service that would begin to fail for the same cause.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokenCalls {
+    /// What the callers address, as `name[.namespace][@zone|@any|@external]:port`. A route may lead elsewhere.
+    pub service: String,
+    /// The identifier of that service, without the port.
+    pub service_kri: String,
+    /// The requests that are affected, such as `/v2/*` or `other requests`; empty for all.
+    pub requests: Excerpt<String>,
+    /// The share of these requests that would fail, from 1 to 100.
+    pub percent: u8,
+    /// The cause, in words.
+    pub message: String,
+    /// Who can make these calls now; the busiest are first.
+    pub callers: Excerpt<AffectedCaller>,
+    /// The sum of the known rates of all callers. It is 0 only if all are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls_per_second: Option<f64>,
+}
+
+/// A caller whose calls would fail.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AffectedCaller {
+    /// `workload[.namespace]`. For a foreign caller, its SPIFFE ID or `clients without a proxy`.
+    pub name: String,
+    /// Whether it is not a proxy of the zone.
+    pub foreign: bool,
+    /// Its current rate of calls to the service, on all ports and paths. Absent if it is unknown, or if the user may not view
+    /// statistics.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub calls_per_second: Option<f64>,
+}
+
 /// Open connections that are closed for the same cause.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ClosedConnections {
-    /// The traffic, such as `incoming calls on port 5432`. Each of the proxies has at least one of these.
+    /// The traffic, such as `incoming calls on port 5432`. Each of the proxies has all of these, except in the tenth item of a
+    /// cause, which combines the remaining proxies.
     pub subjects: Excerpt<String>,
     /// The names of the Dataplanes.
     pub proxies: Excerpt<String>,

@@ -22,6 +22,22 @@ impl<T> Excerpt<T> {
         let all = all.into_iter();
         Self { total: all.len(), items: all.take(ITEMS_MAX).collect() }
     }
+
+    /// Keeps all items, so that they can be sorted before [`Self::shorten`].
+    pub fn whole(items: Vec<T>) -> Self {
+        Self { total: items.len(), items }
+    }
+
+    /// Drops all but the first items.
+    pub fn shorten(&mut self) {
+        self.items.truncate(ITEMS_MAX);
+    }
+}
+
+impl<T> Default for Excerpt<T> {
+    fn default() -> Self {
+        Self::whole(Vec::new())
+    }
 }
 
 /// A field with its old and new value. Values are text or JSON of at most 200 characters, with secrets redacted.

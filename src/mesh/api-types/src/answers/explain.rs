@@ -230,7 +230,7 @@ pub struct ExplainedBackend {
     pub service: ExplainedService,
     /// Its share of these requests, from 0 to 100.
     pub percent: f64,
-    /// The connect timeout, and load balancing.
+    /// The connect timeout, load balancing, circuit breaker and health check of the caller.
     pub values: Vec<EffectiveValue>,
     /// Its endpoints, grouped by zone and result. Without endpoints, one empty group says why.
     pub endpoints: Vec<EndpointGroup>,
@@ -251,7 +251,7 @@ pub struct EndpointGroup {
     pub message: String,
     /// The decision of their proxies, if the request gets that far.
     pub access: Option<AccessDecision>,
-    /// Their request timeouts, rate limits and injected faults for this caller.
+    /// Their request timeouts, rate limits, circuit breakers and injected faults for this caller.
     pub values: Vec<EffectiveValue>,
     /// How many there are.
     pub total: usize,

@@ -114,6 +114,10 @@ impl TypeConfig {
         config
     }
 
+    pub(super) fn first_layer_address(&self) -> usize {
+        self.layers[0].0.as_ref().map_or(0, |data| Arc::as_ptr(data).addr())
+    }
+
     /// The same for the proxy with these values.
     pub(crate) fn with_values(self, values: &Arc<ProxyValues>) -> Self {
         Self { values: Some(Arc::clone(values)), ..self }

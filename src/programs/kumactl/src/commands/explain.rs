@@ -7,7 +7,9 @@ use api_types::{
     Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, PolicyField, RequestExplanation,
     ValueSource,
 };
+use model::defaults::NO_LIMIT;
 use model::printable;
+use model::registry::MESH_CIRCUIT_BREAKER;
 use serde_json::Value;
 
 use crate::cli::ExplainCommand;
@@ -68,7 +70,11 @@ fn format_request(answer: &RequestExplanation) -> String {
         for backend in &route.backends {
             lines
                 .extend([String::new(), format!("Backend: {}{}", format_share(backend.percent), backend.service.name)]);
-            lines.extend(value_lines(&backend.values, "  "));
+            let values = omit_default_breaker(&backend.values);
+            if values.len() < backend.values.len() {
+                lines.push("  MeshCircuitBreaker: defaults, with no limit of connections or requests".to_owned());
+            }
+            lines.extend(value_lines(&values, "  "));
             lines.extend(backend.endpoints.iter().flat_map(endpoint_lines));
         }
     }
@@ -90,8 +96,19 @@ fn endpoint_lines(group: &EndpointGroup) -> Vec<String> {
     if let more @ 1.. = group.total.saturating_sub(group.instances.len()) {
         lines.push(format!("    and {more} more"));
     }
-    lines.extend(value_lines(&group.values, "    "));
+    lines.extend(value_lines(&omit_default_breaker(&group.values), "    "));
     lines
+}
+
+/// Leaves out the circuit breaker if it limits neither connections nor requests, and a policy sets nothing else.
+fn omit_default_breaker(values: &[EffectiveValue]) -> Vec<EffectiveValue> {
+    let (breaker, others): (Vec<_>, Vec<_>) =
+        values.iter().cloned().partition(|it| it.kind == MESH_CIRCUIT_BREAKER.name);
+    let is_limit = |field: &str| field.starts_with("connectionLimits.") && field != "connectionLimits.maxRetries";
+    let is_default = |it: &EffectiveValue| {
+        if is_limit(&it.field) { it.value == NO_LIMIT } else { it.source == ValueSource::BuiltIn }
+    };
+    if breaker.iter().all(is_default) { others } else { values.to_vec() }
 }
 
 /// A line for each value, by kind, and below it those that lost.
@@ -175,10 +192,14 @@ mod tests {
             vec![timeout, EffectiveValue::built_in(MESH_RETRY, "http.retryOn", ["ConnectFailure", "Reset"].into())];
         let instances =
             vec![ExplainedEndpoint { address: "10.0.0.2:8080".to_owned(), dataplane: Some("orders-1".to_owned()) }];
+        let limit = |value: u32| {
+            vec![EffectiveValue::built_in(MESH_CIRCUIT_BREAKER, "connectionLimits.maxRequests", value.into())]
+        };
         let group = EndpointGroup {
             zone: "east".to_owned(),
             message: "denied".to_owned(),
             total: 3,
+            values: limit(1024),
             instances,
             ..Default::default()
         };
@@ -186,7 +207,7 @@ mod tests {
         let backend = ExplainedBackend {
             service: service.clone(),
             percent: 100.0 / 3.0,
-            values: Vec::new(),
+            values: limit(NO_LIMIT),
             endpoints: vec![group],
         };
         let message = "default route".to_owned();

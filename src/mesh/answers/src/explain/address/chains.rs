@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use serde_json::Value;
 
-use crate::explain::matching::{all, matches_text};
+use crate::explain::matching::{Regexes, all, matches_text};
 use crate::json::{list, text};
 
 /// What a client sends first.
@@ -130,7 +130,7 @@ impl Connection<'_> {
 
     fn has_input(self, wanted: &Value) -> Option<bool> {
         let [name, transport, application] = self.inspected();
-        let is = |value: &str| matches_text(&wanted["valueMatch"], value);
+        let is = |value: &str| matches_text(&wanted["valueMatch"], value, &Regexes::default());
         match text(&wanted["input"]["typedConfig"]["@type"]).rsplit('.').next()? {
             "DestinationIPInput" => {
                 Some(self.prefix_len(wanted["customMatch"]["typedConfig"].get("cidrRanges")?).is_some())

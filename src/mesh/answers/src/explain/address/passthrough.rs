@@ -91,7 +91,8 @@ impl Call<'_> {
             "to the address of a Pod, with mTLS; routes, retries and timeouts of services do not apply"
                 .clone_into(&mut route.message);
             let accepted_ids = self.pod_ids.cloned().unwrap_or_default();
-            tls = client_tls(self.proxy, &cluster).map(|tls| ClientTls { accepted_ids, ..tls });
+            tls = client_tls(self.proxy.facts.view, self.proxy.entry, &cluster)
+                .map(|tls| ClientTls { accepted_ids, ..tls });
         } else {
             "the passthrough forwards it, without mTLS".clone_into(&mut route.message);
             route.values = self

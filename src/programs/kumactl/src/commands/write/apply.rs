@@ -42,7 +42,7 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     if flags.dry_run == DryRun::Server {
         return diff::dry_run(&preview, &client).await;
     }
-    diff::warn_of_closed_connections(&preview, &client).await;
+    diff::warn_of_disruption(&preview, &client).await;
     for (i, resource) in resources.iter().enumerate() {
         let outcome = apply(resource, &client).await;
         let described = describe(resource);

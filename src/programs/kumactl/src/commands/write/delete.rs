@@ -33,7 +33,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     if flags.dry_run.is_some() {
         return diff::dry_run(&preview, client).await;
     }
-    diff::warn_of_closed_connections(&preview, client).await;
+    diff::warn_of_disruption(&preview, client).await;
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {

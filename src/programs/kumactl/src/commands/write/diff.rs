@@ -72,16 +72,13 @@ pub(super) async fn dry_run(request: &PreviewRequest, client: &Client) -> Result
     show(&preview(request, client).await?, Format::Table).map(drop)
 }
 
-/// Says which open connections the writes close. It never prevents them.
-pub(super) async fn warn_of_closed_connections(request: &PreviewRequest, client: &Client) {
-    const UNKNOWN: &str = "Warning: it is not known whether this closes open connections";
+/// Says which calls the writes break, and which open connections they close. It never prevents them.
+pub(super) async fn warn_of_disruption(request: &PreviewRequest, client: &Client) {
+    const UNKNOWN: &str = "Warning: it is not known whether this breaks calls or closes open connections";
     let report = async { preview(request, client).await?.decode::<PreviewReport>() };
     match tokio::time::timeout(WARNING_TIMEOUT, report).await {
         Ok(Ok(PreviewReport { effects, unknown, .. })) => {
-            for mesh in &effects.meshes {
-                let lines = |closed| preview_text::closed_lines("Warning: this closes", closed, &in_zone(&mesh.zone));
-                mesh.effect.closed_connections.iter().flat_map(lines).for_each(|line| eprintln!("{line}"));
-            }
+            effects.meshes.iter().flat_map(preview_text::warning_lines).for_each(|line| eprintln!("{line}"));
             for peer in &unknown {
                 eprintln!("{UNKNOWN}{}, which does not answer", in_zone(peer.zone()));
             }

@@ -1,6 +1,9 @@
 //! The response of `POST /preview` as text.
 
-use api_types::{ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction, WriteOutcome};
+use api_types::{
+    AffectedCaller, BrokenCalls, ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction,
+    WriteOutcome,
+};
 
 use crate::output::faults::{format_faults, format_resource, in_zone};
 use crate::output::{clean, variant_name};
@@ -11,6 +14,8 @@ const NAMES_MAX: usize = 3;
 const CALL_NAMES_MAX: usize = 20;
 /// The same for the items of a list.
 const ITEMS_MAX: usize = 20;
+/// The same for the broken calls that a write warns of.
+const WARNINGS_MAX: usize = 5;
 
 /// The whole preview, in paragraphs.
 pub(super) fn describe(PreviewReport { resources, derived, effects, unknown, .. }: &PreviewReport) -> String {
@@ -50,14 +55,14 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
     let offline = if *offline_proxies == 0 { String::new() } else { format!(" ({offline_proxies} offline)") };
     let (changed, total) = (effect.changed_proxies.len(), effect.total_proxies);
     let title = format!("Mesh {}{}: {changed} of {total} proxies would change{offline}", clean(mesh), in_zone(zone));
-    let mut lines = Vec::new();
+    let mut lines = each(&effect.broken_calls, |calls| broken_lines("This breaks", calls, ""));
     for (calls, verb) in [(&effect.denied_calls, "may no longer call"), (&effect.allowed_calls, "may now call")] {
         lines.extend(each(calls, |call| {
             let [callers, servers] = [&call.callers, &call.servers].map(|names| format_names(names, CALL_NAMES_MAX));
             titled(format!("{callers} {verb} {servers}"), vec![clean(&call.message)])
         }));
     }
-    lines.extend(effect.closed_connections.iter().flat_map(|closed| closed_lines("This closes", closed, "")));
+    lines.extend(closed_lines("This closes", &effect.closed_connections, ""));
     lines.extend(each(&effect.groups, |group| {
         let differences = each(&group.differences, |it| {
             vec![format!(
@@ -72,10 +77,64 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
     titled(title, lines).join("\n")
 }
 
-/// A title that begins with `start`, and the cause. `place` follows the names of the proxies.
-pub(super) fn closed_lines(start: &str, closed: &ClosedConnections, place: &str) -> Vec<String> {
-    let [subjects, proxies] = [&closed.subjects, &closed.proxies].map(|names| clean(&format_names(names, NAMES_MAX)));
-    titled(format!("{start} open connections at {proxies}{place}, for {subjects}:"), vec![clean(&closed.message)])
+/// What `apply` and `delete` say before they write.
+pub(super) fn warning_lines(MeshPreview { zone, effect, .. }: &MeshPreview) -> Vec<String> {
+    let (place, broken) = (in_zone(zone), effect.broken_calls.items.iter().take(WARNINGS_MAX));
+    let mut lines: Vec<_> = broken.flat_map(|calls| broken_lines("Warning: this breaks", calls, &place)).collect();
+    lines.extend(count_rest(&effect.broken_calls, WARNINGS_MAX).map(|rest| format!("{rest} warnings like these")));
+    lines.extend(effect.unchecked_calls.iter().map(|calls| format!("Not checked{place}: {}", clean(calls))));
+    lines.extend(closed_lines("Warning: this closes", &effect.closed_connections, &place));
+    lines
+}
+
+/// A title that begins with `start`, the callers, the requests and the cause. `place` follows the name of the service.
+fn broken_lines(start: &str, calls: &BrokenCalls, place: &str) -> Vec<String> {
+    let share = match calls.percent {
+        _ if calls.requests.total > 0 => "some ".to_owned(),
+        100.. => String::new(),
+        percent => format!("{percent}% of the "),
+    };
+    let rate = match calls.calls_per_second {
+        Some(rate) if rate <= 0.0 => " (no calls in the last 5 minutes)".to_owned(),
+        Some(rate) if share.is_empty() => format!(" ({} now)", format_rate(rate)),
+        Some(rate) => format!(" (out of {} now)", format_rate(rate)),
+        None => String::new(),
+    };
+    let format_caller = |caller: &AffectedCaller| match caller.calls_per_second {
+        Some(rate) if rate > 0.0 && calls.callers.total > 1 => format!("{} ({})", caller.name, format_rate(rate)),
+        None if calls.calls_per_second.is_some() => format!("{} (rate unknown)", caller.name),
+        _ => caller.name.clone(),
+    };
+    let callers =
+        Excerpt { total: calls.callers.total, items: calls.callers.items.iter().map(format_caller).collect() };
+    let mut lines = vec![format!("from {}", format_names(&callers, CALL_NAMES_MAX))];
+    if calls.requests.total > 0 {
+        let share = if calls.percent < 100 { format!("{}% of ", calls.percent) } else { String::new() };
+        lines.push(format!("for {share}{}", format_names(&calls.requests, NAMES_MAX)));
+    }
+    lines.push(clean(&calls.message));
+    titled(format!("{start} {share}calls to {}{place}{rate}:", clean(&calls.service)), lines)
+}
+
+fn format_rate(calls_per_second: f64) -> String {
+    if calls_per_second < 0.1 { "less than 0.1 calls/s".to_owned() } else { format!("{calls_per_second:.1} calls/s") }
+}
+
+/// For each cause, a title that begins with `start`, the proxies with their ports, and the cause. `place` follows the names of the proxies.
+fn closed_lines(start: &str, closed: &[ClosedConnections], place: &str) -> Vec<String> {
+    let locate = |closed: &ClosedConnections| {
+        let [subjects, proxies] =
+            [&closed.subjects, &closed.proxies].map(|names| clean(&format_names(names, NAMES_MAX)));
+        format!("at {proxies}{place}, for {subjects}")
+    };
+    let paragraphs = closed.chunk_by(|a, b| a.message == b.message).flat_map(|same| {
+        let places: Vec<_> = same.iter().map(locate).collect();
+        match &places[..] {
+            [only] => titled(format!("{start} open connections {only}:"), vec![clean(&same[0].message)]),
+            _ => titled(format!("{start} open connections:"), [places, vec![clean(&same[0].message)]].concat()),
+        }
+    });
+    paragraphs.collect()
 }
 
 fn format_values(change: &FieldChange) -> String {
@@ -118,6 +177,20 @@ mod tests {
     use super::*;
     use crate::testing::{check_text, fault, offline_zone, resource};
 
+    fn break_calls(percent: u8, requests: &[&str], rates: &[Option<f64>]) -> BrokenCalls {
+        let caller =
+            |(at, &calls_per_second)| AffectedCaller { name: format!("web{at}"), foreign: false, calls_per_second };
+        BrokenCalls {
+            service: "orders:80".to_owned(),
+            service_kri: String::new(),
+            requests: Excerpt::new(requests.iter().map(ToString::to_string)),
+            percent,
+            message: "no endpoints".to_owned(),
+            callers: Excerpt::new(rates.iter().enumerate().map(caller)),
+            calls_per_second: rates[0],
+        }
+    }
+
     #[test]
     fn a_preview_names_writes_calls_differences_and_gaps() {
         let names = |count: usize| Excerpt::new((0..count).map(|number| format!("web-{number}")));
@@ -133,6 +206,13 @@ mod tests {
             total_proxies: 9,
             changed_proxies: names(5).items,
             groups: Excerpt::new([ProxyGroup { proxies: names(5), differences: Excerpt::new([difference]) }]),
+            broken_calls: Excerpt::new([
+                break_calls(100, &[], &[Some(12.5), Some(0.0), None]),
+                break_calls(10, &[], &[Some(0.01)]),
+                break_calls(50, &["/v2", "/v2/*"], &[None]),
+                break_calls(100, &[], &[Some(0.0)]),
+            ]),
+            unchecked_calls: Vec::new(),
             denied_calls: Excerpt::new([CallChange {
                 callers: names(2),
                 servers: names(1),

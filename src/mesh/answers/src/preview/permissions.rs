@@ -18,11 +18,17 @@ use crate::access::{CallerIdentity, InboundAccess, identity_of};
 use crate::callers::{WITHOUT_PROXY, is_zone_proxy, matches, named_ids, workload};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Caller {
+pub(super) struct Caller {
     /// Whether it is not a proxy of this zone.
-    is_foreign: bool,
-    name: String,
-    ids: [Option<String>; 2],
+    pub(super) is_foreign: bool,
+    pub(super) name: String,
+    pub(super) ids: [Option<String>; 2],
+}
+
+impl Caller {
+    pub(super) fn without_proxy() -> Self {
+        Self { is_foreign: true, name: WITHOUT_PROXY.to_owned(), ids: [None, None] }
+    }
 }
 
 /// Inbounds that decide alike.
@@ -95,7 +101,7 @@ impl Servers {
 }
 
 /// The workloads of the zone, the services of other zones, the identities in permissions, and clients without a proxy.
-fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Caller> {
+pub(super) fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Caller> {
     let mut callers = BTreeSet::new();
     for old in before.dataplanes().filter(|entry| !is_zone_proxy(entry)) {
         let Some(new) = after.dataplane(old.name()) else { continue };
@@ -118,7 +124,7 @@ fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Ca
         ids: [Some(id.clone()), Some(id.clone())],
         name: id,
     }));
-    callers.insert(Caller { is_foreign: true, name: WITHOUT_PROXY.to_owned(), ids: [None, None] });
+    callers.insert(Caller::without_proxy());
     callers
 }
 

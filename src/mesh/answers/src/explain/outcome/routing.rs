@@ -1,0 +1,143 @@
+//! Where two versions of an outbound listener send each kind of request. Pairs are in the order before and after.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use xds::view::{Destination, Port};
+use xds::{ProxyResource, inspect};
+
+use super::samples::{make_excluded_request, make_request};
+use crate::explain::generated::{Configured, Fragment, MeshFacts, clusters, is_http, routes};
+use crate::explain::matching::{Regexes, SampleRequest};
+use crate::explain::names::ExplainError;
+use crate::explain::outbound::Outbound;
+use crate::explain::request::{NO_TCP_BACKEND, explain_status, status_of};
+use crate::json::list;
+use crate::route_match::{self, ALL_REQUESTS, is_for_retries};
+
+/// Each sample is tried on each route. So many are made for single matches, and so many for combinations of two.
+const SAMPLES_MAX: usize = 500;
+
+/// What the proxy of a caller does with a request.
+#[derive(PartialEq)]
+pub(crate) enum Action {
+    /// With the name of the cluster.
+    Forward(String),
+    Redirect,
+    /// With the cause.
+    Fail(String),
+    NoListener,
+}
+
+/// An action, and the percentage of the requests that get it.
+pub(crate) type Share = (Action, f64);
+
+/// Requests that are treated alike.
+pub(crate) struct RequestClass {
+    /// Their matches, in words.
+    pub(crate) requests: BTreeSet<String>,
+    pub(crate) shares: [Vec<Share>; 2],
+}
+
+/// The requests to one port of a service.
+#[derive(Default)]
+pub(crate) struct Routing {
+    pub(crate) classes: Vec<RequestClass>,
+    /// Whether some routes could not be evaluated.
+    pub(crate) is_partial: bool,
+}
+
+impl Routing {
+    pub(crate) fn compare(listeners: [Option<ProxyResource<'_>>; 2]) -> Self {
+        let [Some(before), Some(after)] = listeners.map(|it| it.map_or(Some(Value::Null), read_filter)) else {
+            return Self { classes: Vec::new(), is_partial: true };
+        };
+        let (mut routing, regexes, filters) = (Self::default(), Regexes::default(), [&before, &after]);
+        for sample in routing.make_samples(filters, &regexes) {
+            let [Some(old), Some(new)] = filters.map(|filter| follow(filter, &sample, &regexes)) else {
+                routing.is_partial = true;
+                continue;
+            };
+            let mut matches = [new.0, old.0].into_iter().flatten().map(route_match::describe);
+            let requests = matches.find(|it| it != ALL_REQUESTS).unwrap_or_else(|| "other requests".to_owned());
+            let shares = [old.1, new.1];
+            match routing.classes.iter_mut().find(|class| class.shares == shares) {
+                Some(class) => class.requests.extend([requests]),
+                None => routing.classes.push(RequestClass { requests: [requests].into(), shares }),
+            }
+        }
+        routing
+    }
+
+    /// The names of the clusters that get requests afterwards.
+    pub(crate) fn clusters(&self) -> impl Iterator<Item = &str> {
+        self.classes.iter().flat_map(|class| &class.shares[1]).filter_map(|(action, _)| match action {
+            Action::Forward(cluster) => Some(cluster.as_str()),
+            Action::Redirect | Action::Fail(_) | Action::NoListener => None,
+        })
+    }
+
+    fn make_samples(&mut self, filters: [&Value; 2], regexes: &Regexes) -> BTreeSet<SampleRequest> {
+        self.is_partial |= filters.iter().any(|filter| routes(filter).len() > SAMPLES_MAX);
+        let [old, new] = filters.map(|it| Vec::from_iter(routes(it).iter().take(SAMPLES_MAX).map(|it| &it["match"])));
+        let mut samples = BTreeSet::from([make_request(&[])]);
+        for wanted in old.iter().chain(&new) {
+            let sample = make_request(&[wanted]);
+            self.is_partial |= sample.matches(wanted, regexes) != Some(true);
+            samples.extend([sample, make_excluded_request(wanted)]);
+        }
+        // A new rule for a path can take requests from a rule for a header, and the other way round.
+        let added = new.iter().filter(|wanted| !old.contains(wanted));
+        let pairs = added.flat_map(|new| old.iter().flat_map(move |old| [[*new, *old], [*old, *new]]));
+        let has_conditions = |wanted: &Value| wanted.get("headers").or(wanted.get("queryParameters")).is_some();
+        samples.extend(pairs.filter(|pair| has_conditions(pair[1])).take(SAMPLES_MAX).map(|pair| make_request(&pair)));
+        samples
+    }
+}
+
+/// The connection manager or TCP proxy, without the copies of routes that differ only in their retries.
+fn read_filter(listener: ProxyResource<'_>) -> Option<Value> {
+    let mut filter = Fragment { json: inspect::resource_json(listener)?, unpatched: None }.terminal_filter().json;
+    if let Some(Value::Array(routes)) = filter.pointer_mut("/routeConfig/virtualHosts/0/routes") {
+        routes.retain(|route| !list(&route["match"]["headers"]).iter().any(is_for_retries));
+    }
+    // Null stands for a missing listener.
+    Some(if filter.is_null() { Value::Object(Default::default()) } else { filter })
+}
+
+/// The match that takes a request, if it is HTTP, and the actions. `None` if they cannot be evaluated.
+fn follow<'a>(filter: &'a Value, sample: &SampleRequest, regexes: &Regexes) -> Option<(Option<&'a Value>, Vec<Share>)> {
+    if filter.is_null() {
+        return Some((None, vec![(Action::NoListener, 100.0)]));
+    }
+    if !is_http(filter) {
+        let closed = || vec![(Action::Fail(format!("the route {NO_TCP_BACKEND}")), 100.0)];
+        return Some((None, split(filter, 100.0).unwrap_or_else(closed)));
+    }
+    let (selected, mut shares) = (sample.select(filter, regexes)?, Vec::new());
+    for &(route, percent) in &selected {
+        match status_of(route) {
+            None => shares.extend(split(&route["route"], percent)?),
+            Some(..400) => shares.push((Action::Redirect, percent)),
+            Some(status) => shares.push((Action::Fail(format!("status {status}{}", explain_status(status))), percent)),
+        }
+    }
+    Some((Some(&selected.first()?.0["match"]), shares))
+}
+
+fn split(action: &Value, percent: f64) -> Option<Vec<Share>> {
+    let clusters = clusters(action);
+    let total: f64 = clusters.iter().map(|(_, weight)| weight).sum();
+    let share = |&(name, weight): &(&str, f64)| (Action::Forward(name.to_owned()), percent * weight / total);
+    (!clusters.is_empty()).then(|| clusters.iter().map(share).collect())
+}
+
+/// Why the proxy of the Dataplane `from` has no listener for a port, with the remedy.
+pub(crate) fn explain_missing_listener(
+    facts: MeshFacts<'_>,
+    from: &str,
+    service: &Destination,
+    port: &Port,
+) -> Result<String, ExplainError> {
+    Ok(Outbound::new(&Configured::new(facts, from)?, service, port)?.scope.message)
+}

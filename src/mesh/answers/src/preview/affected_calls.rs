@@ -1,0 +1,80 @@
+//! Narrows down the calls whose outcome can change. Pairs are in the order before and after.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::registry::{
+    DATAPLANE, MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_IDENTITY,
+    MESH_METRIC, MESH_RATE_LIMIT, MESH_RETRY, MESH_TIMEOUT, MESH_TLS, MESH_TRACE, MESH_TRAFFIC_PERMISSION, MESH_TRUST,
+};
+use model::{Change, Kind, Kri};
+use xds::view::DataplaneEntry;
+use xds::{MeshView, ProxyConfig, Touched};
+
+use crate::access::identity_of;
+use crate::callers::{is_zone_proxy, workload};
+use crate::explain::server::instances;
+
+/// The kinds that never change the verdict of an explanation.
+const NEUTRAL_KINDS: [Kind; 9] = [
+    MESH_ACCESS_LOG,
+    MESH_CIRCUIT_BREAKER,
+    MESH_FAULT_INJECTION,
+    MESH_HEALTH_CHECK,
+    MESH_METRIC,
+    MESH_RATE_LIMIT,
+    MESH_RETRY,
+    MESH_TIMEOUT,
+    MESH_TRACE,
+];
+
+pub(super) fn may_change_outcomes(changes: &[Change]) -> bool {
+    changes.iter().any(|change| !NEUTRAL_KINDS.contains(&change.key.kind))
+}
+
+/// The services whose instances may accept other callers than before. The configuration of a caller does not show that.
+pub(super) fn find_changed_servers(after: &MeshView, changes: &[Change], touched: &Touched) -> BTreeSet<Kri> {
+    let keys = || changes.iter().map(|change| &change.key);
+    let changes_access =
+        keys().any(|key| [MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_TRUST].contains(&key.kind));
+    let written: BTreeSet<_> = keys().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
+    if !changes_access && written.is_empty() {
+        return BTreeSet::new();
+    }
+    let is_changed = |name: &str| written.contains(name) || changes_access && touched.contains(name);
+    let changed = after.destinations().filter(|service| {
+        service.ports.iter().any(|port| instances(after, service, port).values().any(|it| is_changed(it.entry.name())))
+    });
+    changed.map(|service| service.kri.clone()).collect()
+}
+
+/// Proxies that share their outbounds.
+pub(super) struct CallerClass<'a> {
+    /// This and `configs` are those of any one of them.
+    pub(super) entries: [&'a DataplaneEntry; 2],
+    pub(super) configs: [&'a ProxyConfig; 2],
+    pub(super) has_new_ids: bool,
+    /// Their workloads and SPIFFE IDs.
+    pub(super) callers: BTreeSet<(String, [Option<String>; 2])>,
+}
+
+/// Each proxy comes with the name of its Dataplane.
+pub(super) fn classify_callers<'a>(
+    views: [&'a MeshView; 2],
+    proxies: impl Iterator<Item = (&'a str, [&'a ProxyConfig; 2])>,
+) -> Vec<CallerClass<'a>> {
+    let (mut classes, mut positions) = (Vec::new(), BTreeMap::new());
+    for (name, configs) in proxies {
+        let [Some(old), Some(new)] = views.map(|view| view.dataplane(name)) else { continue };
+        if is_zone_proxy(old) {
+            continue;
+        }
+        let ids = [identity_of(views[0], old), identity_of(views[1], new)];
+        let has_new_ids = ids[0] != ids[1];
+        let at = *positions.entry((configs.map(ProxyConfig::outbound_class), has_new_ids)).or_insert(classes.len());
+        if at == classes.len() {
+            classes.push(CallerClass { entries: [old, new], configs, has_new_ids, callers: BTreeSet::new() });
+        }
+        classes[at].callers.insert((workload(old), ids));
+    }
+    classes
+}
