@@ -44,8 +44,9 @@ impl Kumactl {
     /// Runs a command that must go well.
     pub(crate) async fn ok(&self, arguments: &[&str], input: &str) -> Result<String> {
         let (code, out, err) = self.run(arguments, input).await?;
-        let is_about_connections = |line: &str| line.contains("closes open connections") || line.starts_with("  ");
-        anyhow::ensure!(code == Some(0) && err.lines().all(is_about_connections), "{arguments:?}: {out}{err}");
+        let is_from_preview =
+            |line: &str| ["Warning: this ", "Not checked", "and ", "  "].iter().any(|it| line.starts_with(it));
+        anyhow::ensure!(code == Some(0) && err.lines().all(is_from_preview), "{arguments:?}: {out}{err}");
         Ok(out)
     }
 }

@@ -14,7 +14,7 @@ use sandbox::manual::code_blocks;
 const INDEX: &str = include_str!("../../../../docs/tasks/README.md");
 /// The examples that all others assume, in order.
 const SETUP: [&str; 2] = ["Turn on mTLS", "Allow a workload"];
-/// The kinds whose examples may warn that they close connections.
+/// The kinds whose examples may warn that they break calls or close connections.
 const CLOSING_KINDS: [&str; 5] = ["MeshIdentity", "MeshTLS", "MeshPassthrough", "MeshScope", "MeshTrafficPermission"];
 
 struct Example {
@@ -60,7 +60,9 @@ impl Example {
         let applied = control_plane.run(&code_blocks(INDEX, "sh").concat());
         let may_close = self.values_of("type").any(|kind| CLOSING_KINDS.contains(&kind));
         let mut warnings = applied.text.lines().filter(|line| line.to_lowercase().contains("warning"));
-        let is_expected = |warning: &str| may_close && warning.contains("closes open connections");
+        let is_expected = |warning: &str| {
+            may_close && ["this closes", "this breaks", "more warnings"].iter().any(|it| warning.contains(it))
+        };
         assert!(applied.code == 0 && warnings.all(is_expected), "{}", applied.text);
         let mut last = String::new();
         let took = within(seconds(60), &self.transcript, || {
