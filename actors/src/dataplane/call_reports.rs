@@ -13,7 +13,7 @@ use traffic::{
     ReportingProxy, TrafficGap, TrafficTable,
 };
 use xds::MeshView;
-use xds::view::{DataplaneEntry, Destination, Port, workload};
+use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
 use crate::admission::Admitted;
 use crate::ads::response_body::{Outgoing, OutgoingSender};
@@ -90,7 +90,7 @@ impl CallReports {
         }
         let mut services: Vec<_> = served.iter().map(|(service, ..)| service.kri.to_string()).collect();
         services.dedup();
-        let workload = Arc::new(CallingWorkload { name: workload(own), services });
+        let workload = Arc::new(CallingWorkload { name: name_workload(&own.labels, own.name()), services });
         let proxy = ReportingProxy { name: Arc::clone(&self.id.name), workload };
         let describe = |service: &Destination, port: &Port| CalledPort {
             service: service.kri.to_string(),
@@ -114,7 +114,8 @@ impl CallReports {
                     (None, None) => {}
                 },
                 CallSide::Passthrough => {
-                    let port = CalledPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
+                    let port =
+                        CalledPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
                     record(port, CallRole::Caller(None));
                 }
                 CallSide::Inbound => {

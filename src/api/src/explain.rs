@@ -1,12 +1,10 @@
-//! `_explain`: which policy set each value of a proxy, and what happens to a request. A global control plane asks the zone of
-//! the caller, and then those of the servers.
+//! `_explain`: which policy set each value of a proxy, and what happens to a request.
 
-use answers::explain::{ArrivingCall, ExplainError, SampleRequest, ServerSide, find_dataplane};
+use answers::explain::{ExplainError, SampleRequest};
 use api_types::{DataplaneExplanation, RequestExplanation};
-use futures::future::join_all;
-use inspection::{ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, ONLY_GLOBAL, ProxyInZone, RequestTopic};
+use identity::{AccessTarget, Action};
+use inspection::ExplainFailure;
 use model::registry::DATAPLANE;
-use status::NoAnswer;
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;
@@ -41,8 +39,10 @@ pub(crate) fn add(routes: &mut Routes) {
 
 async fn dataplane(call: Call) -> Answer {
     let to = call.query.get("to").map(str::to_owned);
-    let explanation = ask_zone_of_proxy(&call, |name| DataplaneTopic::Dataplane { name, to }).await?;
-    json::bounded_response(&explanation)
+    let state = call.state().await?;
+    call.mesh_or_hint(&state, TITLE)?;
+    let explanation = call.api.inspector.explain_dataplane(&state, call.param("mesh"), call.param("name"), to).await;
+    json::bounded_response(&explanation.map_err(problem)?)
 }
 
 async fn request(call: Call) -> Answer {
@@ -50,45 +50,21 @@ async fn request(call: Call) -> Answer {
     let to = query.get("to").ok_or_else(|| Problem::bad_request("to: expected the name of a service"))?.to_owned();
     let (method, path) = (query.get("method").unwrap_or("GET"), query.get("path").unwrap_or("/"));
     let request = SampleRequest::new(method, path, query.all("header")).map_err(problem)?;
-    let side = ask_zone_of_proxy(&call, |from| RequestTopic::Request { from, to, request }).await?;
-    let mut asked = Vec::new();
-    for (zone, arriving) in &side.questions {
-        asked.push(explain_arrival(&call, zone, arriving.clone()));
-    }
-    let answers = join_all(asked).await;
-    json::bounded_response(&side.complete(answers))
-}
-
-/// Finds the proxy in the path. `topic` gets its name in its zone.
-async fn ask_zone_of_proxy<T: ExplainTopic>(
-    call: &Call,
-    topic: impl FnOnce(String) -> T,
-) -> Result<T::Explanation, Problem> {
-    let (state, mesh) = (call.state().await?, call.param("mesh"));
+    let (state, mesh, inspector) = (call.state().await?, call.param("mesh"), &call.api.inspector);
     call.mesh_or_hint(&state, TITLE)?;
-    let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
-    let found = find_dataplane(&all, call.param("name"), |it| state.is_proxy_online(&it.key)).map_err(problem)?;
-    let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
-    if call.settings().site.zone().is_some() {
-        return call.api.inspector.explain(question(found.key.name.to_string())).await.map_err(problem);
+    let mut explanation =
+        inspector.explain_request(&state, mesh, call.param("name"), to, request).await.map_err(problem)?;
+    if call.may(Action::ViewStats(AccessTarget { mesh, ..DATAPLANE.into() })).is_ok() {
+        explanation.observed = inspector.observe_calls(&state, mesh, &explanation).await;
     }
-    let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(&state, found);
-    let answer = call.api.status.ask_zone(zone, &question(dataplane)).await;
-    answer
-        .map_err(|why| Problem::unavailable(format!("zone {zone} of the proxy could not be asked: {why}")))?
-        .map_err(problem)
+    json::bounded_response(&explanation)
 }
 
-async fn explain_arrival(call: &Call, zone: &str, arriving: ArrivingCall) -> Result<ServerSide, NoAnswer> {
-    if call.settings().site.zone().is_some() {
-        return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
+fn problem(error: impl Into<ExplainFailure>) -> Problem {
+    match error.into() {
+        ExplainFailure::Refused(error) => problem_titled(TITLE, error),
+        error @ ExplainFailure::Unreachable { .. } => Problem::unavailable(error.to_string()),
     }
-    let question = ExplainQuestion { mesh: call.param("mesh").to_owned(), topic: ArrivalTopic::Arrival(arriving) };
-    call.api.status.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
-}
-
-fn problem(error: ExplainError) -> Problem {
-    problem_titled(TITLE, error)
 }
 
 pub(crate) fn problem_titled(title: &str, error: ExplainError) -> Problem {

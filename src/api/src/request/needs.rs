@@ -29,7 +29,7 @@ pub(crate) enum Needs {
     ViewConfigDump,
     /// [`Self::ReadAll`], and to read the Envoy configuration of all Dataplanes.
     ViewAllConfigDumps,
-    /// To read the Envoy statistics of all Dataplanes.
+    /// [`Self::ReadAll`], and to read the Envoy statistics of all Dataplanes.
     ViewAllStats,
     /// To read the page `{type}` of the Envoy of the Dataplane `{name}`.
     ViewEnvoyPage,
@@ -65,7 +65,7 @@ impl Needs {
             }
             Self::ViewConfigDump => vec![Action::ViewConfigDump(named(DATAPLANE))],
             Self::ViewAllConfigDumps => read_all().chain([Action::ViewConfigDump(all(DATAPLANE))]).collect(),
-            Self::ViewAllStats => vec![Action::ViewStats(all(DATAPLANE))],
+            Self::ViewAllStats => read_all().chain([Action::ViewStats(all(DATAPLANE))]).collect(),
             Self::ViewEnvoyPage => {
                 let proxy = named(DATAPLANE);
                 match path.get("type") {
@@ -115,7 +115,6 @@ mod tests {
             (Needs::Read(MESH_TIMEOUT), vec![Action::Read(target(MESH_TIMEOUT, "shop", "web"))]),
             (Needs::Write(GLOBAL_SECRET), vec![Action::Write(target(GLOBAL_SECRET, "", "web"))]),
             (Needs::ViewEnvoyPage, vec![Action::ViewStats(target(DATAPLANE, "shop", "web"))]),
-            (Needs::ViewAllStats, vec![Action::ViewStats(target(DATAPLANE, "shop", ""))]),
             (
                 Needs::WriteMeshAndSecrets,
                 vec![Action::Write(target(SECRET, "shop", "")), Action::Write(target(MESH, "", "shop"))],
@@ -123,6 +122,7 @@ mod tests {
         ] {
             assert_eq!(needs.actions(&path), actions, "{needs:?}");
         }
+        assert!(Needs::ViewAllStats.actions(&path).contains(&Action::ViewStats(target(DATAPLANE, "shop", ""))));
         assert!(Needs::ReadAll.actions(&path).contains(&Action::Read(target(DATAPLANE, "shop", ""))));
     }
 }

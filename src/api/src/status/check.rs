@@ -1,7 +1,7 @@
 //! `GET /check`: everything that is wrong, with remedies.
 
 use api_types::{CheckItem, UnappliedStatus};
-use checks::CheckReport;
+use checks::{CheckReport, codes};
 use identity::Action;
 use status::with_timeout;
 
@@ -15,7 +15,7 @@ use crate::response::json;
 pub(crate) fn add(routes: &mut Routes) {
     routes
         .get_forwarded("/check", Needs::ReadAll, answer)
-        .summary("Find the problems of replicas, zones, proxies and resources, with remedies")
+        .summary("Find the problems of calls, replicas, zones, proxies and resources, with remedies")
         .query::<usize>("items", "Merges the items of a finding that have the same causes, and keeps so many.")
         .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
         .returns::<CheckReport<CheckItem>>();
@@ -27,10 +27,21 @@ async fn answer(call: Call) -> Answer {
     let (timeout, state) = (call.query.duration("timeout")?, state_with_zones(&call).await?);
     let settings = call.may(Action::ViewControlPlaneMetadata).is_ok().then_some(&call.settings().config);
     let report = with_timeout(timeout, call.api.status.check(&state, settings, items_max));
-    let (report, invalid) = futures::join!(report, call.api.inspector.check_proxy_clocks());
+    let calls = Box::pin(with_timeout(timeout, check_calls(&call, &state, items_max)));
+    let (report, calls, invalid) = futures::join!(report, calls, call.api.inspector.check_proxy_clocks());
     let mut report = report?;
+    report.add_traffic(calls);
     for fault in &invalid {
         report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
     }
     Ok(json::response(&report))
+}
+
+async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>) -> CheckReport<CheckItem> {
+    if call.may(Action::ViewStats(model::registry::DATAPLANE.into())).is_ok() {
+        return call.api.inspector.check_traffic(state, items_max).await;
+    }
+    let mut report = CheckReport::default();
+    report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", "You need the permission access.static.viewStats."));
+    report
 }

@@ -5,8 +5,7 @@ use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use xds::MeshView;
-use xds::view::DataplaneEntry;
-pub(crate) use xds::view::{application, workload};
+use xds::view::{DataplaneEntry, name_workload};
 
 pub(crate) const WITHOUT_PROXY: &str = "clients without a proxy";
 
@@ -25,4 +24,8 @@ pub(crate) fn matches<const N: usize>(views: [&MeshView; N]) -> impl Iterator<It
     let permissions = views.into_iter().flat_map(|view| view.list_kind(MESH_TRAFFIC_PERMISSION));
     let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
     rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
+}
+
+pub(crate) fn workload(entry: &DataplaneEntry) -> String {
+    name_workload(&entry.labels, entry.name())
 }

@@ -9,7 +9,7 @@
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `preview` | what a write would change for the proxies of a mesh |
 //! | `search` | finds the names, addresses and identifiers in a text |
-//! | `traffic` | live traffic, from two readings of Envoy's statistics |
+//! | `traffic` | rates of calls, and which of them fail, where and why |
 
 pub mod access;
 mod callers;

@@ -3,7 +3,7 @@
 use crate::{CheckCode, CheckSeverity};
 
 macro_rules! codes {
-    ($($constant:ident = $severity:ident $name:literal: $meaning:literal, $remedy:literal $(, $details:literal)?;)*) => {
+    ($(#[$doc:meta])* $list:ident: $($constant:ident = $severity:ident $name:literal: $meaning:literal, $remedy:literal $(, $details:literal)?;)*) => {
         $(
             #[doc = $meaning]
             pub const $constant: CheckCode = CheckCode {
@@ -15,12 +15,101 @@ macro_rules! codes {
             };
         )*
 
-        #[cfg(test)]
-        pub(crate) const ALL: &[CheckCode] = &[$($constant),*];
+        $(#[$doc])*
+        pub const $list: &[CheckCode] = &[$($constant),*];
     };
 }
 
 codes! {
+    /// The codes of calls that fail, hang or are slow.
+    CALLS:
+    APPLICATION_ERRORS = Error "ApplicationErrors":
+        "the application answers with errors",
+        "read the logs of the instances; if only one fails, restart it. `kumactl top service NAME --errors` lists the calls";
+    APPLICATION_DOWN = Error "ApplicationDown":
+        "the proxy of the instance cannot connect to its application",
+        "check that the application runs, and listens on the address and `servicePort` of its inbound";
+    CANNOT_CONNECT = Error "CannotConnect":
+        "the destination is unreachable",
+        "check that it runs, and that no firewall or network policy blocks its port; a longer timeout does not help";
+    CONNECTION_RESET = Error "ConnectionReset":
+        "the server closes the connection before its response is complete",
+        "check whether the application crashes or expects TLS, and that the caller has an identity if the server requires mTLS";
+    TLS_HANDSHAKE_FAILED = Error "TlsHandshakeFailed":
+        "the TLS handshake fails",
+        "check the certificate and the trusted CAs of both sides, their clocks, and MeshTLS or the `tls` of the MeshExternalService";
+    CALLS_NEWLY_DENIED = Error "CallsNewlyDenied":
+        "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
+        "restore the permission with `kumactl rollback`; if this is intended, stop the caller, or name it in a `deny` rule",
+        "tasks/permissions.md";
+    NO_ROUTE = Error "NoRoute":
+        "no route matches the request, or its backend does not exist",
+        "add a rule for the other requests to the MeshHTTPRoute, or correct its `backendRefs`";
+    NO_INSTANCE = Error "NoInstance":
+        "the service has no instance to call",
+        "start its instances, or correct its selector; for another zone, check the zone ingress, and for an external service the zone egress";
+    HEALTH_CHECK_FAILED = Error "HealthCheckFailed":
+        "the instances fail their health check",
+        "check that the application runs and answers its probe, and the path and expected status of the MeshHealthCheck";
+    CIRCUIT_BREAKER_OPEN = Error "CircuitBreakerOpen":
+        "a circuit breaker rejects calls above its limit",
+        "raise the `connectionLimits` of the MeshCircuitBreaker, or find out why calls pile up";
+    RATE_LIMITED = Error "RateLimited":
+        "a rate limit rejects calls",
+        "raise the limit of the MeshRateLimit, add instances, or slow down the caller";
+    CALL_TIMEOUT = Error "CallTimeout":
+        "a timeout expires before the response is complete",
+        "if the service is as fast as usual, raise the timeout; otherwise find out why it is slow",
+        "tasks/timeouts.md";
+    NO_RESPONSE = Error "NoResponse":
+        "clients wait for a response, or give up without one",
+        "check whether the application hangs or is overloaded, or the network has begun to drop packets";
+    WRONG_PROTOCOL = Error "WrongProtocol":
+        "the client or the server speaks another protocol than the port declares",
+        "correct the `protocol` of the inbound, or the `appProtocol` of the Service; use `tcp` for TLS and for databases";
+    FAULT_INJECTED = Error "FaultInjected":
+        "an injected fault aborts calls",
+        "delete the MeshFaultInjection when the experiment is over";
+    PROXY_OVERLOADED = Error "ProxyOverloaded":
+        "a proxy rejects calls, because it is short of memory",
+        "give the sidecar more memory, or limit its services with a MeshScope";
+    REFUSED_BY_PROXY = Error "RefusedByProxy":
+        "a proxy refuses the request itself",
+        "look up the example in Envoy's response code details, and check the filters that a MeshProxyPatch adds";
+    DEPENDENCY_SLOW = Error "DependencySlow":
+        "a service is so slow that the services that call it fail",
+        "check its load and its instances with `kumactl top service NAME`";
+    DEPENDENCY_FAILING = Error "DependencyFailing":
+        "a service fails, and so do its own calls to another service",
+        "fix the service that it depends on first";
+    CALLS_DENIED = Warning "CallsDenied":
+        "a policy does not allow the calls, which may be intended",
+        "allow the caller, or stop it; `kumactl explain request` names the rule",
+        "tasks/permissions.md";
+    CALLS_SLOW = Warning "CallsSlow":
+        "responses take much longer than earlier in the last hour, or than at the other instances",
+        "check the load of the instances, their own calls, and the network to them";
+    CALLS_WAITING = Warning "CallsWaiting":
+        "requests have had no response for over ten seconds",
+        "unless they are streams that wait for their first message, check whether the application hangs";
+    RETRIES_HIDE_FAILURES = Warning "RetriesHideFailures":
+        "an endpoint fails or is unreachable, but retries save its calls",
+        "fix it, or the network to it, before the others fail too";
+    CLIENTS_REFUSED = Warning "ClientsRefused":
+        "clients that report nothing themselves use the wrong protocol, or have no valid certificate",
+        "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
+    PASSTHROUGH_FAILING = Warning "PassthroughFailing":
+        "some calls to addresses that are no service of the mesh fail",
+        "`kumactl top service passthrough --errors` lists the addresses";
+}
+
+codes! {
+    /// The other codes.
+    OTHERS:
+    TRAFFIC_UNKNOWN = Warning "TrafficUnknown":
+        "it is not known whether all calls work",
+        "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it ten seconds after a restart",
+        "reference/traffic.md#partial-answers";
     CONTROL_PLANE_UNREACHABLE = Error "ControlPlaneUnreachable":
         "`kumactl` cannot read from the control plane",
         "check that it runs, and its address in `kumactl config control-planes list`";

@@ -101,6 +101,13 @@ impl<Item> CheckReport<Item> {
         self.findings.sort_by_key(|finding| finding.severity);
     }
 
+    /// Adds the report about calls. Its findings come first: they are what users notice.
+    pub fn add_traffic(&mut self, calls: Self) {
+        self.traffic = calls.traffic;
+        self.findings.splice(..0, calls.findings);
+        self.findings.sort_by_key(|finding| finding.severity);
+    }
+
     /// Whether the check fails.
     pub fn has_errors(&self) -> bool {
         self.findings.iter().any(|finding| finding.severity == CheckSeverity::Error)

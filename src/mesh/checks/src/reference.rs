@@ -5,7 +5,7 @@ use model::UnappliedReason;
 use crate::{CheckCode, CheckSeverity, codes};
 
 fn sections(severity: CheckSeverity) -> String {
-    let all = UnappliedReason::ALL.iter().copied().map(CheckCode::from).chain(codes::ALL.iter().copied());
+    let all = UnappliedReason::ALL.iter().copied().map(CheckCode::from).chain([codes::CALLS, codes::OTHERS].concat());
     let mut all: Vec<_> = all.filter(|code| code.severity == severity).collect();
     all.sort_by_key(|code| code.name);
     let sentence = |text: &str| format!("{}{}.", text[..1].to_uppercase(), &text[1..]);

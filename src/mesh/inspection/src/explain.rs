@@ -1,24 +1,27 @@
-//! The part of an explanation that one zone computes.
+//! Explanations: which zones are asked, and the part that each of them computes.
 
 use std::time::Duration;
 
 use answers::explain::{self, ArrivingCall, CallerSide, ExplainError, MeshFacts, SampleRequest, ServerSide};
-use api_types::{Caveat, CaveatReason, DataplaneExplanation, UnappliedList, UnappliedStatus};
+use api_types::{Caveat, CaveatReason, DataplaneExplanation, RequestExplanation, UnappliedList, UnappliedStatus};
+use futures::future::join_all;
+use model::registry::DATAPLANE;
 use model::{Key, UnappliedReason};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use status::{Question, is_on_proxy};
+use status::{NoAnswer, Question, is_on_proxy};
 use store::State;
 
 use crate::config::read_metadata;
-use crate::inspector::Inspector;
+use crate::inspector::{Inspector, ONLY_GLOBAL};
+use crate::proxy_in_zone::ProxyInZone;
 
 /// Asks a zone to explain a topic in a mesh. Dataplanes have their names in the zone.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct ExplainQuestion<T> {
-    pub mesh: String,
+pub(crate) struct ExplainQuestion<T> {
+    pub(crate) mesh: String,
     #[serde(rename = "question")]
-    pub topic: T,
+    pub(crate) topic: T,
 }
 
 impl<T: ExplainTopic> Question for ExplainQuestion<T> {
@@ -29,7 +32,7 @@ impl<T: ExplainTopic> Question for ExplainQuestion<T> {
 }
 
 /// What can be explained. Each topic is an enum with one variant, whose name identifies it in the question.
-pub trait ExplainTopic: Serialize + DeserializeOwned + Send + Sync + 'static {
+pub(crate) trait ExplainTopic: Serialize + DeserializeOwned + Send + Sync + 'static {
     type Explanation: Serialize + DeserializeOwned + Send + 'static;
 
     /// Whether it is about one call.
@@ -43,7 +46,7 @@ pub trait ExplainTopic: Serialize + DeserializeOwned + Send + Sync + 'static {
 /// The values of a proxy, optionally for one destination.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum DataplaneTopic {
+pub(crate) enum DataplaneTopic {
     Dataplane { name: String, to: Option<String> },
 }
 
@@ -60,7 +63,7 @@ impl ExplainTopic for DataplaneTopic {
 /// A request, as far as the zone of its caller knows it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum RequestTopic {
+pub(crate) enum RequestTopic {
     Request { from: String, to: String, request: SampleRequest },
 }
 
@@ -77,7 +80,7 @@ impl ExplainTopic for RequestTopic {
 /// A call that arrives from another zone.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum ArrivalTopic {
+pub(crate) enum ArrivalTopic {
     Arrival(ArrivingCall),
 }
 
@@ -91,12 +94,87 @@ impl ExplainTopic for ArrivalTopic {
     }
 }
 
+/// Why there is no explanation.
+#[derive(Debug, thiserror::Error)]
+pub enum ExplainFailure {
+    #[error(transparent)]
+    Refused(#[from] ExplainError),
+    #[error("zone {zone} of the proxy could not be asked: {why}")]
+    Unreachable { zone: String, why: NoAnswer },
+}
+
 impl Inspector {
+    /// Explains the values of the Dataplane or workload `name`.
+    ///
+    /// # Errors
+    /// If a name is unknown or ambiguous, or the zone of the proxy does not answer.
+    pub async fn explain_dataplane(
+        &self,
+        state: &State,
+        mesh: &str,
+        name: &str,
+        to: Option<String>,
+    ) -> Result<DataplaneExplanation, ExplainFailure> {
+        self.ask_zone_of_proxy(state, mesh, name, |name| DataplaneTopic::Dataplane { name, to }).await
+    }
+
+    /// Explains a request. A global control plane asks the zone of the caller, and then those of the servers.
+    ///
+    /// # Errors
+    /// As for [`Self::explain_dataplane`].
+    pub async fn explain_request(
+        &self,
+        state: &State,
+        mesh: &str,
+        from: &str,
+        to: String,
+        request: SampleRequest,
+    ) -> Result<RequestExplanation, ExplainFailure> {
+        let side =
+            self.ask_zone_of_proxy(state, mesh, from, |from| RequestTopic::Request { from, to, request }).await?;
+        let mut asked = Vec::new();
+        for (zone, arriving) in &side.questions {
+            asked.push(self.explain_arrival(mesh, zone, arriving.clone()));
+        }
+        let answers = join_all(asked).await;
+        Ok(side.complete(answers))
+    }
+
+    /// `topic` gets the name that the proxy has in its zone.
+    async fn ask_zone_of_proxy<T: ExplainTopic>(
+        &self,
+        state: &State,
+        mesh: &str,
+        name: &str,
+        topic: impl FnOnce(String) -> T,
+    ) -> Result<T::Explanation, ExplainFailure> {
+        let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
+        let found = explain::find_dataplane(&all, name, |it| state.is_proxy_online(&it.key))?;
+        let question = |name| ExplainQuestion { mesh: mesh.to_owned(), topic: topic(name) };
+        if self.status.site.zone().is_some() {
+            return Ok(self.explain(question(found.key.name.to_string())).await?);
+        }
+        let ProxyInZone { zone, dataplane, .. } = ProxyInZone::find(state, found);
+        let answer = self.status.ask_zone(zone, &question(dataplane)).await;
+        Ok(answer.map_err(|why| ExplainFailure::Unreachable { zone: zone.to_owned(), why })??)
+    }
+
+    async fn explain_arrival(&self, mesh: &str, zone: &str, arriving: ArrivingCall) -> Result<ServerSide, NoAnswer> {
+        if self.status.site.zone().is_some() {
+            return Err(NoAnswer::Offline(ONLY_GLOBAL.to_owned()));
+        }
+        let question = ExplainQuestion { mesh: mesh.to_owned(), topic: ArrivalTopic::Arrival(arriving) };
+        self.status.ask_zone(zone, &question).await?.map_err(|error| NoAnswer::Failed(error.to_string()))
+    }
+
     /// Answers a question in this zone.
     ///
     /// # Errors
     /// If a name is unknown or ambiguous.
-    pub async fn explain<T: ExplainTopic>(&self, question: ExplainQuestion<T>) -> Result<T::Explanation, ExplainError> {
+    pub(crate) async fn explain<T: ExplainTopic>(
+        &self,
+        question: ExplainQuestion<T>,
+    ) -> Result<T::Explanation, ExplainError> {
         let mut unapplied = self.status.collect_replica_faults().await;
         if T::IS_CALL {
             // It does not concern calls inside the mesh. If a call does bypass the proxy, its route says so.

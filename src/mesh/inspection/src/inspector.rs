@@ -8,6 +8,7 @@ use model::Key;
 use model::labels::Site;
 use status::StatusService;
 use store::State;
+use traffic::TrafficThresholds;
 use xds::view::Mode;
 use xds::{MeshView, ViewSettings};
 
@@ -29,6 +30,8 @@ pub struct Inspector {
     pub controllers: Option<ControllerSettings>,
     /// The writes of users at this control plane.
     pub history: HistoryReader,
+    /// When calls count as failing or slow.
+    pub traffic_thresholds: TrafficThresholds,
 }
 
 impl Inspector {
@@ -40,7 +43,14 @@ impl Inspector {
                 ViewSettings { zone: name.as_str().into(), kubernetes: *kubernetes, ..ViewSettings::default() }
             }
         };
-        Self { status, view_settings: Arc::new(view_settings), envoy_admin: None, controllers: None, history }
+        Self {
+            status,
+            view_settings: Arc::new(view_settings),
+            envoy_admin: None,
+            controllers: None,
+            history,
+            traffic_thresholds: TrafficThresholds::default(),
+        }
     }
 
     /// The view with a dataplane. The one that proxies are served from lacks a dataplane whose host name is not resolved.

@@ -14,15 +14,13 @@
 //! | `explain` | which policy set a value, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `search` | what a text refers to |
-//! | `traffic` | live traffic, from the statistics of a sample of proxies |
+//! | `traffic` | the calls that proxies have reported: their rates, and their problems |
 //! | `preview` | the effects of writes before they are made |
-//! | `call_rates` | how often the calls are made that a write would break |
 //! | `history_questions` | the questions about the writes that users made in a zone |
 //! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
 
 mod admin_pages;
-mod call_rates;
 mod config;
 mod envoy_admin;
 mod explain;
@@ -40,12 +38,12 @@ pub use admin_pages::AdminPageError;
 pub use config::{ConfigOptions, ProxyConfigError};
 pub use envoy_admin::client::{AdminAnswer, EnvoyAdmin, EnvoyAdminError};
 pub use envoy_admin::direct_admin::DirectAdmin;
-pub use explain::{ArrivalTopic, DataplaneTopic, ExplainQuestion, ExplainTopic, RequestTopic};
+pub use explain::ExplainFailure;
 pub use history_questions::{ChangeQuestion, HistoryQuestion};
 pub use inspector::{Inspector, ONLY_GLOBAL};
 pub use neighbors::CollectedNeighbors;
 pub use preview::{EffectsError, PreviewQuestion};
 pub use proxy_in_zone::ProxyInZone;
 pub use search::{HITS_MAX, SearchQuestion, keep_best};
-pub use traffic::{TrafficQuestion, WINDOW_SECONDS_MAX};
+pub use traffic::report::TrafficOptions;
 pub use zone_answers::ZoneResponder;

@@ -9,7 +9,10 @@ use futures::future::BoxFuture;
 use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
-use status::{AdminPageQuestion, Dispatcher, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion};
+use status::{
+    AdminPageQuestion, Dispatcher, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
+    ZoneTrafficQuestion,
+};
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
 use crate::admin_pages::AdminPageError;
@@ -20,7 +23,6 @@ use crate::inspector::Inspector;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
 use crate::search::SearchQuestion;
-use crate::traffic::{RefusedCallsQuestion, TrafficQuestion};
 
 /// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -41,8 +43,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .try_on(|question: ParticipantsQuestion| ready(zone.list_participants(&question)))
         .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
         .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| status.name_at_global(resource))))
-        .on(|question: TrafficQuestion| async move { zone.measure_for_global(&question).await })
-        .on(|RefusedCallsQuestion { mesh, calls }| ready(zone.are_allowed(&mesh, &calls)))
+        .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision }| ready(zone.history.change(&state(), revision)))
         .try_on(|PreviewQuestion(copies)| zone.preview_copies(copies))
@@ -112,7 +113,7 @@ mod tests {
             (&neighbors("null"), r#""workloads":"#),
             (&neighbors(&participants), r#""callees":[]"#),
             (r#"{"search":"web"}"#, "[]"),
-            (r#"{"refusedCalls":{"mesh":"m","calls":[]}}"#, "[]"),
+            (r#"{"calls":{"series":"history","now":1}}"#, r#""ports":[]"#),
             (r#"{"history":{"count":1}}"#, r#""total":0"#),
             (r#"{"change":{"revision":1}}"#, "null"),
             (r#"{"preview":[]}"#, r#""notCovered":[]"#),

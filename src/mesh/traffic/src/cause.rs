@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 
 /// Why a call failed.
 // The numbers are part of the reports of proxies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema, prost::Enumeration)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema, prost::Enumeration,
+)]
 pub enum FailureCause {
     /// A proxy refused the request for another reason, such as its size, or a filter from a MeshProxyPatch.
     ProxyError = 0,

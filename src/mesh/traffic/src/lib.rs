@@ -27,5 +27,5 @@ pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::query::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
 pub use table::series::{CalledPort, CallingWorkload, PASSTHROUGH, RecordedFailure, SeriesSubject};
 pub use table::storage::{CallRole, ReportingProxy, TrafficGap, TrafficTable};
-pub use table::timeline::{RETENTION_S, TimeBucket, Timeline, window_start};
+pub use table::timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};
 pub use tally::{CallTally, FailureCount};

@@ -66,7 +66,7 @@ pub struct Episode {
     pub recent: CallTally,
     /// The calls of the last hour before it.
     pub before: CallTally,
-    /// For [`Symptom::Slow`], the usual median.
+    /// For [`Symptom::Slow`], the usual 90th percentile.
     pub usual_ms: Option<f64>,
 }
 
@@ -97,13 +97,21 @@ impl TrafficThresholds {
     /// The symptoms of the series of one port, each with the index of its series.
     pub fn find_symptoms(&self, series: &[(&SeriesSubject, &Timeline)], now: u32) -> Vec<(usize, Episode)> {
         let instances = series.iter().filter(|(subject, _)| matches!(subject, SeriesSubject::Instance(_)));
-        let typical = self.find_typical(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
+        let typical =
+            self.find_typical(instances.map(|(_, timeline)| timeline.sum_since(window_start(now, CURRENT_S))));
         let mut found = Vec::new();
         for (index, (subject, timeline)) in series.iter().enumerate() {
             let judge = Judge { thresholds: self, timeline, now };
             let like_others = typical.as_ref().filter(|_| matches!(subject, SeriesSubject::Instance(_)));
-            let slow = like_others.and_then(|usual| judge.find_slow(usual)).or_else(|| judge.find_slow(&judge.sum_oldest()?));
-            let episodes = [judge.find_failing(false), judge.find_failing(true), judge.find_waiting(), judge.find_unreachable(), slow];
+            let slow =
+                like_others.and_then(|usual| judge.find_slow(usual)).or_else(|| judge.find_slow(&judge.sum_oldest()?));
+            let episodes = [
+                judge.find_failing(false),
+                judge.find_failing(true),
+                judge.find_waiting(),
+                judge.find_unreachable(),
+                slow,
+            ];
             found.extend(episodes.into_iter().flatten().map(|episode| (index, episode)));
         }
         found
@@ -166,7 +174,7 @@ impl Judge<'_> {
         let limit = (high * self.thresholds.slow_factor).max(high + self.thresholds.slow_min_ms);
         let count = |tally: &CallTally| Counts { bad: tally.responses_after(limit), all: tally.responses() };
         let episode = self.describe(Symptom::Slow, self.find_evidence(SLOW_SHARE, count)?, count)?;
-        Some(Episode { usual_ms: usual.latency_ms(0.5), ..episode })
+        Some(Episode { usual_ms: Some(high), ..episode })
     }
 
     fn failure_share(&self) -> f64 {
@@ -213,7 +221,8 @@ impl Judge<'_> {
         }
         let start = first?.start;
         // It may have begun at the end of the previous bucket.
-        let previous = self.timeline.0.iter().rfind(|bucket| bucket.start < start).filter(|it| count(&it.tally).bad > 0.0);
+        let previous =
+            self.timeline.0.iter().rfind(|bucket| bucket.start < start).filter(|it| count(&it.tally).bad > 0.0);
         let first = previous.filter(|it| start - it.start <= CURRENT_S).or(first)?;
         let since = first.first_failure().filter(|_| matches!(symptom, Symptom::Failing(_))).unwrap_or(start);
         (self.now.saturating_sub(since) >= DURATION_MIN_S || symptom == Symptom::Waiting).then(|| Episode {

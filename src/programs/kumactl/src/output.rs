@@ -2,6 +2,7 @@
 
 pub(crate) mod faults;
 pub(crate) mod table;
+pub(crate) mod traffic;
 
 use anyhow::Result;
 use jiff::Timestamp;

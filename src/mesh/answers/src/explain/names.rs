@@ -10,9 +10,8 @@ use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVI
 use model::{Kri, Resource};
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
-use xds::view::{DataplaneEntry, Destination, Port};
+use xds::view::{DataplaneEntry, Destination, Port, application};
 
-use crate::callers::application;
 use crate::policy_field::namespaced_name;
 
 /// An error lists at most this many alternatives, so that it fits on a screen.

@@ -53,6 +53,7 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
         }]
     };
     let explanation = RequestExplanation {
+        observed: None,
         verdict: RequestVerdict::Unknown,
         partial: false,
         from: proxy.summary(),

@@ -1,23 +1,19 @@
-//! Live traffic, from two readings of the statistics of Envoys.
+//! What happened to calls, from the reports of proxies.
 //!
-//! 1. `selection` finds the services of a question.
-//! 2. In each zone, `sample` chooses proxies, `statistics` parses their answers, and `measurement` adds them up.
-//! 3. `denials` tells which of the refused calls the mesh has denied.
-//! 4. `summary` combines the zones.
+//! 1. `directory` names the services and instances of a mesh, and `facts` combines the answers of zones.
+//! 2. `summary` gives their rates.
+//! 3. `problems` finds the calls that fail now and where, `chains` which failure causes another, and `wording` says so.
 
-mod denials;
-mod measurement;
-mod sample;
-mod selection;
-mod statistics;
+mod chains;
+mod directory;
+mod facts;
+mod problems;
 mod summary;
-mod tally;
 #[cfg(test)]
 mod tests;
+mod wording;
 
-pub use denials::RefusedCall;
-pub use measurement::ZoneTraffic;
-pub use sample::ProxySample;
-pub use selection::{TrafficFilter, TrafficSelection};
-pub use statistics::{ProxyActivity, StatsError, StatsReading};
-pub use summary::summarize;
+pub use directory::{MeshDirectory, TrafficFilter};
+pub use facts::{TrafficClock, TrafficFacts};
+pub use problems::CallProblem;
+pub use wording::ProblemRequest;

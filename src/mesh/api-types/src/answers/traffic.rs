@@ -169,6 +169,13 @@ pub struct TrafficRates {
     pub latency: Option<LatencyPercentiles>,
 }
 
+impl TrafficRates {
+    /// Requests and connections.
+    pub fn calls(&self) -> f64 {
+        self.requests.unwrap_or_default() + self.connections.unwrap_or_default()
+    }
+}
+
 /// The calls that failed for one reason.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CauseRate {

@@ -27,9 +27,6 @@ pub trait EnvoyAdmin: Send + Sync + 'static {
     /// Sends a request to the proxy of a dataplane.
     fn ask(&self, dataplane: &Arc<model::Resource>, request: AdminRequest) -> AdminAnswer;
 
-    /// The same for a path with a small response, for which many proxies are asked at once.
-    fn sample(&self, dataplane: &Arc<model::Resource>, path: String) -> AdminAnswer;
-
     /// The time on the machine of the proxy, in whole seconds; `None` if it does not answer.
     fn read_clock(&self, dataplane: &model::Resource) -> BoxFuture<'static, Option<Timestamp>>;
 }

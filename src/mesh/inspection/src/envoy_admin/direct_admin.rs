@@ -42,8 +42,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a response. A proxy with ten thousand clusters has about 20 MiB of configuration.
 const RESPONSE_MIB_MAX: usize = 32;
-/// Enough for the traffic statistics of a gateway that calls a thousand services. A larger response is an error.
-const SAMPLE_MIB_MAX: usize = 8;
 /// The host name in requests over a Unix socket.
 const LOCALHOST: &str = "http://localhost";
 /// File name of the admin socket in every bootstrap. Other paths are refused: the path comes from the proxy and
@@ -79,8 +77,8 @@ enum RequestError {
     Connect(ConnectFailure),
     #[error("no answer in time")]
     Timeout,
-    #[error("the response is larger than {mib_max} MiB")]
-    TooLarge { mib_max: usize },
+    #[error("the response is larger than {RESPONSE_MIB_MAX} MiB")]
+    TooLarge,
     #[error("envoy response [{status}] [{body}]")]
     Status { status: StatusCode, body: String },
     #[error("envoy response [{0}]")]
@@ -103,8 +101,6 @@ pub struct DirectAdmin {
     /// Envoy answers on the thread that also applies its configuration and reports its health. So it gets one request at a
     /// time.
     queue: RequestQueue,
-    /// The same for samples. It is wider, so that some unreachable machines do not keep the others waiting.
-    samples: RequestQueue,
     /// Whether a proxy can have this address; tests allow loopback.
     is_remote: fn(IpAddr) -> bool,
 }
@@ -112,14 +108,7 @@ pub struct DirectAdmin {
 impl DirectAdmin {
     /// Connects to proxies of dataplanes in `store`. `default_port` is for those that do not set one.
     pub fn new(store: Arc<dyn Store>, default_port: u16) -> Self {
-        Self {
-            store,
-            default_port,
-            tls: Arc::default(),
-            queue: RequestQueue::new("envoy_admin", 32, 1),
-            samples: RequestQueue::new("envoy_samples", 256, 1),
-            is_remote,
-        }
+        Self { store, default_port, tls: Arc::default(), queue: RequestQueue::new("envoy_admin", 32, 1), is_remote }
     }
 
     /// Ends the Envoy of a proxy. `kuma-dp` ends with it.
@@ -211,11 +200,20 @@ fn is_loopback(address: &str) -> bool {
 
 impl EnvoyAdmin for DirectAdmin {
     fn ask(&self, dataplane: &Arc<Resource>, request: AdminRequest) -> AdminAnswer {
-        self.get_queued(&self.queue, dataplane, request.path(), RESPONSE_MIB_MAX)
-    }
-
-    fn sample(&self, dataplane: &Arc<Resource>, path: String) -> AdminAnswer {
-        self.get_queued(&self.samples, dataplane, path, SAMPLE_MIB_MAX)
+        let client = self.client(dataplane);
+        let (queue, key, path) = (self.queue.clone(), dataplane.key.to_string(), request.path());
+        Box::pin(async move {
+            let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
+            let permit =
+                permit.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
+            // Envoy continues a request whose client has disconnected, so the permit lasts until it has answered.
+            run_detached(async move {
+                let _permit = permit;
+                let (client, url) = client.await?;
+                get(&client, &format!("{url}{path}")).await
+            })
+            .await
+        })
     }
 
     fn read_clock(&self, dataplane: &Resource) -> BoxFuture<'static, Option<Timestamp>> {
@@ -225,25 +223,6 @@ impl EnvoyAdmin for DirectAdmin {
             let response = client.get(format!("{url}/ready")).send().await.ok()?;
             let date = response.headers().get(reqwest::header::DATE)?;
             jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(date).ok()
-        })
-    }
-}
-
-impl DirectAdmin {
-    fn get_queued(&self, queue: &RequestQueue, dataplane: &Resource, path: String, mib_max: usize) -> AdminAnswer {
-        let client = self.client(dataplane);
-        let (queue, key) = (queue.clone(), dataplane.key.to_string());
-        Box::pin(async move {
-            let permit = tokio::time::timeout(TOTAL_TIMEOUT, queue.wait(&key)).await;
-            let permit =
-                permit.map_err(|_| EnvoyAdminError::Unreachable("it is busy with other requests".to_owned()))?;
-            // Envoy continues a request whose client has disconnected, so the permit lasts until it has answered.
-            run_detached(async move {
-                let _permit = permit;
-                let (client, url) = client.await?;
-                get(&client, &format!("{url}{path}"), mib_max).await
-            })
-            .await
         })
     }
 }
@@ -258,12 +237,12 @@ async fn run_detached<T: Send + 'static>(
 }
 
 /// The body of a successful response.
-async fn get(client: &Client, url: &str, mib_max: usize) -> Result<Vec<u8>, RequestError> {
+async fn get(client: &Client, url: &str) -> Result<Vec<u8>, RequestError> {
     let cause = |error: reqwest::Error| RequestError::Connect(ConnectFailure::from_error(&error));
     let (mut response, mut body) = (client.get(url).send().await.map_err(cause)?, Vec::new());
     while let Some(chunk) = response.chunk().await.map_err(cause)? {
-        if body.len() + chunk.len() > mib_max << 20 {
-            return Err(RequestError::TooLarge { mib_max });
+        if body.len() + chunk.len() > RESPONSE_MIB_MAX << 20 {
+            return Err(RequestError::TooLarge);
         }
         body.extend_from_slice(&chunk);
     }
@@ -288,7 +267,7 @@ struct Node {
 /// Checks that the Envoy behind a socket is the requested proxy. The path of the socket comes from the proxy,
 /// which could name the socket of another one.
 async fn check_node(client: &Client, node: &str) -> Result<(), RequestError> {
-    let info = get(client, &format!("{LOCALHOST}/server_info"), RESPONSE_MIB_MAX).await?;
+    let info = get(client, &format!("{LOCALHOST}/server_info")).await?;
     let info: ServerInfo = serde_json::from_slice(&info).map_err(RequestError::ServerInfo)?;
     if info.node.id == node { Ok(()) } else { Err(RequestError::OtherProxy) }
 }

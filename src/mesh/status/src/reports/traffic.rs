@@ -58,7 +58,9 @@ impl StatusService {
     }
 
     pub(crate) async fn read_own_traffic(&self, query: TrafficQuery) -> TrafficSnapshot {
-        let Some(table) = self.running.as_ref().map(|running| running.traffic()) else { return TrafficSnapshot::default() };
+        let Some(table) = self.running.as_ref().map(|running| running.traffic()) else {
+            return TrafficSnapshot::default();
+        };
         let now = actors::read_traffic_clock();
         match tokio::task::spawn_blocking(move || table.query(now, &query)).await {
             Ok(snapshot) => snapshot,

@@ -69,7 +69,9 @@ impl CallCollector {
     fn add_connection(&mut self, line: &Line<'_>, earlier_hosts: &str, host: &str) {
         self.count(line, host, |tally| tally.connections += 1);
         for host in earlier_hosts.split_terminator(',') {
-            self.count(line, host, |tally| (tally.failed_connects, tally.retries) = (tally.failed_connects + 1, tally.retries + 1));
+            self.count(line, host, |tally| {
+                (tally.failed_connects, tally.retries) = (tally.failed_connects + 1, tally.retries + 1)
+            });
         }
     }
 
@@ -82,7 +84,9 @@ impl CallCollector {
             let path = line.path.split(['?', '#', ';']).next().unwrap_or_default();
             let [address, method, path] = [host, line.method, path].map(str::to_owned);
             let status = line.result.filter(|_| line.event == Event::RequestEnded).unwrap_or_default() as u32;
-            samples.push(FailureSample { cause: cause.into(), address, method, path, status, detail: describe(line) }.sanitize());
+            samples.push(
+                FailureSample { cause: cause.into(), address, method, path, status, detail: describe(line) }.sanitize(),
+            );
         }
     }
 

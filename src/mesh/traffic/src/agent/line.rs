@@ -40,7 +40,8 @@ impl LogFormat {
         const STATE: &str = "%ACCESS_LOG_TYPE%\t%UPSTREAM_CONNECTION_ID%\t%RESPONSE_FLAGS%";
         let rest = match self {
             Self::Request => {
-                let (attempts, mark) = (of_callers("%UPSTREAM_REQUEST_ATTEMPT_COUNT%"), format!("%RESP({PROXY_FAILURE_HEADER})%"));
+                let (attempts, mark) =
+                    (of_callers("%UPSTREAM_REQUEST_ATTEMPT_COUNT%"), format!("%RESP({PROXY_FAILURE_HEADER})%"));
                 format!(
                     "{STATE}\t%RESPONSE_CODE_DETAILS%\t%RESPONSE_CODE%\t%GRPC_STATUS_NUMBER%\t%RESPONSE_DURATION%\t{attempts}\t\
                      %REQ(:METHOD):20%\t{}\t%PATH(NQ:PATH):{TEXT_LEN_MAX}%",

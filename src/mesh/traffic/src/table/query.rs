@@ -37,7 +37,8 @@ pub enum SeriesFilter {
     Sums { window_s: u32, with_callers: bool },
     /// The totals over the last hour.
     History,
-    /// All series and samples. With `with_outgoing`, also the series in which the services are callers.
+    /// All series and samples. With `with_outgoing`, also the calls that the services make, and those that routes lead away
+    /// from them.
     Details { with_outgoing: bool },
     /// The totals of the last minute, and whether any series has a symptom.
     Suspects(TrafficThresholds),
@@ -98,10 +99,14 @@ impl TrafficQuery {
         use SeriesFilter::{Details, Sums};
         match (self.series, subject) {
             (Details { with_outgoing: true }, SeriesSubject::Caller(workload, _))
-                if workload.services.iter().any(|service| self.has_service(service)) => true,
-            (Details { .. } | Sums { with_callers: true, .. }, SeriesSubject::Caller(_, routed_from)) => {
-                has_port || routed_from.as_ref().is_some_and(|called| self.has_service(&called.service))
+                if workload.services.iter().any(|service| self.has_service(service)) =>
+            {
+                true
             }
+            (
+                Details { with_outgoing: true } | Sums { with_callers: true, .. },
+                SeriesSubject::Caller(_, routed_from),
+            ) => has_port || routed_from.as_ref().is_some_and(|called| self.has_service(&called.service)),
             (Details { .. }, _) => has_port,
             _ => has_port && subject.is_total(),
         }
@@ -175,7 +180,8 @@ impl TrafficTable {
         let mut snapshot = TrafficSnapshot { ports, table: self.id, ..TrafficSnapshot::default() };
         snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));
         for (_, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
-            let examples: Vec<_> = mesh.proxies.iter().filter(|(_, reports)| !**reports).map(|(name, _)| Arc::clone(name)).collect();
+            let examples: Vec<_> =
+                mesh.proxies.iter().filter(|(_, reports)| !**reports).map(|(name, _)| Arc::clone(name)).collect();
             let unsupported = examples.len();
             snapshot.coverage.add(&MeshCoverage { reporting: mesh.proxies.len() - unsupported, unsupported, examples });
             mesh.gaps.iter().for_each(|(gap, time)| snapshot.add_gap(*gap, reader.shift(*time)));
@@ -193,19 +199,25 @@ impl TrafficSnapshot {
         for replica in replicas {
             all.coverage.add(&replica.coverage);
             let lost = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
-            lost.map(|(_, time)| (TrafficGap::Restart, time)).chain(replica.gaps).for_each(|(gap, time)| all.add_gap(gap, time));
+            lost.map(|(_, time)| (TrafficGap::Restart, time))
+                .chain(replica.gaps)
+                .for_each(|(gap, time)| all.add_gap(gap, time));
             for part in replica.ports {
                 let (series, failures, is_suspect) = ports.entry(part.port).or_default();
                 for (subject, timeline) in part.series {
-                    let merge = |known: &mut Timeline| *known = Timeline::regroup(known.0.iter().chain(&timeline.0), |it| it);
+                    let merge =
+                        |known: &mut Timeline| *known = Timeline::regroup(known.0.iter().chain(&timeline.0), |it| it);
                     series.entry(subject).and_modify(merge).or_insert(timeline);
                 }
                 failures.extend(part.failures);
                 *is_suspect |= part.is_suspect;
             }
         }
-        all.ports.extend(ports.into_iter().map(|(port, (series, failures, is_suspect))| {
-            PortSnapshot { port, series: series.into_iter().collect(), failures, is_suspect }
+        all.ports.extend(ports.into_iter().map(|(port, (series, failures, is_suspect))| PortSnapshot {
+            port,
+            series: series.into_iter().collect(),
+            failures,
+            is_suspect,
         }));
         all
     }

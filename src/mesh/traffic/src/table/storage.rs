@@ -139,11 +139,18 @@ impl TrafficTable {
         let mut stored = lock(&stored);
         for sample in calls.samples.iter().take(FAILURES_MAX) {
             let caller = (role != CallRole::Server).then(|| proxy.workload.name.clone());
-            stored.add_failure(RecordedFailure { time: now, proxy: Arc::clone(&proxy.name), caller, sample: sample.sanitize() });
+            stored.add_failure(RecordedFailure {
+                time: now,
+                proxy: Arc::clone(&proxy.name),
+                caller,
+                sample: sample.sanitize(),
+            });
         }
         let total = CallTally::sum(calls.peers.iter().map(|peer| &peer.tally));
         let subjects = match role {
-            CallRole::Server => [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None],
+            CallRole::Server => {
+                [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None]
+            }
             CallRole::Caller(routed_from) => {
                 let alone = SeriesSubject::FailingCaller(Arc::clone(&proxy.workload), Arc::clone(&proxy.name));
                 let is_failing = 2.0 * total.failed(|_| true) > total.calls() || stored.series.contains_key(&alone);

@@ -18,7 +18,13 @@ const BUCKETS_MAX: usize = 2 * (RETENTION_S / STEPS_S[0]) as usize;
 
 /// The start of a window that ends now, moved back to the start of a bucket.
 pub fn window_start(now: u32, length_s: u32) -> u32 {
-    round_down(now.saturating_sub(length_s), STEPS_S[AGES_S.iter().filter(|age| length_s > **age).count()])
+    let start = now.saturating_sub(length_s);
+    round_down(start, bucket_length_s(now, start))
+}
+
+/// How long a bucket with this start can be.
+pub fn bucket_length_s(now: u32, start: u32) -> u32 {
+    STEPS_S[AGES_S.iter().filter(|age| now.saturating_sub(start) > **age).count()]
 }
 
 fn round_down(time: u32, step: u32) -> u32 {

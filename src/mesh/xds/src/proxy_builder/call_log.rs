@@ -54,7 +54,8 @@ fn log_requests(hcm: &mut HttpConnectionManager, side: CallSide, port: &str) {
     }
     hcm.access_log.push(build_logger(LogFormat::Request, side, port));
     if matches!(side, CallSide::Outbound | CallSide::Egress)
-        && let Some(ConfigType::TypedConfig(config)) = hcm.http_filters.last_mut().and_then(|it| it.config_type.as_mut())
+        && let Some(ConfigType::TypedConfig(config)) =
+            hcm.http_filters.last_mut().and_then(|it| it.config_type.as_mut())
         && let Some(mut router) = unpack::<Router>(config)
     {
         let filter = Some(has_response_flag(&["UF"]));
@@ -91,5 +92,9 @@ fn build_logger(format: LogFormat, side: CallSide, port: &str) -> AccessLog {
     let format = Some(Format::TextFormatSource(DataSource { specifier, ..Default::default() }));
     let access_log_format = Some(AccessLogFormat::LogFormat(SubstitutionFormatString { format, ..Default::default() }));
     let file = FileAccessLog { path: LOG_PATH.to_owned(), access_log_format };
-    AccessLog { name: "calls".to_owned(), filter: None, config_type: Some(access_log::ConfigType::TypedConfig(pack(&file))) }
+    AccessLog {
+        name: "calls".to_owned(),
+        filter: None,
+        config_type: Some(access_log::ConfigType::TypedConfig(pack(&file))),
+    }
 }

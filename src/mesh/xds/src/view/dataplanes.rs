@@ -113,19 +113,16 @@ impl DataplaneEntry {
 
     /// The names by which `directAccessServices` selects it.
     pub(crate) fn direct_access_names(&self) -> impl Iterator<Item = &str> {
-        [WORKLOAD, "kuma.io/service"]
-            .into_iter()
-            .filter_map(|key| self.labels.get(key))
-            .map(String::as_str)
+        [WORKLOAD, "kuma.io/service"].into_iter().filter_map(|key| self.labels.get(key)).map(String::as_str)
     }
 }
 
 /// The name of a Dataplane as a caller: `workload[.namespace]`.
-pub fn workload(entry: &DataplaneEntry) -> String {
-    match (application(&entry.labels), entry.labels.get(NAMESPACE)) {
+pub fn name_workload(labels: &Labels, dataplane: &str) -> String {
+    match (application(labels), labels.get(NAMESPACE)) {
         (Some(workload), Some(namespace)) => format!("{workload}.{namespace}"),
         (Some(workload), None) => workload.clone(),
-        (None, _) => entry.name().to_string(),
+        (None, _) => dataplane.to_owned(),
     }
 }
 

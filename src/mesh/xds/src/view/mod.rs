@@ -28,7 +28,7 @@ mod versions;
 pub(crate) mod vips;
 
 pub(crate) use dataplanes::InboundFields;
-pub use dataplanes::{application, workload, DataplaneEntry, UnreadableSpec};
+pub use dataplanes::{DataplaneEntry, UnreadableSpec, application, name_workload};
 pub use destinations::{Destination, Details, Port};
 pub(crate) use endpoints::topology::{CallerLocation, TopologyLevel};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};

@@ -8,6 +8,7 @@ pub(super) const XDS: MetricGroup = MetricGroup {
     title: "Configuration of proxies",
     sources: &[ControlPlane],
     metrics: &[
+        gauge("traffic_series", "Series in the table of calls, which `traffic.maxSeries` limits.").zeroed(),
         gauge("xds_streams_active", "Proxies that are connected to this replica.").zeroed(),
         gauge("xds_client_versions", "The same by the version of `kuma-dp`.").by(&[("client_version", ANY)]),
         counter("xds_streams_refused", "Refused connection attempts. The log has the reason.").zeroed(),

@@ -75,6 +75,16 @@ impl Settings {
         })
     }
 
+    pub(crate) fn traffic_thresholds(&self) -> traffic::TrafficThresholds {
+        traffic::TrafficThresholds {
+            failure_percent: self.tree.get(keys::TRAFFIC_FAILURE_PERCENT).into(),
+            calls_min: self.tree.get(keys::TRAFFIC_MIN_CALLS),
+            slow_factor: self.tree.get(keys::TRAFFIC_SLOW_FACTOR).into(),
+            slow_min_ms: self.tree.get(keys::TRAFFIC_SLOW_MARGIN).as_secs_f64() * 1e3,
+            replicas: 1,
+        }
+    }
+
     /// The quotas of namespaces and tokens.
     pub(crate) fn quotas(&self) -> store::QuotaTracker {
         let namespace = self.quota(&[

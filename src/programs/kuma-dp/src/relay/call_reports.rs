@@ -42,7 +42,8 @@ impl CallReporter {
         let reopen = |(_reader, writer): (PipeReader, PipeWriter)| {
             std::fs::File::options().append(true).open(format!("/dev/fd/{}", writer.as_raw_fd()))
         };
-        let warn = |error: &_| tracing::warn!(%error, "calls are not reported, because /dev/fd is unusable: mount /proc");
+        let warn =
+            |error: &_| tracing::warn!(%error, "calls are not reported, because /dev/fd is unusable: mount /proc");
         std::io::pipe().and_then(reopen).inspect_err(warn).is_ok()
     }
 
@@ -80,7 +81,9 @@ impl CallReporter {
         self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
         self.last_table = Some(table);
         let targets = if has_gap { Vec::new() } else { calls.finish() };
-        ReportEnvelope { report: Some(CallReport { targets, previous_table, has_gap }), request: None }.encode_to_vec().into()
+        ReportEnvelope { report: Some(CallReport { targets, previous_table, has_gap }), request: None }
+            .encode_to_vec()
+            .into()
     }
 }
 
@@ -91,7 +94,10 @@ fn read_lines(pipe: PipeReader, unreported: &watch::Sender<Unreported>) {
         unreported.send_if_modified(|Unreported { calls, since }| {
             calls.add_line(text.trim_end_matches('\n'));
             // The lines of one write are reported together.
-            since.is_none() && !calls.is_empty() && !pipe.buffer().contains(&b'\n') && since.replace(Instant::now()).is_none()
+            since.is_none()
+                && !calls.is_empty()
+                && !pipe.buffer().contains(&b'\n')
+                && since.replace(Instant::now()).is_none()
         });
         line.clear();
     }
@@ -109,7 +115,9 @@ mod tests {
     async fn reports_need_a_request_and_calls_and_say_what_is_missing() {
         let (mut reporter, mut envoy) = CallReporter::start().unwrap();
         let request = |table| ReportEnvelope { report: None, request: Some(ReportRequest { interval_s: 0, table }) };
-        let next = async |reporter: &mut CallReporter| ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap();
+        let next = async |reporter: &mut CallReporter| {
+            ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap()
+        };
         let mut call = async |reporter: &CallReporter| {
             envoy.write_all(b"1 80 \t\tTcpUpstreamConnected\t1\n").unwrap();
             drop(reporter.unreported.subscribe().wait_for(|it| it.since.is_some()).await);
@@ -118,12 +126,18 @@ mod tests {
         assert!(!reporter.take_request(b"\x0a\x011") && reporter.next_report().now_or_never().is_none());
         assert!(reporter.take_request(&request(7).encode_to_vec()));
         assert_eq!(next(&mut reporter).await.targets[0].peers[0].tally.connections, 1);
-        assert!(tokio::time::timeout(AGE_MAX * 10, reporter.next_report()).await.is_err(), "an idle proxy sends nothing");
+        assert!(
+            tokio::time::timeout(AGE_MAX * 10, reporter.next_report()).await.is_err(),
+            "an idle proxy sends nothing"
+        );
 
         reporter.end_stream();
         call(&reporter).await;
         tokio::time::advance(AGE_MAX * 2).await;
         reporter.take_request(&request(8).encode_to_vec());
-        assert_eq!(next(&mut reporter).await, CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true });
+        assert_eq!(
+            next(&mut reporter).await,
+            CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true }
+        );
     }
 }

@@ -58,7 +58,13 @@ impl XdsSource {
     }
 
     /// Starts serving Envoy and writing the cache.
-    pub(crate) fn start(self, components: &mut Components, status: StreamStatus, readiness: Arc<Readiness>, reporter: CallReporter) {
+    pub(crate) fn start(
+        self,
+        components: &mut Components,
+        status: StreamStatus,
+        readiness: Arc<Readiness>,
+        reporter: CallReporter,
+    ) {
         let (ConfigCache { fallback, writer, updates: mut cache }, stop) = (self.cache, components.stop_token());
         components.add_serving("cache-writer", |stop| writer.run(stop));
         readiness.set_cached(None);

@@ -8,7 +8,7 @@ use crate::names::{Subject, aliases};
 /// `top`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopCommand {
-    /// Show the traffic of all services, the most errors and denials first, or that of one service by caller
+    /// Show the traffic of all services, the most errors and denials first, or that of one service by instance and caller
     #[command(aliases = aliases("services", &Subject::SERVICE_NAMES))]
     Services(TopFlags),
 }
@@ -16,9 +16,12 @@ pub(crate) enum TopCommand {
 /// `top services`.
 #[derive(Debug, Args)]
 pub(crate) struct TopFlags {
-    /// show the callers and the calls of this service: `name[.namespace][@zone|@any|@external]`, or a hostname
-    #[arg(conflicts_with_all = ["name", "namespace", "zone", "size"])]
+    /// show the problems, instances, callers and calls of this service: `name[.namespace][@zone|@any|@external]`, or a hostname
+    #[arg(conflicts_with_all = ["name", "namespace", "zone"])]
     pub(crate) service: Option<String>,
+    /// list recent failed calls to the service
+    #[arg(long, requires = "service")]
+    pub(crate) errors: bool,
     /// only services whose name contains this text
     #[arg(long, value_name = "TEXT")]
     pub(crate) name: Option<String>,
@@ -28,16 +31,16 @@ pub(crate) struct TopFlags {
     /// only services of this zone
     #[arg(long)]
     pub(crate) zone: Option<String>,
-    /// how many services to show, up to 1000
+    /// how many rows to show, up to 1000
     #[arg(long, default_value_t = 30)]
     pub(crate) size: u32,
     /// mesh to use
     #[arg(short = 'm', long, default_value = "default")]
     pub(crate) mesh: String,
-    /// for how long to measure, from 1 to 10 seconds
-    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = |text: &str| text.trim_end_matches('s').parse::<u8>())]
-    pub(crate) window: u8,
-    /// repeat the measurement until interrupted
+    /// the time over which rates are averaged, up to `1h`
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
+    pub(crate) window: String,
+    /// repeat every five seconds until interrupted
     #[arg(short = 'w', long)]
     pub(crate) watch: bool,
     /// output format

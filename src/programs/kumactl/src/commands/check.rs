@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use api_types::{CheckItem, ControlPlaneIndex, CurrentUser};
-use checks::{CheckFinding, CheckReport, CheckSeverity, UNAUTHENTICATED, codes};
+use checks::{CheckFinding, CheckReport, CheckSeverity, CheckedTraffic, UNAUTHENTICATED, codes};
 use model::version::RELEASE;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,9 @@ use super::wait::SETTLE_TIME;
 use crate::cli::Format;
 use crate::client::{ApiError, Client, ClusterAddress};
 use crate::config::ApiServer;
-use crate::output::faults::format_problems;
+use crate::output::clean;
+use crate::output::faults::{first_lines, format_problems};
+use crate::output::traffic::{format_details, format_rate};
 
 type Report = CheckReport<Item>;
 
@@ -88,8 +90,23 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
             format!("connected proxies: {}", report.connected_proxies),
             "all resources are applied".to_owned(),
         ]);
+        passed.extend(report.traffic.map(describe_traffic));
     }
     Ok((report, passed))
+}
+
+fn describe_traffic(
+    CheckedTraffic { calls_per_second: calls, failures_per_second: failures }: CheckedTraffic,
+) -> String {
+    if calls == 0.0 {
+        return "no calls in the last minute".to_owned();
+    }
+    let failed = if failures > 0.0 {
+        format!("{}% failed", format_rate(100.0 * failures / calls))
+    } else {
+        "none failed".to_owned()
+    };
+    format!("no service fails now (last minute: {} calls/s, {failed})", format_rate(calls))
 }
 
 async fn read(client: &Client, facts: &Facts) -> Result<Report> {
@@ -133,13 +150,25 @@ fn is_remote(url: &str) -> bool {
 }
 
 fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFinding<Item>) -> String {
-    let problems = format_problems(items.iter().map(|item| (code.as_str(), item.known.clone())));
+    let items = items.iter().map(|item| &item.known);
+    let problems = if codes::CALLS.iter().any(|it| it.name == code) {
+        first_lines(items.map(|item| format_calls(code, item)))
+    } else {
+        format_problems(items.map(|item| (code.as_str(), item.clone())))
+    };
     let severity = match severity {
         CheckSeverity::Error => "error  ",
         CheckSeverity::Warning => "warning",
     };
     let advice = model::printable(&format!("Remedy: {remedy} ({manual})"));
     format!("{severity}{problems}\n  {advice}").replace('\n', "\n       ")
+}
+
+/// Its message names the service.
+fn format_calls(code: &str, CheckItem { mesh, message, since, details, .. }: &CheckItem) -> String {
+    let mesh = if mesh == "default" { String::new() } else { format!(" in mesh {mesh}") };
+    let first = clean(&format!("  {code}{mesh}: {message}"));
+    [vec![first], format_details(*since, details, jiff::Timestamp::now())].concat().join("\n  ")
 }
 
 #[cfg(test)]

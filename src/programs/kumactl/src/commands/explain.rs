@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use api_types::{
-    Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, PolicyField, RequestExplanation,
-    ValueSource,
+    Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, ObservedCalls, PolicyField,
+    RequestExplanation, RequestVerdict, ValueSource,
 };
+use checks::CheckSeverity;
 use model::defaults::NO_LIMIT;
 use model::printable;
 use model::registry::MESH_CIRCUIT_BREAKER;
@@ -14,6 +15,7 @@ use serde_json::Value;
 
 use crate::cli::ExplainCommand;
 use crate::client::{Client, escaped, query_string};
+use crate::output::traffic::{format_causes, format_latency, format_problem, format_rate, format_success};
 use crate::output::{format_body, optional, variant_name};
 
 /// A longer value would make the whole table too wide. It gets a line of its own.
@@ -55,12 +57,18 @@ fn format_dataplane(answer: &DataplaneExplanation) -> String {
 }
 
 fn format_request(answer: &RequestExplanation) -> String {
+    let problems = answer.observed.as_ref().map_or(&[][..], |observed| &observed.problems);
+    let fail =
+        answer.verdict == RequestVerdict::Allowed && problems.iter().any(|it| it.severity == CheckSeverity::Error);
     let limit = match (answer.partial, answer.caveats.is_empty()) {
+        _ if fail => " by the configuration, but such calls FAIL",
         (true, _) => " (partial answer)",
         (false, false) => " as configured, but see the warnings",
         (false, true) => "",
     };
     let mut lines = vec![format!("Result:  {}{limit}", variant_name(answer.verdict))];
+    lines.extend(answer.observed.as_ref().map(format_observed));
+    lines.extend(problems.iter().flat_map(|problem| format_problem(problem, jiff::Timestamp::now())));
     lines.extend(warnings(&answer.caveats));
     lines.push(format!("From:    {}", format_proxy(&answer.from)));
     lines.push(format!("To:      {}, {}", answer.to.name, answer.scope.message));
@@ -79,6 +87,19 @@ fn format_request(answer: &RequestExplanation) -> String {
         }
     }
     join(&lines)
+}
+
+fn format_observed(ObservedCalls { window_seconds, traffic, notes, .. }: &ObservedCalls) -> String {
+    let mut parts = match traffic.success_percent {
+        Some(_) => {
+            vec![format!("{} calls/s", format_rate(traffic.calls())), format!("{} succeeded", format_success(traffic))]
+        }
+        None => vec!["no completed calls".to_owned()],
+    };
+    parts.extend(traffic.latency.as_ref().map(|latency| format!("p99 {}", format_latency(latency.p99_ms))));
+    parts.extend(Some(format_causes(traffic)).filter(|causes| !causes.is_empty()));
+    let line = format!("Seen:    {} (last {window_seconds}s, all paths). {}", parts.join(", "), notes.join(" "));
+    line.trim_end().to_owned()
 }
 
 /// A line break in a name or value must not look like a line of the explanation.
@@ -212,6 +233,7 @@ mod tests {
         };
         let message = "default route".to_owned();
         let answer = RequestExplanation {
+            observed: None,
             verdict: RequestVerdict::Denied,
             partial: false,
             from: ExplainedProxy {

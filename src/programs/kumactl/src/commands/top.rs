@@ -1,185 +1,240 @@
-//! `top`: prints the live traffic that the control plane measures.
+//! `top`: prints the traffic that proxies have reported.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api_types::{MeasuredAt, ProxyCoverage, TrafficEdge, TrafficRates, TrafficReport};
+use api_types::{EndpointRole, FailedCall, InstanceTraffic, TrafficEdge, TrafficRates, TrafficReport};
 use jiff::Timestamp;
 use model::printable;
-use model::registry::MESH_EXTERNAL_SERVICE;
-use tokio::time::MissedTickBehavior;
 
 use crate::cli::{Format, TopFlags};
 use crate::client::{Client, Json, escaped, query_string};
-use crate::output::table::Fit::{self, Always, Optional};
+use crate::output::table::Fit::{self, Always, Below, Optional, Wide};
 use crate::output::table::table;
-use crate::output::{self, format_body};
+use crate::output::traffic::{format_causes, format_latency, format_problem, format_rate, format_success};
+use crate::output::{self, format_body, optional};
+
+const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The columns after the names. Those that apply to no row are left out.
-const RATE_HEADERS: [(&str, Fit); 10] = [
+const RATE_HEADERS: [(&str, Fit); 11] = [
     ("REQ/S", Optional(9)),
     ("CONN/S", Optional(8)),
-    ("ERRORS/S", Always),
-    ("DENIED/S", Always),
+    ("SUCCESS", Always),
+    ("ERRORS/S", Wide),
+    ("DENIED/S", Wide),
     ("4XX/S", Optional(4)),
     ("RETRIES/S", Optional(3)),
     ("P50", Optional(2)),
-    ("P95", Optional(1)),
+    ("P95", Wide),
     ("P99", Optional(6)),
-    ("READ", Optional(5)),
+    ("CAUSE", Below),
 ];
 
+/// What is printed of a report.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Page {
+    Services,
+    Service,
+    Errors,
+}
+
 pub(crate) async fn run(flags: &TopFlags, client: &Client) -> Result<()> {
-    let (base, window) = (format!("/meshes/{}/_traffic", escaped(&flags.mesh)), flags.window);
-    let filters =
-        [("name", flags.name.as_deref()), ("namespace", flags.namespace.as_deref()), ("zone", flags.zone.as_deref())];
-    let path = &match &flags.service {
-        Some(name) => format!("{base}/{}?window={window}", escaped(name)),
-        None => format!("{base}?window={window}&size={}&{}", flags.size, query_string(&filters)),
+    let base = format!("/meshes/{}/_traffic", escaped(&flags.mesh));
+    let filters = [("name", &flags.name), ("namespace", &flags.namespace), ("zone", &flags.zone)];
+    let query =
+        format!("window={}&{}", escaped(&flags.window), query_string(&filters.map(|(name, it)| (name, it.as_deref()))));
+    let (page, path) = match &flags.service {
+        Some(name) => {
+            (if flags.errors { Page::Errors } else { Page::Service }, format!("{base}/{}?{query}", escaped(name)))
+        }
+        None => (Page::Services, format!("{base}?size={}&{query}", flags.size)),
     };
+    let tables = Tables { format: flags.output, rows_max: flags.size as usize };
     let show = |body: Json| {
-        let text = format_body(flags.output, &body, |report| render(report, flags.service.is_some(), flags.output))?;
+        let now = Timestamp::now();
+        let text = format_body(flags.output, &body, |report| render(report, page, &tables, now))?;
         match flags.output {
             Format::Yaml if flags.watch => print!("---\n{text}"),
-            Format::Table | Format::Wide if flags.watch => println!("{}\n{text}", output::date(Some(Timestamp::now()))),
+            Format::Table | Format::Wide if flags.watch => println!("{}\n{text}", output::date(Some(now))),
             Format::Json | Format::Yaml | Format::Table | Format::Wide => print!("{text}"),
         }
         anyhow::Ok(body)
     };
-    // An answer comes at once if there is no proxy to read.
-    let mut pace = tokio::time::interval(Duration::from_secs(flags.window.max(1).into()));
-    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    pace.tick().await;
-    let body = show(client.get_json(path).await?)?;
+    let body = show(client.get_json(&path).await?)?;
     if !flags.watch {
-        let TrafficReport { summary, .. } = body.decode()?;
-        ensure!(!summary.partial || summary.proxies.answered != 0, "no proxy could be read");
+        let TrafficReport { partial, proxies, .. } = body.decode()?;
+        ensure!(!partial || proxies.reporting > 0, "no proxy reports its calls");
         return Ok(());
     }
     loop {
-        pace.tick().await;
-        if let Err(error) = client.get_json(path).await.and_then(show) {
+        tokio::time::sleep(WATCH_INTERVAL).await;
+        if let Err(error) = client.get_json(&path).await.and_then(show) {
             eprintln!("Error: {error:#}; trying again");
         }
     }
 }
 
-fn render(
-    TrafficReport { window_seconds, total, summary, .. }: &TrafficReport,
-    has_edges: bool,
+fn render(report: &TrafficReport, page: Page, tables: &Tables, now: Timestamp) -> String {
+    let services = report.services.iter().map(|it| (row![it.service.display_name], &it.traffic));
+    let mut parts = match page {
+        Page::Errors => vec![tables.list_failed_calls(&report.failed_calls, now)],
+        Page::Services if report.services.is_empty() => vec!["No service matches.\n".to_owned()],
+        Page::Services | Page::Service => vec![tables.list_rates(&[("SERVICE", Always)], services, report.total)],
+    };
+    if page == Page::Service {
+        parts.extend(report.problems.iter().take(tables.rows_max).map(|it| format_problem(it, now).join("\n") + "\n"));
+        let sections = [
+            ("Instances", report.instances.len(), tables.list_instances(&report.instances)),
+            ("Callers", report.callers.len(), tables.list_edges(&report.callers)),
+            ("Outgoing calls", report.outgoing.len(), tables.list_edges(&report.outgoing)),
+        ];
+        parts.extend(sections.map(
+            |(title, rows, text)| if rows > 0 { format!("{title}:\n{text}") } else { format!("{title}: no calls\n") },
+        ));
+    }
+    let partial = if report.partial { "Partial answer. " } else { "" };
+    let what = if page == Page::Errors {
+        "A sample of the last hour".to_owned()
+    } else {
+        format!("Averages of the last {}s", report.window_seconds)
+    };
+    let end = format!("{partial}{what}. Reporting proxies: {}.", report.proxies.reporting);
+    parts.push([&end].into_iter().chain(&report.notes).map(|line| printable(line) + "\n").collect());
+    parts.join("\n")
+}
+
+struct Tables {
     format: Format,
-) -> String {
-    if summary.services.is_empty() && !summary.partial {
-        return "No service matches.\n".to_owned();
-    }
-    let rows = summary.services.iter().map(|it| {
-        let source = match it.measured_at {
-            None => "not measured".to_owned(),
-            Some(MeasuredAt::Callers) => "callers only".to_owned(),
-            Some(_) if it.service.kind == MESH_EXTERNAL_SERVICE.name => {
-                format!("{} egresses", format_coverage(it.instances))
-            }
-            Some(MeasuredAt::Instances | MeasuredAt::Both) => format!("{} instances", format_coverage(it.instances)),
-        };
-        [row![it.service.display_name], rate_cells(it.traffic.as_ref()), row![source]].concat()
-    });
-    let mut out = table(format, &[&[("SERVICE", Always)][..], &RATE_HEADERS].concat(), rows);
-    if has_edges {
-        out += &edge_table("Callers", &summary.callers, format);
-        out += &edge_table("Outgoing calls", &summary.outgoing, format);
-    }
-    let partial = if summary.partial { "Partial answer. " } else { "" };
-    out += &format!("\n{partial}Measured for {window_seconds}s at {} proxies.\n", format_coverage(summary.proxies));
-    if *total != summary.services.len() {
-        out += &format!("These are the first {} of {total} services. Use --size for more.\n", summary.services.len());
-    }
-    let unanswered = summary.silent_proxies.iter().map(|it| format!("  {} in zone {}: {}", it.name, it.zone, it.why));
-    out.extend(summary.notes.iter().cloned().chain(unanswered).map(|line| printable(&line) + "\n"));
-    out
+    rows_max: usize,
 }
 
-fn edge_table(title: &str, edges: &[TrafficEdge], format: Format) -> String {
-    if edges.is_empty() {
-        return format!("\n{title}: none seen\n");
+impl Tables {
+    fn list_rates<'a>(
+        &self,
+        names: &[(&str, Fit)],
+        rows: impl Iterator<Item = (Vec<String>, &'a TrafficRates)>,
+        total: usize,
+    ) -> String {
+        let rows = rows.take(self.rows_max).map(|(names, traffic)| [names, to_cells(traffic)].concat());
+        let more = (total > self.rows_max)
+            .then(|| format!("These are the first {} of {total}. Use --size for more.\n", self.rows_max));
+        table(self.format, &[names, &RATE_HEADERS].concat(), rows) + &optional(more)
     }
-    let rows = edges.iter().map(|it| {
-        let to = it.service.display_name.clone() + if it.routed { " (routed)" } else { "" };
-        [row![it.caller, it.zone, to], rate_cells(Some(&it.traffic)), row![format_coverage(it.proxies)]].concat()
-    });
-    let names = [("FROM", Always), ("ZONE", Optional(7)), ("TO", Always)];
-    format!("\n{title}:\n{}", table(format, &[&names[..], &RATE_HEADERS].concat(), rows))
+
+    fn list_instances(&self, instances: &[InstanceTraffic]) -> String {
+        let rows = instances.iter().map(|it| {
+            let role = match it.role {
+                EndpointRole::ZoneIngress => " (zone ingress)",
+                EndpointRole::ZoneEgress => " (zone egress)",
+                EndpointRole::Instance | EndpointRole::Address => "",
+            };
+            (row![it.name.clone() + role, it.zone], &it.traffic)
+        });
+        self.list_rates(&[("INSTANCE", Always), ("ZONE", Optional(7))], rows, instances.len())
+    }
+
+    fn list_edges(&self, edges: &[TrafficEdge]) -> String {
+        let rows = edges.iter().map(|it| {
+            let called = optional(it.routed_from.as_ref().map(|service| format!("{} > ", service.display_name)));
+            let to = format!("{called}{}:{}", it.service.display_name, it.port);
+            (row![it.caller, it.zone, to.trim_end_matches(':')], &it.traffic)
+        });
+        self.list_rates(&[("FROM", Always), ("ZONE", Optional(7)), ("TO", Always)], rows, edges.len())
+    }
+
+    fn list_failed_calls(&self, calls: &[FailedCall], now: Timestamp) -> String {
+        if calls.is_empty() {
+            return "No failed call was reported.\n".to_owned();
+        }
+        let rows = calls.iter().take(self.rows_max).map(|it| {
+            let (age, cause) = (output::ago(Some(it.time.min(now)), now), format!("{}: {}", it.label, it.detail));
+            let time = it.time.to_zoned(jiff::tz::TimeZone::system()).strftime("%H:%M:%S");
+            row![
+                time,
+                age,
+                it.caller,
+                it.instance,
+                it.method,
+                it.path,
+                optional(it.status),
+                cause.trim_end_matches(": ")
+            ]
+        });
+        let headers = [
+            ("TIME", Always),
+            ("AGE", Optional(1)),
+            ("CALLER", Always),
+            ("INSTANCE", Always),
+            ("METHOD", Always),
+            ("PATH", Always),
+            ("STATUS", Always),
+            ("CAUSE", Below),
+        ];
+        table(self.format, &headers, rows)
+    }
 }
 
-/// The cells from REQ/S to P99: `?` if unknown, empty if it does not apply.
-fn rate_cells(traffic: Option<&TrafficRates>) -> Vec<String> {
-    let Some(traffic) = traffic else { return row!["?", "", "?", "?", "", "", "", "", ""] };
-    let rate = |rate: Option<f64>| match rate {
-        None => String::new(),
-        Some(rate) if rate <= 0.0 || rate >= 100.0 => format!("{rate:.0}"),
-        Some(rate) => format!("{rate:.1}"),
-    };
-    let duration = |ms: u32| match ms {
-        0 => "<1ms".to_owned(),
-        1..1000 => format!("{ms}ms"),
-        1000.. => format!("{}.{}s", ms / 1000, ms % 1000 / 100),
-    };
+/// The cells of [`RATE_HEADERS`].
+fn to_cells(traffic: &TrafficRates) -> Vec<String> {
+    let rate = |rate: f64| optional((rate > 0.0).then(|| format_rate(rate)));
+    let [requests, connections] = [traffic.requests, traffic.connections].map(|it| optional(it.map(format_rate)));
+    let [errors, denied] = [traffic.errors, traffic.denied].map(format_rate);
     let [p50, p95, p99] =
-        traffic.latency.as_ref().map(|it| [it.p50_ms, it.p95_ms, it.p99_ms].map(duration)).unwrap_or_default();
-    let denied = if traffic.denied.is_some() { rate(traffic.denied) } else { "?".to_owned() };
-    let client_errors = rate(traffic.requests.and(Some(traffic.client_errors)));
-    let (requests, connections, retries) = (rate(traffic.requests), rate(traffic.connections), rate(traffic.retries));
-    vec![requests, connections, rate(Some(traffic.errors)), denied, client_errors, retries, p50, p95, p99]
-}
-
-fn format_coverage(proxies: ProxyCoverage) -> String {
-    format!("{}/{}", proxies.answered, proxies.total)
+        traffic.latency.as_ref().map(|it| [it.p50_ms, it.p95_ms, it.p99_ms].map(format_latency)).unwrap_or_default();
+    let (client_errors, retries) = (rate(traffic.client_errors), rate(traffic.retries));
+    vec![
+        requests,
+        connections,
+        format_success(traffic),
+        errors,
+        denied,
+        client_errors,
+        retries,
+        p50,
+        p95,
+        p99,
+        format_causes(traffic),
+    ]
 }
 
 #[cfg(test)]
 mod tests {
-    use api_types::{LatencyPercentiles, ServiceTraffic, TrafficService, TrafficSummary};
+    use api_types::{CauseRate, FailureCause, LatencyPercentiles, ServiceTraffic, TrafficService};
 
     use super::*;
     use crate::testing::{SERVICE, ZONE, check_tables};
 
     #[test]
-    fn traffic_is_listed_by_service_and_by_caller() {
-        let service = || {
-            let [kri, kind, name, display_name, zone] = ["", "MeshService", "", SERVICE, ZONE].map(str::to_owned);
-            TrafficService { kri, kind, name, display_name, zone }
-        };
-        let rates = || TrafficRates {
+    fn traffic_is_listed_by_service_instance_and_caller() {
+        let service = || TrafficService { display_name: SERVICE.to_owned(), ..TrafficService::default() };
+        let traffic = TrafficRates {
             requests: Some(1234.5),
-            connections: None,
-            errors: 2.5,
-            denied: None,
-            client_errors: 0.0,
-            retries: Some(0.5),
+            errors: 0.04,
+            retries: 0.5,
+            waiting: 3.0,
+            success_percent: Some(99.997),
+            causes: vec![CauseRate { cause: FailureCause::Timeout, label: "timeout".to_owned(), rate: 0.04 }],
             latency: Some(LatencyPercentiles { p50_ms: 0, p95_ms: 250, p99_ms: 1200 }),
+            ..TrafficRates::default()
         };
-        let proxies = ProxyCoverage { total: 12, asked: 12, answered: 11, offline: 0 };
-        let caller = TrafficEdge {
-            caller: "storefront-backend.shop-production".to_owned(),
-            zone: ZONE.to_owned(),
-            dataplane: None,
-            spiffe_id: None,
-            service: service(),
-            port: String::new(),
-            routed: false,
-            proxies,
-            traffic: rates(),
+        let [caller, zone, port, name] =
+            ["storefront-backend.shop-production", ZONE, "http", "10.0.0.1:10001"].map(str::to_owned);
+        let rows = [traffic.clone(), TrafficRates::default()];
+        let report = TrafficReport {
+            window_seconds: 30,
+            total: 700,
+            services: rows.map(|traffic| ServiceTraffic { service: service(), traffic, history: Vec::new() }).into(),
+            instances: vec![InstanceTraffic {
+                name,
+                role: EndpointRole::ZoneIngress,
+                zone: zone.clone(),
+                dataplane: None,
+                traffic: traffic.clone(),
+            }],
+            callers: vec![TrafficEdge { caller, zone, port, service: service(), traffic, ..TrafficEdge::default() }],
+            ..TrafficReport::default()
         };
-        let services = vec![
-            ServiceTraffic {
-                service: service(),
-                traffic: Some(rates()),
-                measured_at: Some(MeasuredAt::Both),
-                instances: proxies,
-            },
-            ServiceTraffic { service: service(), traffic: None, measured_at: None, instances: proxies },
-        ];
-        let summary = TrafficSummary { services, callers: vec![caller], proxies, ..TrafficSummary::default() };
-        let report = TrafficReport { window_seconds: 5, total: 700, summary, unknown: Vec::new() };
-        check_tables("top", |format| render(&report, true, format));
+        check_tables("top", |format| render(&report, Page::Service, &Tables { format, rows_max: 2 }, Timestamp::MIN));
     }
 }

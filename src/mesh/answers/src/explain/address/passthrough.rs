@@ -52,7 +52,16 @@ pub(in crate::explain) fn explain(
     let scope =
         ScopeDecision { address: route.is_some().then_some(address), message: message.to_owned(), policy: None };
     let (from, routes) = (proxy.summary(), Vec::from_iter(route));
-    Ok(RequestExplanation { verdict: Unknown, partial: false, from, to: service, scope, routes, caveats })
+    Ok(RequestExplanation {
+        verdict: Unknown,
+        partial: false,
+        from,
+        to: service,
+        scope,
+        routes,
+        caveats,
+        observed: None,
+    })
 }
 
 struct Call<'a> {

@@ -87,9 +87,9 @@ impl MeshView {
             };
             for port in &service.ports {
                 let is_target = |inbound: &&Inbound| match listed {
-                    Some(listed) => {
-                        listed.list_for_port(&port.section).any(|(pod, at)| u32::from(at) == inbound.port && *pod.name == *name)
-                    }
+                    Some(listed) => listed
+                        .list_for_port(&port.section)
+                        .any(|(pod, at)| u32::from(at) == inbound.port && *pod.name == *name),
                     None => is_selected && port.target.as_ref().is_some_and(|target| inbound.is_target_port(target)),
                 };
                 served.extend(entry.spec.inbounds().iter().find(is_target).map(|it| (&**service, port, it.port)));

@@ -1,0 +1,193 @@
+//! The services and proxies of a mesh, by the names that they have in reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use api_types::{EndpointRole, TrafficService};
+use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
+use model::kinds::mesh_zone_address::MeshZoneAddress;
+use model::labels::ZONE;
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, MESH_ZONE_ADDRESS};
+use model::{Kind, Kri, Resource};
+use traffic::{PASSTHROUGH, SeriesSubject};
+use xds::generators::dataplane::{inbounds, zone_listeners};
+use xds::view::{Destination, Details};
+
+use crate::explain::{ExplainError, full_name, host_port, not_found, service_name, service_names};
+use crate::namespaced_name;
+
+/// Conditions that services must all meet. An empty one matches all.
+#[derive(Debug, Default)]
+pub struct TrafficFilter<'a> {
+    /// A part of `name[.namespace]@zone`.
+    pub name: &'a str,
+    /// The Kubernetes namespace.
+    pub namespace: &'a str,
+    pub zone: &'a str,
+    /// Identifiers.
+    pub services: BTreeSet<&'a str>,
+}
+
+/// Where calls went.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CalledEndpoint {
+    pub(super) role: EndpointRole,
+    pub(super) zone: String,
+    /// The name of its Dataplane in its zone, or its address.
+    pub(super) name: String,
+}
+
+/// The stored resources of a mesh. It needs no view, which a global control plane does not keep.
+#[derive(Debug)]
+pub struct MeshDirectory {
+    /// `None` on a global control plane.
+    pub(super) zone: Option<String>,
+    services: BTreeMap<String, Arc<Destination>>,
+    others: Vec<Arc<Resource>>,
+    index: OnceLock<ProxyIndex>,
+}
+
+#[derive(Debug, Default)]
+struct ProxyIndex {
+    /// By zone, and by each of their names and addresses there.
+    dataplanes: BTreeMap<(String, String), Arc<Resource>>,
+    /// The zone behind each address of a zone ingress.
+    ingresses: BTreeMap<String, String>,
+}
+
+impl MeshDirectory {
+    /// The kinds that it reads.
+    pub const KINDS: [Kind; 5] =
+        [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_EXTERNAL_SERVICE, DATAPLANE, MESH_ZONE_ADDRESS];
+
+    /// `zone` is that of this control plane.
+    pub fn new<'a>(zone: Option<&str>, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
+        let (others, services): (Vec<_>, Vec<_>) =
+            resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
+        let services = services.iter().filter_map(|it| Destination::read(it).ok());
+        let services = services.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
+        Self { zone: zone.map(str::to_owned), services, others, index: OnceLock::new() }
+    }
+
+    /// The identifiers of the services that match. The passthrough is one of them, and has neither zone nor namespace.
+    pub fn select(&self, filter: &TrafficFilter<'_>) -> BTreeSet<String> {
+        let all = self.services.iter().map(|(id, it)| (&**id, full_name(&it.kri), &*it.kri.namespace, &*it.kri.zone));
+        let matching =
+            all.chain([(PASSTHROUGH, PASSTHROUGH.to_owned(), "", "")]).filter(|(id, name, namespace, zone)| {
+                name.contains(filter.name)
+                    && ["", namespace].contains(&filter.namespace)
+                    && ["", zone].contains(&filter.zone)
+                    && (filter.services.is_empty() || filter.services.contains(id))
+            });
+        matching.map(|(id, ..)| id.to_owned()).collect()
+    }
+
+    /// The identifiers of all services with this name or identifier, and of the members of multizone services among them.
+    ///
+    /// # Errors
+    /// If there is none. The message has the nearest name.
+    pub fn find_services(&self, name: &str) -> Result<BTreeSet<String>, ExplainError> {
+        let found =
+            self.services.iter().filter(|(id, it)| *id == name || service_names(it).iter().any(|own| own == name));
+        let mut found: BTreeSet<_> = found.flat_map(|(id, _)| self.list_members(id).chain([id.clone()])).collect();
+        found.extend((name == PASSTHROUGH).then(|| name.to_owned()));
+        if found.is_empty() {
+            return Err(not_found("service", name, self.services.values().flat_map(service_names)));
+        }
+        Ok(found)
+    }
+
+    /// These services, their members, and the multizone services that select them. All of those count some of their calls.
+    pub fn add_related(&self, services: &BTreeSet<String>) -> BTreeSet<String> {
+        let parents = self.services.keys().filter(|id| self.list_members(id).any(|member| services.contains(&member)));
+        services.iter().chain(parents).cloned().chain(services.iter().flat_map(|id| self.list_members(id))).collect()
+    }
+
+    /// The MeshServices of a multizone service.
+    pub(super) fn list_members(&self, service: &str) -> impl Iterator<Item = String> + use<'_> {
+        let members = match self.services.get(service).map(|it| &it.details) {
+            Some(Details::MultiZone(members)) => &members[..],
+            _ => &[],
+        };
+        members.iter().map(Kri::to_string)
+    }
+
+    /// The service may be deleted, or still unknown to the global control plane.
+    pub(super) fn describe(&self, service: &str) -> TrafficService {
+        let Some(kri) = Kri::parse(service) else {
+            let [kri, name, display_name] = [PASSTHROUGH; 3].map(str::to_owned);
+            return TrafficService { kri, name, display_name, ..TrafficService::default() };
+        };
+        let known = self.services.get(service).map(|it| &**it);
+        TrafficService {
+            kri: service.to_owned(),
+            kind: kri.kind.name.to_owned(),
+            name: known.map_or(&kri.name, |it| &it.key.name).to_string(),
+            display_name: known.filter(|_| self.zone.is_some()).map_or_else(|| full_name(&kri), service_name),
+            zone: kri.zone.to_string(),
+            namespace: kri.namespace.to_string(),
+        }
+    }
+
+    /// `name@zone` on a global control plane, otherwise the name.
+    pub(super) fn qualify(&self, name: &str, zone: &str) -> String {
+        if self.zone.is_some() || zone.is_empty() { name.to_owned() } else { format!("{name}@{zone}") }
+    }
+
+    /// The endpoint whose calls a series of `zone` counts; `None` for totals and callers.
+    pub(super) fn identify(&self, service: &str, zone: &str, subject: &SeriesSubject) -> Option<CalledEndpoint> {
+        let name = match subject {
+            SeriesSubject::Instance(name) => &**name,
+            SeriesSubject::Endpoint(address) => address,
+            _ => return None,
+        };
+        let endpoint = |role, zone: &str, name| Some(CalledEndpoint { role, zone: zone.to_owned(), name });
+        let kri = Kri::parse(service);
+        let is_external = kri.as_ref().is_some_and(|kri| kri.kind == MESH_EXTERNAL_SERVICE);
+        let role = if is_external { EndpointRole::ZoneEgress } else { EndpointRole::Instance };
+        if let Some(dataplane) = self.find_dataplane(zone, name) {
+            return endpoint(role, zone, namespaced_name(&Kri::from_resource(dataplane)));
+        }
+        let home = kri.as_ref().filter(|kri| kri.kind == MESH_SERVICE && !["", zone].contains(&&*kri.zone));
+        match (subject, home.map(|kri| &*kri.zone).or(self.index().ingresses.get(name).map(String::as_str))) {
+            (SeriesSubject::Instance(_), _) => endpoint(role, zone, name.to_owned()),
+            (_, Some(other)) => endpoint(EndpointRole::ZoneIngress, other, name.to_owned()),
+            (_, None) => endpoint(EndpointRole::Address, "", name.to_owned()),
+        }
+    }
+
+    /// The Dataplane with this name or address in a zone.
+    pub(super) fn find_dataplane(&self, zone: &str, name: &str) -> Option<&Arc<Resource>> {
+        self.index().dataplanes.get(&(zone.to_owned(), name.to_owned()))
+    }
+
+    /// Whether an endpoint has a ready inbound; `None` if it has no Dataplane.
+    pub(super) fn is_ready(&self, endpoint: &CalledEndpoint) -> Option<bool> {
+        let dataplane = self.find_dataplane(&endpoint.zone, &endpoint.name)?.spec::<Dataplane>()?;
+        Some(endpoint.role == EndpointRole::ZoneEgress || dataplane.inbounds().iter().any(Inbound::is_ready))
+    }
+
+    fn index(&self) -> &ProxyIndex {
+        self.index.get_or_init(|| {
+            let (mut index, mut all) = (ProxyIndex::default(), Vec::from_iter(&self.others));
+            // Of two Dataplanes with one address, the newer one has it.
+            all.sort_by_key(|resource| resource.meta.creation_time);
+            for resource in all {
+                let zone = resource.label(ZONE).unwrap_or_default();
+                if let Some(spec) = resource.spec::<Dataplane>() {
+                    let (kri, zone) = (Kri::from_resource(resource), self.zone.as_deref().unwrap_or(zone));
+                    let egresses =
+                        zone_listeners(spec, ListenerType::ZoneEgress).into_iter().map(|it| (it.address, it.port));
+                    let addresses = inbounds(spec).into_iter().map(|it| (it.address, it.port)).chain(egresses);
+                    let names = addresses
+                        .map(|(ip, port)| host_port(&ip, port))
+                        .chain([kri.name.to_string(), namespaced_name(&kri)]);
+                    index.dataplanes.extend(names.map(|name| ((zone.to_owned(), name), Arc::clone(resource))));
+                }
+                let addresses = resource.spec::<MeshZoneAddress>().into_iter().flat_map(MeshZoneAddress::endpoints);
+                index.ingresses.extend(addresses.map(|(ip, port)| (host_port(&ip.to_string(), port), zone.to_owned())));
+            }
+            index
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! The part of `/check` about calls. Replicas first name the services that may have a problem, and only those are read in full.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use answers::traffic::TrafficFacts;
+use api_types::{CheckItem, TrafficProblem};
+use checks::{CheckReport, CheckedTraffic, codes};
+use model::registry::{self, MESH};
+use store::State;
+use traffic::{CURRENT_S, CallTally, SeriesFilter, SeriesSubject};
+
+use crate::inspector::Inspector;
+
+/// So many services fit into one answer.
+const SERVICES_PER_QUERY: usize = 50;
+/// This long after a gap, every proxy with calls has reported again.
+const CATCH_UP_S: u32 = 10;
+
+impl Inspector {
+    /// The findings about the calls in all meshes, each with at most `items_max` items.
+    pub async fn check_traffic(&self, state: &State, items_max: Option<usize>) -> CheckReport<CheckItem> {
+        let (mut collector, mut report) = (self.start_collecting(), CheckReport::default());
+        let (mut suspects, mut sent, mut received) =
+            (BTreeMap::<_, BTreeSet<_>>::new(), CallTally::default(), CallTally::default());
+        for (_, found) in collector.query(None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
+            if found.is_suspect && state.get(&model::Key::new(MESH, "", &found.port.mesh)).is_some() {
+                suspects.entry(found.port.mesh.clone()).or_default().insert(found.port.service.clone());
+            }
+            for (subject, timeline) in &found.series {
+                let total = if *subject == SeriesSubject::Sent { &mut sent } else { &mut received };
+                total.add(&timeline.sum_since(0));
+            }
+        }
+        let seconds = f64::from(collector.clock.now - collector.clock.start_of(CURRENT_S));
+        for (mesh, services) in &suspects {
+            let (directory, mut ports) = (self.read_directory(state, mesh), Vec::new());
+            for chunk in Vec::from_iter(directory.add_related(services)).chunks(SERVICES_PER_QUERY) {
+                let chunk = BTreeSet::from_iter(chunk.to_vec());
+                ports.extend(
+                    collector.query(Some((mesh, &chunk)), SeriesFilter::Details { with_outgoing: false }).await,
+                );
+            }
+            let facts = TrafficFacts::new(&directory, collector.clock, ports);
+            for (code, problem) in
+                self.diagnose(state, mesh, &facts, facts.find_problems(&self.traffic_thresholds)).await
+            {
+                report.add(code, to_item(mesh, problem));
+            }
+        }
+        for note in collector.describe_gaps(CATCH_UP_S, collector.count_proxies(state, None)) {
+            report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));
+        }
+        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
+        let total = if sent.calls() >= received.calls() { sent } else { received };
+        let (calls_per_second, failures_per_second) = (total.calls() / seconds, total.failed(|_| true) / seconds);
+        report.traffic = report.findings.is_empty().then_some(CheckedTraffic { calls_per_second, failures_per_second });
+        report
+    }
+}
+
+fn to_item(mesh: &str, TrafficProblem { service, message, details, since, .. }: TrafficProblem) -> CheckItem {
+    let item = CheckItem { details, since: Some(since), ..CheckItem::new("", message) };
+    match registry::by_name(&service.kind) {
+        Some(kind) => item.about(kind, mesh, &service.name),
+        None => CheckItem { mesh: mesh.to_owned(), ..item.about(MESH, "", mesh) },
+    }
+}

@@ -1,0 +1,102 @@
+//! Runs the queries of one answer, and keeps track of what they lack.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use answers::traffic::{MeshDirectory, TrafficClock};
+use api_types::{ProxyCoverage, UnreachablePeer};
+use model::Timestamp;
+use model::registry::DATAPLANE;
+use status::{Gathered, StatusService};
+use store::State;
+use traffic::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficGap, TrafficQuery};
+
+use crate::inspector::Inspector;
+
+pub(super) struct TrafficCollector<'a> {
+    status: &'a StatusService,
+    pub(super) clock: TrafficClock,
+    /// The proxies that the first query has covered.
+    coverage: Option<MeshCoverage>,
+    /// When each gap last occurred in each zone.
+    gaps: BTreeMap<(Arc<str>, TrafficGap), u32>,
+    pub(super) unreachable: Vec<UnreachablePeer>,
+}
+
+impl Inspector {
+    pub(super) fn start_collecting(&self) -> TrafficCollector<'_> {
+        let clock = TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() };
+        TrafficCollector { status: &self.status, clock, coverage: None, gaps: BTreeMap::new(), unreachable: Vec::new() }
+    }
+
+    pub(super) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
+        MeshDirectory::new(
+            self.status.site.zone(),
+            MeshDirectory::KINDS.into_iter().flat_map(|kind| state.in_mesh(kind, mesh)),
+        )
+    }
+}
+
+impl TrafficCollector<'_> {
+    /// The ports with calls, each with the zone that reported them. `selection` is a mesh and services; `None` selects all.
+    pub(super) async fn query(
+        &mut self,
+        selection: Option<(&str, &BTreeSet<String>)>,
+        series: SeriesFilter,
+    ) -> Vec<(Arc<str>, PortSnapshot)> {
+        self.clock = TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() };
+        let (mesh, services) = selection.map(|(mesh, services)| (mesh.to_owned(), services.clone())).unzip();
+        let query = TrafficQuery { mesh, services, series, now: self.clock.now };
+        let Gathered { answers, mut unreachable } = self.status.collect_traffic(query).await;
+        unreachable.retain(|peer| !self.unreachable.contains(peer));
+        self.unreachable.extend(unreachable);
+        let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
+        for (zone, snapshot) in answers {
+            let zone = Arc::<str>::from(zone);
+            coverage.add(&snapshot.coverage);
+            self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
+            ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));
+        }
+        self.coverage.get_or_insert(coverage);
+        ports
+    }
+
+    /// The proxies of a mesh, or of all.
+    pub(super) fn count_proxies(&self, state: &State, mesh: Option<&str>) -> ProxyCoverage {
+        let MeshCoverage { reporting, unsupported, .. } = self.coverage.clone().unwrap_or_default();
+        let all = state.list_kind(DATAPLANE).filter(|it| mesh.is_none_or(|mesh| *it.key.mesh == *mesh));
+        ProxyCoverage { reporting, unsupported, offline: all.filter(|it| !state.is_proxy_online(&it.key)).count() }
+    }
+
+    /// Why calls of the last `window_s` seconds are missing, as sentences.
+    pub(super) fn describe_gaps(&self, window_s: u32, proxies: ProxyCoverage) -> Vec<String> {
+        let of_zone =
+            |zone: &str| if self.status.site.zone().is_some() { String::new() } else { format!(" of zone {zone}") };
+        let mut notes = Vec::from_iter(self.unreachable.iter().map(|peer| match peer {
+            UnreachablePeer::Zone { zone, why, .. } => format!("The calls of zone {zone} are missing: {why}."),
+            UnreachablePeer::Replica { zone, address, why, .. } => {
+                format!("The calls that replica {address}{} keeps are missing: {why}.", of_zone(zone))
+            }
+        }));
+        for ((zone, gap), time) in &self.gaps {
+            let (zone, age_s) = (of_zone(zone), self.clock.now.saturating_sub(*time));
+            notes.extend((age_s < window_s).then(|| match gap {
+                TrafficGap::Restart => format!("A replica{zone} started or stopped {age_s}s ago, so earlier calls are missing."),
+                TrafficGap::Disconnected => format!("Proxies{zone} could not report their calls until {age_s}s ago."),
+                TrafficGap::TableFull => {
+                    format!("The table of a replica{zone} is full, so callers and instances are missing: raise traffic.maxSeries.")
+                }
+                TrafficGap::Truncated => format!("Some callers and instances{zone} do not fit into the answer: select fewer services."),
+            }));
+        }
+        if let Some(MeshCoverage { unsupported: count @ 1.., examples, .. }) = &self.coverage {
+            let names = examples.join(", ");
+            notes.push(format!(
+                "Proxies that run Kuma's kuma-dp or an older release report no calls: {count}, such as {names:.300}."
+            ));
+        } else if proxies.reporting == 0 && proxies.offline > 0 {
+            notes.push("No proxy is connected, so none reports its calls.".to_owned());
+        }
+        notes
+    }
+}

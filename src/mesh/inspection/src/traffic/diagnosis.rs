@@ -1,0 +1,92 @@
+//! Completes problems with the policies behind them, and the changes before them.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use answers::traffic::{CallProblem, ProblemRequest, TrafficFacts};
+use api_types::{HistoryAction, HistoryEntry, RecentChange, TrafficProblem};
+use checks::CheckCode;
+use futures::future::join_all;
+use history::HistoryFilter;
+use model::labels::{ORIGIN, ORIGIN_GLOBAL};
+use model::{Timestamp, registry};
+use store::State;
+
+use crate::history_questions::HistoryQuestion;
+use crate::inspector::Inspector;
+
+/// Each explanation generates the configuration of a proxy. Further problems, and those that take longer, name no policy.
+const EXPLAINED_MAX: usize = 20;
+const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The newest writes of each control plane.
+const CHANGES_MAX: usize = 100;
+
+impl Inspector {
+    pub(super) async fn diagnose(
+        &self,
+        state: &State,
+        mesh: &str,
+        facts: &TrafficFacts<'_>,
+        mut problems: Vec<CallProblem<'_>>,
+    ) -> Vec<(CheckCode, TrafficProblem)> {
+        if problems.is_empty() {
+            return Vec::new();
+        }
+        let (deadline, mut asked) = (tokio::time::Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
+        for problem in &mut problems {
+            let Some(ProblemRequest { from, to, request }) = facts.suggest_request(problem) else { continue };
+            asked.push(async move {
+                if tokio::time::Instant::now() < deadline
+                    && let Ok(Ok(explanation)) =
+                        tokio::time::timeout_at(deadline, self.explain_request(state, mesh, &from, to, request)).await
+                {
+                    facts.add_explanation(problem, &explanation);
+                }
+            });
+        }
+        asked.truncate(EXPLAINED_MAX);
+        let (changes, _) = futures::join!(self.list_changes(state, mesh), join_all(asked));
+        problems.iter().map(|problem| (problem.code, facts.describe_problem(problem, &changes))).collect()
+    }
+
+    /// The writes in a mesh during the last hour, newest first. They name no author, and no Secret.
+    pub(super) async fn list_changes(&self, state: &State, mesh: &str) -> Vec<RecentChange> {
+        let filter = HistoryFilter { mesh: Some(mesh.to_owned()), count: CHANGES_MAX, ..HistoryFilter::default() };
+        let mut changes =
+            Vec::from_iter(self.history.page(state, &filter).items.into_iter().map(|it| to_change(it, None)));
+        for (zone, page) in self.status.ask_zones(self.status.zone_names(state), &HistoryQuestion(filter)).await.answers
+        {
+            changes.extend(page.items.into_iter().take(CHANGES_MAX).map(|entry| to_change(entry, Some(&zone))));
+        }
+        // The history of a zone lacks the writes at its global control plane.
+        let kinds = registry::KINDS.iter().filter(|kind| kind.is_policy && self.status.site.is_federated_zone());
+        let copies =
+            kinds.flat_map(|kind| state.in_mesh(*kind, mesh)).filter(|it| it.label(ORIGIN) == Some(ORIGIN_GLOBAL));
+        changes.extend(copies.map(|copy| RecentChange {
+            time: copy.meta.modification_time,
+            description: format!(
+                "{} {} came from the global control plane",
+                copy.key.kind,
+                model::kri::display_name(copy)
+            ),
+            resource: (&copy.key).into(),
+            revision: None,
+            zone: None,
+        }));
+        let oldest = Timestamp::now().as_second() - i64::from(traffic::RETENTION_S);
+        changes.retain(|change| change.time.as_second() >= oldest);
+        changes.sort_by_key(|change| Reverse(change.time));
+        changes
+    }
+}
+
+fn to_change(HistoryEntry { time, action, resource, revision, .. }: HistoryEntry, zone: Option<&str>) -> RecentChange {
+    let verb = match action {
+        HistoryAction::Created => "created",
+        HistoryAction::Updated | HistoryAction::Unknown => "updated",
+        HistoryAction::Deleted => "deleted",
+    };
+    let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+    let description = format!("{} {} was {verb}{place}", resource.kind, resource.name);
+    RecentChange { time, description, resource, revision: Some(revision), zone: zone.map(str::to_owned) }
+}

@@ -1,0 +1,6 @@
+//! Answers about the calls that proxies have reported, for one zone or for all.
+
+mod check;
+mod collect;
+mod diagnosis;
+pub(crate) mod report;
