@@ -23,7 +23,8 @@ pub(crate) struct RunningMesh<'a> {
 pub(crate) async fn run(sandbox: &Sandbox, mesh: RunningMesh<'_>) -> Result<()> {
     let api = mesh.control_planes.first().context("no control plane")?.1.api();
     println!("\nThe mesh keeps running, with a few requests a second. Ctrl-C removes it. In another terminal, try:");
-    println!("  alias kumactl='{}'", configure_kumactl(sandbox, &api).await?);
+    println!("  alias kumactl='{} {}'", sandbox.bin("kumactl").display(), configure_kumactl(sandbox, &api).await?);
+    println!("  kumactl check");
     println!("  kumactl top services");
     let http = sandbox::http_client().pool_max_idle_per_host(0).build()?;
     let mut clients = JoinSet::new();
@@ -41,17 +42,17 @@ pub(crate) async fn run(sandbox: &Sandbox, mesh: RunningMesh<'_>) -> Result<()> 
     std::future::pending().await
 }
 
-/// Returns the command line of a kumactl for this mesh. The configuration of the user is not changed.
-async fn configure_kumactl(sandbox: &Sandbox, api: &str) -> Result<String> {
+/// Returns the flag with which kumactl uses this mesh. The configuration of the user is not changed.
+pub(crate) async fn configure_kumactl(sandbox: &Sandbox, api: &str) -> Result<String> {
     let program = sandbox.bin("kumactl");
     let flag = format!("--config-file={}", sandbox.dir().join("kumactl.yaml").display());
-    let add = [&flag, "config", "control-planes", "add", "--name=quickstart", "--address", api];
+    let add = [&flag, "config", "control-planes", "add", "--name=quickstart", "--overwrite", "--address", api];
     let output = Command::new(&program).args(add).output().await.context("could not run kumactl")?;
     ensure!(output.status.success(), "could not configure kumactl: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(format!("{} {flag}", program.display()))
+    Ok(flag)
 }
 
-async fn send_requests(http: reqwest::Client, port: u16) {
+pub(crate) async fn send_requests(http: reqwest::Client, port: u16) {
     let mut interval = tokio::time::interval(REQUEST_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

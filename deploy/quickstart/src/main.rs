@@ -2,6 +2,7 @@
 
 mod demo;
 mod explore;
+mod incident;
 mod one_zone;
 mod resources;
 mod two_zones;

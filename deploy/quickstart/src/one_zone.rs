@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::demo::{CHANGE_LIMIT, Demo, Steps, ms};
 use crate::explore::RunningMesh;
+use crate::incident;
 use crate::resources::{MESH, is_ready, permission};
 
 /// The identity of the client.
@@ -36,7 +37,7 @@ impl Demo for OneZone {
         join(sandbox, control_plane, steps).await
     }
 
-    async fn show(&mut self, _: &Sandbox, steps: &Steps) -> Result<()> {
+    async fn show(&mut self, sandbox: &Sandbox, steps: &Steps) -> Result<()> {
         for proxy in [&self.backend, &self.orders, &self.client] {
             let certificates = proxy.admin("/certs").await.unwrap_or_default();
             let id = certificates.split('"').find(|part| part.starts_with("spiffe://") && part.contains("/workload/"));
@@ -65,7 +66,7 @@ impl Demo for OneZone {
             bail!("orders has no permission and got {status}");
         }
         steps.say(format!("orders -> backend, which nobody permitted: {status}, denied"));
-        Ok(())
+        incident::show(sandbox, &self.control_plane, [&self.client, &self.backend], steps).await
     }
 
     fn running(&mut self) -> RunningMesh<'_> {

@@ -50,6 +50,8 @@ pub struct ProxySettings {
     pub address: &'static str,
     /// Its labels beside that of the workload.
     pub labels: Vec<(&'static str, &'static str)>,
+    /// Port of its inbound; `None` for a free one.
+    pub inbound_port: Option<u16>,
     /// Protocol of its inbound.
     pub protocol: &'static str,
     /// Port of the workload behind its inbound; `None` for a client without inbound.
@@ -67,6 +69,7 @@ impl ProxySettings {
             workload: workload.to_owned(),
             address: "127.0.0.1",
             labels: Vec::new(),
+            inbound_port: None,
             protocol: "http",
             workload_port: Some(workload_port),
             outbounds: Vec::new(),
@@ -141,6 +144,7 @@ impl Proxy {
         settings: &ProxySettings,
     ) -> Result<Self> {
         let [inbound_port, readiness_port] = free_ports()?;
+        let inbound_port = settings.inbound_port.unwrap_or(inbound_port);
         let outbound_ports = settings.outbounds.iter().map(|_| free_port()).collect::<Result<Vec<_>>>()?;
         let resource = dataplane(settings, inbound_port, &outbound_ports);
         let token = control_plane.dataplane_token(&settings.mesh, &settings.name, &settings.workload).await?;

@@ -29,6 +29,14 @@ pub struct ReportRequest {
     pub table: u32,
 }
 
+impl ReportRequest {
+    /// `None` if the message is for Envoy.
+    pub fn from_response(message: &[u8]) -> Option<Self> {
+        const LEN_MAX: usize = 128;
+        ReportEnvelope::decode(Some(message).filter(|message| message.len() <= LEN_MAX)?).ok()?.request
+    }
+}
+
 /// The calls of a proxy since its last report.
 #[derive(Clone, PartialEq, Message)]
 pub struct CallReport {

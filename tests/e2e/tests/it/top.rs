@@ -66,15 +66,15 @@ fn row<'a>(report: &'a Value, name: &str) -> &'a Value {
     let mut rows = ["services", "callers", "outgoing"].into_iter().filter_map(|list| report[list].as_array()).flatten();
     let caller_of =
         |it: &Value| Some(format!("{}@{}", it["caller"].as_str()?, it["zone"].as_str()?).replace("@default", ""));
-    rows.find(|it| caller_of(it).as_deref() == caller && it["service"]["displayName"] == service)
-        .map_or(&Value::Null, |it| &it["traffic"])
+    let is_called = |it: &Value| it.get("routedFrom").unwrap_or(&it["service"])["displayName"] == service;
+    rows.find(|it| caller_of(it).as_deref() == caller && is_called(it)).map_or(&Value::Null, |it| &it["traffic"])
 }
 
 /// Measures until each row was within 20 % of its figures in `expected`, which is YAML: by row, and then by field.
 async fn measures(control_plane: &ControlPlaneProcess, path: &str, expected: &str) -> Result<Value> {
     let mut expected = model::yaml::read(expected)?.as_object().cloned().context("no rows")?;
     let measure = async || {
-        let report = control_plane.get(&format!("/meshes/default/_traffic{path}?window=2")).await;
+        let report = control_plane.get(&format!("/meshes/default/_traffic{path}?window=10")).await;
         let report = report.unwrap_or_else(|error| json!(error.to_string()));
         let mut wrong = Vec::new();
         expected.retain(|name, fields| {
@@ -93,7 +93,7 @@ async fn measures(control_plane: &ControlPlaneProcess, path: &str, expected: &st
 }
 
 async fn prints(kumactl: &Kumactl, arguments: &str, code: i32, text: &str) -> Result<()> {
-    let command: Vec<_> = ["top"].into_iter().chain(arguments.split(' ')).chain(["--window=1"]).collect();
+    let command: Vec<_> = ["top"].into_iter().chain(arguments.split(' ')).collect();
     expect(kumactl, &command, &Value::Null, code, text).await
 }
 
@@ -128,19 +128,18 @@ async fn start_mesh(sandbox: &Sandbox, control_plane: &ControlPlaneProcess) -> R
 #[tokio::test(flavor = "multi_thread")]
 async fn known_traffic_is_measured() -> Result<()> {
     const TOTALS: &str = "
-shop: {requests: 45, errors: 20, denied: 10, clientErrors: 5, retries: 10}
+shop: {requests: 35, errors: 10, denied: 10, clientErrors: 5, retries: 10}
 web: {requests: 15, errors: 5, latency/p50Ms: 300}
 cart: {requests: 20, errors: 5, denied: 5}
 db: {connections: 15, errors: 0, denied: 5, requests: null}
 gone: {requests: 5, errors: 5}
 gone-db: {connections: 5, errors: 5}
-batch: {requests: 0, errors: 0}";
+batch: {requests: null, errors: 0}";
     const OF_WEB: &str = "
 web > shop: {requests: 25, errors: 10, denied: 0, clientErrors: 5, retries: 10}
 web > cart: {requests: 15, errors: 5, denied: 0}
 web > db: {connections: 10, errors: 0, denied: 0}
-web > alias: {requests: 15, errors: 5, latency/p50Ms: 300}
-web > web: {requests: 15, errors: 5, latency/p50Ms: 300}";
+web > alias: {requests: 15, errors: 5, latency/p50Ms: 300}";
     const OF_BATCH: &str = "
 batch > shop: {requests: 10, errors: 0, denied: 10, clientErrors: 0}
 batch > cart: {requests: 5, errors: 0, denied: 5}
@@ -176,13 +175,13 @@ batch > db: {connections: 5, errors: 0, denied: 5}";
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
 
     let kumactl = &Kumactl::for_control_plane(sandbox, control_plane).await?;
-    std::fs::remove_file(sandbox.dir().join("batch/kuma-envoy-admin.sock"))?;
     tokio::try_join!(
-        prints(kumactl, "services", 0, "not measured"),
-        prints(kumactl, "services --name gone --size 1", 0, "first 1 of 2 services"),
-        prints(kumactl, "service shop", 0, "Partial answer. Measured for 1s at 4/5 proxies"),
-        prints(kumactl, "service web", 0, "web (routed)"),
-        prints(kumactl, "service batch -o json", 1, "no proxy could be read"),
+        prints(kumactl, "services", 0, "no healthy instance"),
+        prints(kumactl, "services --name gone --size 1", 0, "first 1 of 2"),
+        prints(kumactl, "service shop", 0, "\nAverages of the last 30s. Reporting proxies: 5."),
+        prints(kumactl, "service web", 0, "alias > web:80"),
+        prints(kumactl, "service cart --errors", 0, "gRPC status 2"),
+        prints(kumactl, "services --window 2h", 1, "window: expected a time from 1s to 1h"),
         prints(kumactl, "service shpo", 1, r#"did you mean "shop"?"#),
     )
     .map(drop)
@@ -212,15 +211,16 @@ bank@external: {requests: 15, denied: 10}";
             format!("client@east > {to}: {{requests: 10, denied: 10}}\nclient@west > {to}: {{requests: 5, denied: 0}}");
         let report = measures(global, path, &expected).await?;
         ensure!(report["partial"] == false && report["callers"][2].is_null(), "{report}");
-        let [from, port] = ["dataplane", "port"].map(|field| report["callers"][0][field].as_str().unwrap_or_default());
-        let explained = global.get(&format!("/meshes/default/dataplanes/{from}/_explain/request?to={port}")).await?;
-        ensure!(explained["verdict"] == "Denied", "{explained}");
+        let explained = global.get(&format!("/meshes/default/dataplanes/client@east/_explain/request?to={to}")).await?;
+        ensure!(
+            explained["verdict"] == "Denied" && explained["observed"]["traffic"]["denied"].as_f64() > Some(0.0),
+            "{explained}"
+        );
     }
 
-    // Only west knows whether it denies these calls.
-    let undecided = "orders@west: {requests: 10, denied: null, clientErrors: 10}";
-    ensure!(measures(&zones.east.control_plane, "/orders", undecided).await?["partial"] == true);
+    let of_east = "orders@west: {requests: 10, denied: 10}";
+    ensure!(measures(&zones.east.control_plane, "/orders", of_east).await?["partial"] == true);
     zones.west.control_plane.process().kill().await?;
-    ensure!(measures(global, "/orders", undecided).await?["unknown"][0]["zone"] == "west");
-    prints(kumactl, "services", 0, "The proxies of zone west are missing").await
+    ensure!(measures(global, "/orders", of_east).await?["unknown"][0]["zone"] == "west");
+    prints(kumactl, "services", 0, "The calls of zone west are missing").await
 }

@@ -18,4 +18,5 @@ mod new_replicas;
 mod own_ca;
 mod replicas;
 mod restore;
+mod traffic;
 mod zone_join;

@@ -85,11 +85,16 @@ impl TrafficFacts<'_> {
         let mut found = thresholds.find_symptoms(&series, self.clock.now);
         found.sort_by_key(|(index, episode)| (*index, is_denial(episode.symptom), episode.symptom));
         found.dedup_by(|(index, lesser), (same, worst)| {
-            let is_silence =
-                matches!(worst.symptom, Symptom::Waiting | Symptom::Failing(NoResponse | Timeout | ConnectionReset));
-            // Behind a firewall, calls on open connections hang. Only new connections show why.
-            if index == same && is_silence && lesser.symptom == Symptom::Unreachable {
-                (worst.symptom, worst.since) = (Symptom::Failing(NoConnection), worst.since.min(lesser.since));
+            let is_silence = matches!(
+                worst.symptom,
+                Symptom::Waiting | Symptom::Failing(NoConnection | NoResponse | Timeout | ConnectionReset)
+            );
+            // Behind a firewall, calls on open connections hang first. Only new connections show why.
+            if index == same && is_silence && matches!(lesser.symptom, Symptom::Waiting | Symptom::Unreachable) {
+                worst.since = worst.since.min(lesser.since);
+                if lesser.symptom == Symptom::Unreachable {
+                    worst.symptom = Symptom::Failing(NoConnection);
+                }
             }
             index == same && !is_denial(lesser.symptom)
         });

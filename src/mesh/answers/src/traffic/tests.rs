@@ -1,1 +1,148 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use model::{Resource, Timestamp};
+use serde_json::json;
+use traffic::FailureCause::{self, *};
+use traffic::*;
+
+use super::*;
+use crate::explain::tests::resource;
+
+const NOW: u32 = 1_800_000_059;
+
+fn service(name: &str) -> String {
+    format!("kri_msvc_default_east__{name}_")
+}
+
+/// The calls of five seconds.
+fn calls(requests: u64, failure: Option<(FailureCause, u64)>, millis: u64) -> CallTally {
+    let mut tally = CallTally { requests, ..CallTally::default() };
+    failure.into_iter().for_each(|(cause, count)| tally.add_failures(cause, count));
+    tally.add_latencies(millis, requests);
+    tally
+}
+
+fn good() -> CallTally {
+    calls(20, None, 5)
+}
+
+fn bad(cause: FailureCause) -> CallTally {
+    calls(20, Some((cause, 20)), 5)
+}
+
+/// Who reports which calls in the first and the second half of a minute. `web-1>orders` is a caller, `orders-1` an instance,
+/// and `@west` another zone than `east`. Only instances with the numbers 1 and 2 still exist.
+type Flow = (&'static str, [CallTally; 2]);
+
+fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
+    let mut tables = BTreeMap::new();
+    for now in (NOW - 59..NOW).step_by(5) {
+        for (name, halves) in flows {
+            let (name, zone) = name.split_once('@').unwrap_or((name, "east"));
+            let own = name.split('-').next().unwrap();
+            let (proxy, to, role) = name
+                .split_once('>')
+                .map_or((name, own, CallRole::Server), |(from, to)| (from, to, CallRole::Caller(None)));
+            let workload = Arc::new(CallingWorkload { name: own.to_owned(), services: vec![service(own)] });
+            let service = if to == PASSTHROUGH { to.to_owned() } else { service(to) };
+            let peers = vec![PeerCalls { address: String::new(), tally: halves[usize::from(NOW - now < 30)].clone() }];
+            let (table, port) = (
+                tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
+                CalledPort { service, section: "80".into(), mesh: "default".into() },
+            );
+            table.record(
+                now,
+                &ReportingProxy { name: proxy.into(), workload },
+                port,
+                role,
+                &TargetCalls { peers, ..TargetCalls::default() },
+            );
+        }
+    }
+    let query =
+        TrafficQuery { mesh: None, services: None, series: SeriesFilter::Details { with_outgoing: false }, now: NOW };
+    let ports = |table: &TrafficTable| TrafficSnapshot::merge(vec![table.query(NOW, &query)]).ports;
+    tables.iter().flat_map(|(zone, table)| ports(table).into_iter().map(|port| (Arc::from(*zone), port))).collect()
+}
+
+/// The problems at a global control plane.
+fn diagnose(flows: &[Flow]) -> String {
+    let instances: [Arc<Resource>; 2] = [1, 2].map(|number| {
+        let networking = json!({"address": format!("10.0.0.{number}"), "inbound": [{"port": 80}]});
+        resource(&json!({"type": "Dataplane", "name": format!("orders-{number}"), "labels": {"kuma.io/zone": "east"}, "spec": {"networking": networking}}))
+    });
+    let directory = MeshDirectory::new(None, instances.iter());
+    let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
+    let facts = TrafficFacts::new(&directory, clock, report(flows));
+    let problems = facts.find_problems(&TrafficThresholds::default());
+    let lines = problems
+        .iter()
+        .map(|it| facts.describe_problem(it, &[]))
+        .map(|it| [vec![it.code, it.message], it.details].concat().join(" | "));
+    lines.map(|line| format!("  {}\n", line.replace("@east", ""))).collect()
+}
+
+fn diagnose_all<const N: usize>(cases: [(&str, Vec<Flow>); N]) -> String {
+    cases.iter().map(|(what, flows)| format!("{what}\n{}", diagnose(flows))).collect()
+}
+
+fn breaks(name: &'static str, cause: FailureCause) -> Flow {
+    (name, [good(), bad(cause)])
+}
+
+fn stays(name: &'static str, tally: CallTally) -> Flow {
+    (name, [tally.clone(), tally])
+}
+
+#[test]
+fn problems_name_their_place() {
+    let many = |failed, retries| CallTally { retries, ..calls(2000, Some((ApplicationError, failed)), 5) };
+    let tcp = |tally| CallTally { connections: 20, requests: 0, latencies: Vec::new(), ..tally };
+    let one_of_two = |caller| vec![caller, stays("orders-1", good()), breaks("orders-2", ApplicationError)];
+    let found = diagnose_all([
+        ("one of many instances", one_of_two(("web-1>orders", [many(0, 0), many(20, 0)]))),
+        ("the same with retries", one_of_two(("web-1>orders", [many(0, 0), many(0, 20)]))),
+        ("an instance that is gone", vec![stays("web-1>orders", good()), breaks("orders-3", ApplicationDown)]),
+        ("one of many callers", vec![stays("web-1>orders", many(0, 0)), breaks("web-2>orders", ProxyOverloaded)]),
+        ("a slow instance", vec![stays("orders-1", good()), stays("orders-2", calls(20, None, 500))]),
+        (
+            "a zone reports the instance of another",
+            vec![breaks("orders-1@west", ApplicationError), breaks("web-1>orders@west", ProxyError)],
+        ),
+        ("denials", vec![stays("batch-1>orders", bad(Denied)), breaks("web-1>orders", Denied)]),
+        ("a scanner", vec![stays("web-1>orders", tcp(good())), stays("orders-1", tcp(bad(Tls)))]),
+        (
+            "TCP, refused after the handshake",
+            vec![
+                stays("web-1>orders", tcp(CallTally { unanswered: 20, ..good() })),
+                stays("orders-1", tcp(bad(ApplicationDown))),
+            ],
+        ),
+        (
+            "streams without a first message",
+            vec![stays("web-1>orders", CallTally { waiting: 5, ..CallTally::default() })],
+        ),
+        (
+            "outside",
+            vec![
+                stays("crawler-1>passthrough", calls(20, Some((NoConnection, 8)), 5)),
+                breaks("web-1>passthrough", Blocked),
+            ],
+        ),
+    ]);
+    expect_test::expect![[""]].assert_eq(&found);
+}
+
+#[test]
+fn the_deepest_service_of_a_chain_comes_first() {
+    let (edge, web) = (|| breaks("edge-1>web", ApplicationError), || breaks("web-1>orders", ApplicationError));
+    let found = diagnose_all([
+        ("a chain", vec![edge(), web(), breaks("orders-1>stock", NoInstance)]),
+        ("a slow end", vec![breaks("web-1>orders", Timeout), ("orders-1>stock", [good(), calls(20, None, 3000)])]),
+        ("a denied end", vec![web(), ("orders-1>stock", [CallTally::default(), bad(Denied)])]),
+        ("no chain", vec![breaks("edge-1>web", RateLimit), web()]),
+        ("a circle", vec![web(), breaks("orders-1>web", ApplicationError)]),
+    ]);
+    expect_test::expect![[""]].assert_eq(&found);
+}

@@ -143,7 +143,8 @@ impl TrafficFacts<'_> {
             changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
         let is_named = |it: &RecentChange| problem.policies.iter().any(|line| line.contains(&it.resource.kind));
         changes.sort_by_key(|(_, change)| std::cmp::Reverse((is_named(change), change.time)));
-        details.extend(changes.iter().take(2).map(|(before_s, change)| {
+        let count = if changes.first().is_some_and(|(_, change)| is_named(change)) { 1 } else { 2 };
+        details.extend(changes.iter().take(count).map(|(before_s, change)| {
             let revision = change.revision.map(|revision| format!(" (revision {revision})")).unwrap_or_default();
             let when = if *before_s > 1 { format!("{before_s}s earlier") } else { "at that time".to_owned() };
             format!("Change: {} {when}{revision}", change.description)
@@ -232,7 +233,8 @@ impl TrafficFacts<'_> {
         let is_whole_zone =
             !zone.is_empty() && bad.iter().all(|it| it.zone == *zone) && good.iter().all(|it| it.zone != *zone);
         Some(match good.len() {
-            0 => format!("Where: {names}"),
+            0 if bad.len() > 1 => format!("Where: everywhere, at {names}"),
+            0 => format!("Where: at {names}"),
             _ if is_whole_zone => format!("Where: only in zone {zone}, at {names}"),
             others => format!("Where: only at {names} ({} of {})", bad.len(), bad.len() + others),
         })

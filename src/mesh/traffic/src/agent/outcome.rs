@@ -55,7 +55,7 @@ pub(super) fn classify_connection(line: &Line<'_>) -> Option<FailureCause> {
         None
     } else if has("local_ratelimit") {
         Some(RateLimit)
-    } else if line.flags.is_empty() && has("TLS_error") {
+    } else if line.flags.is_empty() && has("SSL_routines") {
         // A TCP port accepts only the identities that have a permission. Other clients are anonymous.
         Some(if has("SAN_matcher") { Denied } else { Tls })
     } else if line.side == CallSide::Outbound && has("ALERT_CERTIFICATE_UNKNOWN") {
@@ -80,7 +80,7 @@ fn classify_mark(mark: &str, is_forbidden: bool) -> FailureCause {
 fn classify_flags(flags: &str, details: &str, side: CallSide) -> Option<FailureCause> {
     flags.split(',').find_map(|flag| {
         Some(match flag {
-            "UF" | "UC" if details.contains("TLS_error") && details.contains("SSL_routines") => Tls,
+            "UF" | "UC" if details.contains("SSL_routines") => Tls,
             "UF" if side == CallSide::Inbound => ApplicationDown,
             "UF" | "DF" => NoConnection,
             "UPE" if details.contains("after_response_started") => ConnectionReset,

@@ -1,1 +1,66 @@
+use super::*;
 
+const NOW: u32 = 1_800_000_004;
+
+/// A timeline from phases: for how many seconds each bucket of five seconds has which calls.
+fn build(phases: &[(u32, CallTally)]) -> Timeline {
+    let tallies: Vec<_> = phases.iter().flat_map(|(seconds, tally)| (0..seconds / 5).map(move |_| tally)).collect();
+    let buckets = tallies.iter().zip((NOW + 1 - 5 * tallies.len() as u32..).step_by(5));
+    let buckets = buckets.filter(|(tally, _)| ***tally != CallTally::default());
+    Timeline(
+        buckets.map(|(tally, start)| TimeBucket { start, first_failure_s: None, tally: (*tally).clone() }).collect(),
+    )
+}
+
+fn calls(requests: u64, failed: u64, millis: u64) -> CallTally {
+    let mut tally = CallTally { requests, ..CallTally::default() };
+    tally.add_failures(FailureCause::Timeout, failed);
+    tally.add_latencies(millis, requests - failed);
+    tally
+}
+
+/// The symptoms, and for how many seconds they have lasted.
+fn judge(timeline: &Timeline) -> Vec<(Symptom, u32)> {
+    let found = TrafficThresholds::default().find_symptoms(&[(&SeriesSubject::Sent, timeline)], NOW);
+    found.into_iter().map(|(_, episode)| (episode.symptom, NOW + 1 - episode.since)).collect()
+}
+
+#[test]
+fn a_symptom_begins_and_ends_with_its_calls() {
+    let (good, bad, idle) = (|s| (s, calls(25, 0, 5)), |s| (s, calls(25, 25, 5)), |s| (s, CallTally::default()));
+    let (failing, waiting) = (Symptom::Failing(FailureCause::Timeout), |tally| CallTally { waiting: 5, ..tally });
+    let rarely = Vec::from_iter((0..5).flat_map(|_| [(5, calls(1, 1, 5)), idle(40)]));
+    for (what, phases, expected) in [
+        ("healthy", vec![good(300)], None),
+        ("an outage", vec![good(300), bad(10)], Some((failing, 10))),
+        ("a long one", vec![good(300), bad(1800)], Some((failing, 1800))),
+        ("a few percent of many", vec![(300, calls(1000, 10, 5)), (60, calls(1000, 60, 5))], Some((failing, 60))),
+        ("below the threshold", vec![(300, calls(1000, 45, 5))], None),
+        ("four calls", vec![(5, calls(4, 4, 5)), idle(10)], None),
+        ("a quiet caller", rarely, Some((failing, 225))),
+        ("fixed", vec![bad(300), (5, calls(1, 0, 5))], None),
+        ("nothing shows that it is fixed", vec![bad(10), idle(30)], Some((failing, 40))),
+        ("idle since", vec![bad(10), idle(70)], None),
+        ("again", vec![bad(100), good(60), (10, calls(25, 12, 5))], Some((failing, 10))),
+        ("slow", vec![good(60), (20, calls(25, 0, 400))], Some((Symptom::Slow, 20))),
+        ("always slow", vec![(300, calls(25, 0, 2000))], None),
+        ("slower, but fast", vec![good(60), (20, calls(25, 0, 60))], None),
+        ("hanging", vec![good(60), idle(10), (5, waiting(CallTally::default()))], Some((Symptom::Waiting, 15))),
+        ("long polls", vec![(300, waiting(calls(1, 0, 55_000)))], None),
+    ] {
+        assert_eq!(judge(&build(&phases)), Vec::from_iter(expected), "{what}");
+    }
+}
+
+#[test]
+fn one_percent_of_errors_is_no_symptom_in_thousands_of_series() {
+    let mut state = 1_u64;
+    let mut fails = |_: &u64| {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state >> 33).is_multiple_of(100)
+    };
+    for per_bucket in [1, 2, 5, 10, 25].repeat(1000) {
+        let phases = [(); 12].map(|()| (5, calls(per_bucket, (0..per_bucket).filter(&mut fails).count() as u64, 5)));
+        assert_eq!(judge(&build(&phases)), [], "{phases:?}");
+    }
+}

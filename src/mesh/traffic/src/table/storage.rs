@@ -12,9 +12,8 @@ use super::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
 use crate::report::{ReportRequest, TargetCalls};
 use crate::tally::CallTally;
 
-/// The samples of a port. If there are more, those of the noisiest caller and cause go first.
+/// The samples of a port. The newest one of each caller and cause goes last.
 const FAILURES_MAX: usize = 40;
-const SIMILAR_FAILURES_MIN: usize = 4;
 /// How long a series of [`SeriesSubject::FailingCaller`] outlives its last failure.
 const FAILING_CALLER_S: u32 = 60;
 /// The interval of reports is one second, and grows so that a replica gets about this many in a second.
@@ -207,9 +206,12 @@ impl TrafficTable {
 impl PortSeries {
     fn add_failure(&mut self, new: RecordedFailure) {
         if self.failures.len() >= FAILURES_MAX {
-            let is_similar = |old: &RecordedFailure| old.sample.cause == new.sample.cause && old.caller == new.caller;
-            let is_noisy = self.failures.iter().filter(|old| is_similar(old)).count() >= SIMILAR_FAILURES_MIN;
-            self.failures.remove(self.failures.iter().position(|old| is_noisy && is_similar(old)).unwrap_or_default());
+            let has_successor = |(index, old): (usize, &RecordedFailure)| {
+                self.failures
+                    .range(index + 1..)
+                    .any(|it| it.sample.cause == old.sample.cause && it.caller == old.caller)
+            };
+            self.failures.remove(self.failures.iter().enumerate().position(has_successor).unwrap_or_default());
         }
         self.failures.push_back(new);
     }

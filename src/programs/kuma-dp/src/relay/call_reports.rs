@@ -14,8 +14,6 @@ use traffic::{CallCollector, CallReport, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
 const AGE_MAX: Duration = Duration::from_secs(20);
-/// Responses for Envoy are longer than a request for reports.
-const REQUEST_LEN_MAX: usize = 32;
 /// Envoy writes when it has this much, and once a second.
 const READ_BYTES: usize = 64 << 10;
 
@@ -63,8 +61,7 @@ impl CallReporter {
 
     /// Returns `false` if the message of the control plane is for Envoy.
     pub(super) fn take_request(&mut self, message: &[u8]) -> bool {
-        let short = Some(message).filter(|message| message.len() <= REQUEST_LEN_MAX);
-        let request = short.and_then(|message| ReportEnvelope::decode(message).ok()?.request);
+        let request = ReportRequest::from_response(message);
         self.request = request.or(self.request);
         request.is_some()
     }

@@ -40,7 +40,7 @@ pub(crate) struct Plan {
     /// Repetitions of each change, and three times as many of `endpoint` and `permission`. Figures are medians
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
     pub(crate) rounds: u8,
-    /// Duration of `rolling` and `idle`
+    /// Duration of `rolling`, `idle` and `calls`
     #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
     pub(crate) seconds: u16,
     /// Pods that `rolling` replaces each second
@@ -62,6 +62,8 @@ pub(crate) enum Scenario {
     Connect,
     /// Nothing changes
     Idle,
+    /// Each proxy reports calls to all instances of 20 services
+    Calls,
     /// An instance of one service gets another address
     Endpoint,
     /// A mesh-wide MeshTrafficPermission allows another client, which changes every inbound

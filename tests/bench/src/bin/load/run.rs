@@ -7,7 +7,7 @@ use crate::figures::{Figures, table};
 use crate::mesh::{Mesh, Profile};
 use crate::plan::{Plan, Scenario};
 use crate::proxies::Fleet;
-use crate::scenarios::{changes, connect, rolling, rounds};
+use crate::scenarios::{calls, changes, connect, rolling, rounds};
 use crate::target::Target;
 
 /// What to run.
@@ -63,6 +63,7 @@ async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scena
             Ok(figures)
         }
         Scenario::Idle => connect::idle(target, plan.seconds).await,
+        Scenario::Calls => calls::report(target, fleet, plan.seconds).await,
         Scenario::Endpoint => rounds::repeat(target, fleet, plan, changes::endpoint, 3 * count).await,
         Scenario::Permission => rounds::repeat(target, fleet, plan, changes::permission, 3 * count).await,
         Scenario::Timeout => rounds::repeat(target, fleet, plan, changes::timeout, count).await,

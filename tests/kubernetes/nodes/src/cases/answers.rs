@@ -82,6 +82,10 @@ impl Operator<'_> {
             self.agree(url, status, "Denied").await?;
         }
         self.until_json("top service web", |report| has(report, "denied")).await?;
+        self.user.gets("top service web --errors", &format!("client.{0}   web.{0}", self.ns.name)).await?;
+        let named = format!("of the calls from client.{0} to web.{0}", self.ns.name);
+        until("check names the denial", async || self.user.gets("check", &named).await, |()| true).await?;
+        self.until_json("top service web", |report| report["instances"][0]["dataplane"].is_string()).await?;
         self.user.gets("top services", &format!("web.{}", self.ns.name)).await
     }
 
@@ -94,6 +98,12 @@ impl Operator<'_> {
         let spec = json!({"default": {"passthroughMode": "Matched", "appendMatch": matches}});
         self.ns.apply(&[policy("MeshPassthrough", &spec)]).await?;
         self.agree(&second, "503", "Denied").await?;
+        until(
+            "top lists the blocked call",
+            async || self.user.gets("top service passthrough --errors", "blocked").await,
+            |()| true,
+        )
+        .await?;
         self.agree(&format!("{second} -H host:a.example.test"), "200", "Allowed").await?;
         self.agree(&first, "200", "Allowed").await
     }

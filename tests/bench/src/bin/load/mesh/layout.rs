@@ -7,6 +7,8 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 pub(crate) const MESH: &str = "default";
+/// The port of all services and inbounds.
+pub(crate) const PORT: u16 = 8080;
 
 /// The outbounds of the services have names that begin like this.
 const OUTBOUND_PREFIX: &str = "kri_msvc_default_default__service-";
@@ -135,7 +137,7 @@ pub(crate) fn bare_dataplane(name: &str, service: usize, address: &str) -> Value
         "type": "Dataplane", "mesh": MESH, "name": name, "labels": {"kuma.io/workload": workload(service)},
         "networking": {
             "address": address,
-            "inbound": [{"port": 8080, "protocol": "http", "name": "main"}],
+            "inbound": [{"port": PORT, "protocol": "http", "name": "main"}],
             "transparentProxying": {"redirectPortInbound": 15006, "redirectPortOutbound": 15001},
         },
     })

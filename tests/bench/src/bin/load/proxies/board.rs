@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 use envoy_model::Type;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::goal::Goal;
 use super::wire::Received;
@@ -27,6 +27,8 @@ pub(crate) struct Traffic {
 
 #[derive(Default)]
 pub(crate) struct Board {
+    /// Whether proxies report calls.
+    pub(crate) is_busy: watch::Sender<bool>,
     goals: RwLock<Vec<Arc<Goal>>>,
     traffic: Mutex<Traffic>,
     /// When each Pod first had all its services.

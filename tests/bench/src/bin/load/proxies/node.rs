@@ -12,6 +12,7 @@ pub(crate) const MEMORY_BYTES: u64 = 64 << 30;
 
 /// Earlier versions of the control plane ignore it, and send whole listeners.
 const SPLIT_LISTENERS: &str = "feature-split-listeners";
+const CALL_REPORTS: &str = "feature-call-reports";
 
 /// The node of a Pod. Unless its Dataplane is stored, the proxy registers it.
 pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
@@ -33,8 +34,13 @@ pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
 }
 
 fn bare() -> Value {
-    let features =
-        ["feature-tcp-accesslog-via-named-pipe", "feature-strict-inbound-ports", "feature-reuse-port", SPLIT_LISTENERS];
+    let features = [
+        "feature-tcp-accesslog-via-named-pipe",
+        "feature-strict-inbound-ports",
+        "feature-reuse-port",
+        SPLIT_LISTENERS,
+        CALL_REPORTS,
+    ];
     json!({"workdir": "/tmp", "features": features})
 }
 
@@ -53,7 +59,7 @@ fn injected(pod: usize) -> Value {
         "features": [
             "feature-tcp-accesslog-via-named-pipe", "feature-otel-via-kuma-dp",
             "feature-transparent-proxy-in-dataplane-metadata", "feature-strict-inbound-ports", "feature-reuse-port",
-            "feature-connection-limit", "feature-drop-empty-tags", SPLIT_LISTENERS,
+            "feature-connection-limit", "feature-drop-empty-tags", SPLIT_LISTENERS, CALL_REPORTS,
         ],
         "transparentProxy": {
             "ipFamilyMode": "dualstack",

@@ -2,14 +2,19 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use envoy_model::{Envoy, Type};
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
+use futures::channel::mpsc::UnboundedSender;
+use tokio::sync::watch;
+use traffic::{ReportEnvelope, ReportRequest};
 
 use super::board::Board;
+use super::calls::build_report;
 use super::goal::Goal;
 use super::node::node;
 use super::stream::{Dialer, encode};
@@ -61,12 +66,25 @@ impl Proxy {
         let first = self.envoy.connect().into_iter();
         let first = encode(first.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))?;
         let mut stream = Box::pin(dialer.open(token, first)).await?;
-        loop {
-            let message = stream.receive().await?;
-            let requests = self.answer(message).inspect_err(|error| self.board.fail(self.pod, error))?;
-            if !requests.is_empty() {
-                stream.send(requests)?;
+        let interval_s = AtomicU32::new(1);
+        let report =
+            send_reports(self.mesh, self.pod, self.board.is_busy.subscribe(), &interval_s, stream.requests.clone());
+        let answer = async {
+            loop {
+                let message = stream.receive().await?;
+                if let Some(request) = ReportRequest::from_response(&message) {
+                    interval_s.store(request.interval_s, Ordering::Relaxed);
+                    continue;
+                }
+                let requests = self.answer(message).inspect_err(|error| self.board.fail(self.pod, error))?;
+                if !requests.is_empty() {
+                    stream.send(requests)?;
+                }
             }
+        };
+        tokio::select! {
+            ended = answer => ended,
+            ended = report => ended,
         }
     }
 
@@ -114,5 +132,24 @@ impl Proxy {
         let resources = &mut samples.entry(self.pod).or_default().0;
         resources.extend(received.resources().map(|(name, body)| ((ty, name.to_owned()), body.to_vec())));
         resources.retain(|(ty, name), _| self.envoy.version(*ty, name).is_some());
+    }
+}
+
+/// Sends the same report again and again while the proxies are busy. They begin spread over ten seconds.
+async fn send_reports(
+    mesh: Mesh,
+    pod: usize,
+    mut is_busy: watch::Receiver<bool>,
+    interval_s: &AtomicU32,
+    requests: UnboundedSender<Bytes>,
+) -> Result<Infallible> {
+    loop {
+        is_busy.wait_for(|is_busy| *is_busy).await?;
+        tokio::time::sleep(Duration::from_secs(10).mul_f64(pod as f64 / mesh.pods as f64)).await;
+        let report = encode([ReportEnvelope { report: Some(build_report(mesh, pod)), request: None }].into_iter())?;
+        while *is_busy.borrow() {
+            requests.unbounded_send(report.clone())?;
+            tokio::time::sleep(Duration::from_secs(interval_s.load(Ordering::Relaxed).into())).await;
+        }
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::{Buf, BufMut, Bytes};
-use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use futures::StreamExt;
 use futures::channel::mpsc;
 use http_body_util::{BodyExt, StreamBody};
@@ -34,7 +33,7 @@ pub(super) struct Dialer {
 
 pub(super) struct Stream {
     /// Needs no bound, because the control plane waits for answers before it sends more.
-    requests: mpsc::UnboundedSender<Bytes>,
+    pub(super) requests: mpsc::UnboundedSender<Bytes>,
     responses: Incoming,
     /// The rest of the last HTTP/2 frame.
     unread: Bytes,
@@ -105,7 +104,7 @@ impl Stream {
 }
 
 /// Encodes requests as consecutive gRPC messages.
-pub(super) fn encode(requests: impl Iterator<Item = DeltaDiscoveryRequest>) -> Result<Bytes> {
+pub(super) fn encode(requests: impl Iterator<Item = impl Message>) -> Result<Bytes> {
     let mut bytes = Vec::with_capacity(128);
     for request in requests {
         bytes.put_u8(0);

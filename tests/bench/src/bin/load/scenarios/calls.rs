@@ -1,0 +1,72 @@
+//! All proxies report calls.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use traffic::{
+    CallRole, CallSide, CalledPort, CallingWorkload, RETENTION_S, ReportingProxy, SeriesFilter, TrafficQuery,
+    TrafficTable,
+};
+
+use crate::figures::{Figures, ms};
+use crate::mesh::{MESH, Mesh, outbound, pod_name, workload};
+use crate::proxies::{Fleet, build_report};
+use crate::target::Target;
+use crate::usage::Usage;
+
+/// By then every proxy has sent a report, and has got its final interval.
+const WARM_UP: Duration = Duration::from_secs(12);
+
+pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Result<Figures> {
+    let (idle, mut figures) = (target.usage()?, Figures::default());
+    fleet.board.is_busy.send_replace(true);
+    tokio::time::sleep(WARM_UP).await;
+    let before = target.usage()?;
+    tokio::time::sleep(Duration::from_secs(seconds.into())).await;
+    let after = target.usage()?;
+    figures.add("calls: CPU, ms per second", ms(after.cpu_since(&before)) / f64::from(seconds));
+    figures.add("calls: added RSS, MiB", after.rss_mib - idle.rss_mib);
+    let list = format!("/meshes/{MESH}/_traffic");
+    for (name, path, rate) in [
+        ("check", "/check", "/traffic/callsPerSecond"),
+        ("top services", &list, "/services/0/traffic/requests"),
+        ("top service", &format!("{list}/{}", workload(1)), "/callers/0/traffic/requests"),
+    ] {
+        let started = Instant::now();
+        let answer = target.control_plane.get(path).await?;
+        figures.add(&format!("calls: {name}, ms"), ms(started.elapsed()));
+        ensure!(answer.pointer(rate).and_then(|it| it.as_f64()) > Some(0.0), "{path}: {:.2000}", answer.to_string());
+    }
+    fleet.board.is_busy.send_replace(false);
+    tokio::task::block_in_place(|| measure_full_table(target.mesh, &mut figures))?;
+    Ok(figures)
+}
+
+/// Fills a table in this process with the same reports, by a simulated clock: one for each bucket of an hour.
+fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()> {
+    // Just before a minute ends, there are the most short buckets.
+    const NOW: u32 = 1_800_000_295;
+    let reports: Vec<_> = (0..mesh.pods).map(|pod| build_report(mesh, pod)).collect();
+    let (before, table) = (Usage::read(std::process::id())?, TrafficTable::new(0, usize::MAX));
+    for now in (NOW - RETENTION_S..NOW - 120).step_by(60).chain((NOW - 120..=NOW).step_by(5)) {
+        for (pod, report) in reports.iter().enumerate() {
+            let own = outbound(mesh.service(pod));
+            let workload = Arc::new(CallingWorkload { name: workload(mesh.service(pod)), services: vec![own.clone()] });
+            let proxy = ReportingProxy { name: pod_name(pod).into(), workload };
+            for calls in &report.targets {
+                let (service, role) = match calls.side() {
+                    CallSide::Inbound => (own.clone(), CallRole::Server),
+                    _ => (calls.port.clone(), CallRole::Caller(None)),
+                };
+                table.record(now, &proxy, CalledPort { service, section: "".into(), mesh: MESH.into() }, role, calls);
+            }
+        }
+    }
+    figures.add("calls: series", table.series() as f64);
+    figures.add("calls: table after an hour, MiB", Usage::read(std::process::id())?.rss_mib - before.rss_mib);
+    let (started, series) = (Instant::now(), SeriesFilter::Suspects(traffic::TrafficThresholds::default()));
+    table.query(NOW, &TrafficQuery { mesh: None, services: None, series, now: NOW });
+    figures.add("calls: search of that table for problems, ms", ms(started.elapsed()));
+    Ok(())
+}

@@ -1,0 +1,186 @@
+//! One mesh has all outages at the same time, each at its own port.
+
+use std::time::Instant;
+
+use fleet::resources::{allow_all, identity, resource};
+use fleet::{CallKind, Fleet, seconds, until};
+use serde_json::{Value, json};
+
+use super::observe::{Fault, Switch, await_findings, await_green, list_findings};
+
+/// The name of a port of `orders`, what its application does, and what `check` must say. See [`break_policies`] for the others.
+const OUTAGES: [(&str, Fault, &str); 19] = [
+    (
+        "errors",
+        Fault::Errors(1),
+        "ApplicationErrors + only at instance orders-2 (1 of 2) + GET /orders.Orders/List, status 500",
+    ),
+    ("down", Fault::Exit, "ApplicationDown"),
+    ("tcp-down", Fault::Exit, "ApplicationDown"),
+    ("hang", Fault::Hang, "NoResponse"),
+    ("close", Fault::Close, "ConnectionReset"),
+    ("garbage", Fault::Garbage, "WrongProtocol"),
+    ("firewall", Fault::None, "CannotConnect"),
+    ("tcp-firewall", Fault::None, "RetriesHideFailures + at instance orders-2"),
+    ("denied", Fault::None, "CallsNewlyDenied + no MeshTrafficPermission allows"),
+    ("tcp-denied", Fault::None, "CallsNewlyDenied + from client"),
+    ("intended", Fault::None, "warning + CallsDenied + denied by MeshTrafficPermission intended"),
+    ("route", Fault::None, "NoRoute + status 404"),
+    ("health", Fault::None, "HealthCheckFailed + Policy: MeshHealthCheck health"),
+    ("breaker", Fault::Hang, "CircuitBreakerOpen + MeshCircuitBreaker breaker sets connectionLimits.maxRequests to 1"),
+    ("limit", Fault::None, "RateLimited + Policy: MeshRateLimit limit"),
+    (
+        "timeout",
+        Fault::Hang,
+        "CallTimeout + sets http.requestTimeout to 300ms + Change: MeshTimeout timeout was created",
+    ),
+    ("abort", Fault::None, "FaultInjected + Policy: MeshFaultInjection abort"),
+    ("delay", Fault::None, "CallsSlow + Policy: MeshFaultInjection delay"),
+    ("empty", Fault::None, ""),
+];
+const FIRST_PORT: u16 = 8001;
+
+fn find_port(name: &str) -> u16 {
+    OUTAGES.iter().zip(FIRST_PORT..).find(|(outage, _)| outage.0 == name).expect("the port exists").1
+}
+
+fn at_server(kind: &str, port: &str, default: Value) -> Value {
+    let target = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}, "sectionName": port});
+    resource(kind, port, json!({"targetRef": target, "rules": [{"default": default}]}))
+}
+
+fn at_caller(kind: &str, port: &str, mut item: Value) -> Value {
+    item["targetRef"] =
+        json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders"}, "sectionName": port});
+    resource(kind, port, json!({"to": [item]}))
+}
+
+fn permit(port: &str, action: &str, workload: &str) -> Value {
+    let id = json!({"type": "Exact", "value": format!("spiffe://default.default.mesh.local/workload/{workload}")});
+    at_server("MeshTrafficPermission", port, json!({action: [{"spiffeID": id}]}))
+}
+
+fn backend(kind: &str, name: &str, port: u16) -> Value {
+    json!({"kind": kind, "labels": {"kuma.io/display-name": name}, "port": port})
+}
+
+fn break_policies() -> Vec<Value> {
+    let rule = |path, default| json!({"rules": [{"matches": [{"path": {"type": "PathPrefix", "value": path}}], "default": default}]});
+    let health = json!({"interval": "1s", "unhealthyThreshold": 1, "failTrafficOnPanic": true, "http": {"path": "/", "expectedStatuses": [204]}});
+    vec![
+        permit("denied", "allow", "clinet"),
+        permit("tcp-denied", "allow", "clinet"),
+        permit("intended", "deny", "client"),
+        at_caller("MeshHTTPRoute", "route", rule("/beta", json!({}))),
+        sandbox::resources::service("nobody", "http", &json!({"app": "nobody"})),
+        at_caller("MeshHTTPRoute", "empty", rule("/", json!({"backendRefs": [backend("MeshService", "nobody", 80)]}))),
+        at_caller("MeshHealthCheck", "health", json!({"default": health})),
+        at_caller("MeshCircuitBreaker", "breaker", json!({"default": {"connectionLimits": {"maxRequests": 1}}})),
+        at_caller("MeshTimeout", "timeout", json!({"default": {"http": {"requestTimeout": "300ms"}}})),
+        at_server("MeshRateLimit", "limit", json!({"local": {"http": {"requestRate": {"num": 1, "interval": "10s"}}}})),
+        at_server("MeshFaultInjection", "abort", json!({"http": [{"abort": {"httpStatus": 418, "percentage": 100}}]})),
+        at_server("MeshFaultInjection", "delay", json!({"http": [{"delay": {"value": "5s", "percentage": 100}}]})),
+    ]
+}
+
+#[test]
+fn check_names_each_cause_within_thirty_seconds() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (cp, switch) = (fleet.control_plane("cp", 1, ""), Switch::default());
+    cp.serve("0.0.0.0:80");
+    let bank = |has_tls: bool| {
+        let (matched, endpoint) = (
+            json!({"type": "HostnameGenerator", "port": 80, "protocol": "http"}),
+            json!({"address": cp.ip(), "port": 80}),
+        );
+        resource(
+            "MeshExternalService",
+            "bank",
+            json!({"match": matched, "endpoints": [endpoint], "tls": {"enabled": has_tls}}),
+        )
+    };
+    let mut of_egress = allow_all();
+    of_egress["spec"]["targetRef"] = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "egress"}});
+    cp.apply(
+        &[&[identity("identity"), of_egress, bank(false)][..], &OUTAGES.map(|it| permit(it.0, "allow", "client"))]
+            .concat(),
+    );
+    for machine in ["orders-1", "orders-2"] {
+        let inbounds = OUTAGES.map(|(name, fault, _)| {
+            let (port, protocol) = (find_port(name), if name.starts_with("tcp") { "tcp" } else { "http" });
+            switch.serve(&fleet.machine(machine), port + 1000, if (machine, name) == ("orders-1", "errors") { Fault::None } else { fault });
+            json!({"name": name, "port": port, "serviceAddress": "127.0.0.1", "servicePort": port + 1000, "protocol": protocol})
+        });
+        fleet.server_with("cp", machine, &inbounds);
+    }
+    fleet.egress("cp", "egress");
+    let backends = [
+        &OUTAGES.map(|it| backend("MeshService", "orders", find_port(it.0)))[..],
+        &[backend("MeshExternalService", "bank", 80)],
+    ]
+    .concat();
+    let client = fleet.client("cp", "client", &backends);
+    until("both instances are ready", || ["orders-1", "orders-2"].iter().all(|name| fleet.machine(name).is_ready()));
+    let load: Vec<_> = (20001..).take(backends.len()).map(|port| client.traffic(CallKind::Get, port)).collect();
+    // The usual latency comes from whole buckets.
+    load[0].tally(Instant::now(), seconds(10));
+    await_green(&cp);
+
+    cp.apply(&[break_policies(), vec![bank(true)]].concat());
+    switch.set(true);
+    let only_second = format!("{} -d {}", find_port("tcp-firewall"), fleet.machine("orders-2").ip());
+    for rule in [find_port("firewall").to_string(), only_second] {
+        fleet.router().sh(&format!("iptables -I FORWARD -p tcp --dport {rule} -j DROP"));
+    }
+    let of_ports =
+        OUTAGES.iter().filter(|it| !it.2.is_empty()).map(|(port, _, texts)| format!("to orders:{port}  + {texts}"));
+    let others =
+        ["NoInstance + from client to nobody:80", "TlsHandshakeFailed + to bank@external:80 + WRONG VERSION NUMBER"];
+    await_findings(&cp, of_ports.chain(others.map(str::to_owned)).collect());
+
+    for (command, code, text) in [
+        ("check", 1, "Remedy: check that it runs, and that no firewall"),
+        ("explain request --from client --to orders:firewall", 0, "Allowed by the configuration, but such calls FAIL"),
+        ("top service orders", 0, "orders > nobody:80"),
+        ("top service bank --errors", 0, "/orders.Orders/List"),
+        ("delete meshtrafficpermission errors", 0, "calls/s"),
+    ] {
+        let output = cp.run(&format!("kumactl {command}"));
+        println!("{}", output.text);
+        assert!(output.code == code && output.text.contains(text), "{command}");
+    }
+}
+
+#[test]
+fn background_errors_and_a_rolling_deployment_are_no_problem() {
+    let Some(fleet) = Fleet::new() else { return };
+    let (cp, switch) = (fleet.control_plane("cp", 1, ""), Switch::default());
+    cp.apply(&[identity("identity"), allow_all()]);
+    switch.set(true);
+    let start = |number: usize| {
+        let name = format!("orders-{number}");
+        switch.serve(&fleet.machine(&name), 9000, Fault::Errors(100));
+        fleet.machine(&name).export("KUMA_DATAPLANE_DRAIN_TIME", "3s");
+        let inbound = |(port, protocol)| json!({"port": port, "serviceAddress": "127.0.0.1", "servicePort": 9000, "protocol": protocol});
+        fleet.server_with("cp", &name, &[(80, "http"), (81, "tcp")].map(inbound))
+    };
+    let old = [1, 2, 3].map(start);
+    let client = fleet.client("cp", "client", &[80, 81].map(|port| backend("MeshService", "orders", port)));
+    let _load = [20001, 20001, 20001, 20001, 20001, 20001, 20002].map(|port| client.traffic(CallKind::Get, port));
+    await_green(&cp);
+    let passes_until = |what: &str, is_done: &dyn Fn() -> bool| {
+        until(what, || {
+            let found = list_findings(&cp);
+            assert!(!found.iter().any(|line| line.starts_with("\"error\"")), "{found:#?}");
+            is_done()
+        });
+    };
+    for (old, number) in old.iter().zip(4..) {
+        let new = start(number);
+        passes_until("the new instance is ready", &|| new.is_ready());
+        old.signal("dp", nix::sys::signal::Signal::SIGTERM);
+        passes_until("the old one has stopped", &|| !old.is_running("dp"));
+    }
+    let failures = || cp.api("/check")["traffic"]["failuresPerSecond"].as_f64();
+    passes_until("ten calls have failed", &|| failures() > Some(10.0 / 60.0));
+}

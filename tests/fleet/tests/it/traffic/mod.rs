@@ -1,0 +1,5 @@
+//! `kumactl check` says that calls fail, where and why, and stays quiet when they work.
+
+mod causes;
+mod observe;
+mod zones;
