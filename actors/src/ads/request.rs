@@ -38,9 +38,9 @@ pub(crate) struct WireRequest {
     /// Not a field of Envoy: the report of an ingress replica, as JSON.
     #[prost(bytes = "vec", tag = "1000")]
     pub(crate) replica_report: Vec<u8>,
-    /// Not a field of Envoy: see [`traffic::ReportEnvelope`].
-    #[prost(message, optional, tag = "1001")]
-    pub(crate) call_report: Option<traffic::CallReport>,
+    /// Not a field of Envoy: see [`traffic::ReportEnvelope`]. It is decoded only for a proxy that was admitted.
+    #[prost(bytes = "vec", optional, tag = "1001")]
+    pub(crate) call_report: Option<Vec<u8>>,
 }
 
 #[derive(Message)]

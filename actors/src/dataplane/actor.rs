@@ -290,7 +290,10 @@ impl DataplaneActor {
             return self.receive_report(&request.replica_report, ctx);
         }
         if let Some(report) = request.call_report {
-            return self.receive_calls(report);
+            return match wire::decode_bounded(traffic::CallReport::default(), &report) {
+                Ok(report) => self.receive_calls(report),
+                Err(error) => self.end(error.into(), ctx),
+            };
         }
         let Some(mut request) = delta_request(request) else { return };
         // Envoy's error message can quote a Secret, and everybody can read the message.

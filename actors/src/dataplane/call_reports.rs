@@ -139,3 +139,64 @@ impl Drop for CallReports {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::registry::{DATAPLANE, MESH_SERVICE};
+    use model::{Key, Kind, Meta, Resource};
+    use serde_json::{Value, json};
+    use traffic::{PeerCalls, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
+
+    use super::*;
+
+    #[test]
+    fn a_proxy_reports_only_its_own_calls() {
+        let stored = |kind: Kind, name: &str, spec: Value| {
+            let (meta, spec) = (Meta::new(Timestamp::UNIX_EPOCH), kind.codec.admit(spec).unwrap());
+            Arc::new(Resource { key: Key::new(kind, "m", name), meta, spec, status: None })
+        };
+        let service = |name| {
+            stored(
+                MESH_SERVICE,
+                name,
+                json!({"selector": {"dataplaneRef": {"name": name}}, "ports": [{"port": 80, "targetPort": 80}]}),
+            )
+        };
+        let bank = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "tcp"}, "endpoints": [{"address": "192.0.2.1", "port": 80}]});
+        let web = stored(DATAPLANE, "web", json!({"networking": {"address": "10.0.0.1", "inbound": [{"port": 80}]}}));
+        let view = MeshView::build(
+            "m",
+            &[web, service("web"), service("db"), stored(MESH_EXTERNAL_SERVICE, "bank", bank)],
+            &Arc::default(),
+        );
+        let record = |side: CallSide, port: &str| {
+            let (table, id) = (Arc::new(TrafficTable::new(0, 9)), ProxyId::parse("m.web").unwrap());
+            let reports = CallReports { table, id, is_standby: false, is_supported: true, requested: None };
+            let peers = vec![PeerCalls { address: "10.0.0.2:80".to_owned(), ..PeerCalls::default() }];
+            let targets =
+                vec![TargetCalls { side: side.into(), port: port.to_owned(), peers, ..TargetCalls::default() }];
+            reports.record(&view, view.dataplane("web").unwrap(), CallReport { targets, ..CallReport::default() });
+            let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
+            let all = TrafficSnapshot::merge(vec![
+                reports.table.query(now, &TrafficQuery { mesh: None, services: None, series, now }),
+            ]);
+            Value::from_iter(
+                all.ports.iter().map(|it| json!([it.port.service, Vec::from_iter(it.series.iter().map(|it| &it.0))])),
+            )
+        };
+        let caller = json!({"caller": [{"name": "web", "services": ["kri_msvc_m___web_"]}, null]});
+        assert_eq!(
+            record(CallSide::Outbound, "kri_msvc_m___db_80"),
+            json!([["kri_msvc_m___db_", ["sent", caller, {"endpoint": "10.0.0.2:80"}]]])
+        );
+        assert_eq!(record(CallSide::Inbound, "80"), json!([["kri_msvc_m___web_", ["received", {"instance": "web"}]]]));
+        for (side, port) in [
+            (CallSide::Inbound, "kri_msvc_m___db_80"),
+            (CallSide::Egress, "kri_msvc_m___db_80"),
+            (CallSide::Egress, "kri_extsvc_m___bank_80"),
+            (CallSide::Outbound, "kri_msvc_other___db_80"),
+        ] {
+            assert_eq!(record(side, port), json!([]), "{side:?} {port}");
+        }
+    }
+}

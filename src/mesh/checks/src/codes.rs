@@ -63,7 +63,7 @@ codes! {
         "tasks/timeouts.md";
     NO_RESPONSE = Error "NoResponse":
         "clients wait for a response, or give up without one",
-        "check whether the application hangs or is overloaded, or the network has begun to drop packets";
+        "check whether the application hangs or is overloaded, or the network drops packets; for long polls, set `traffic.toleratedServices`";
     WRONG_PROTOCOL = Error "WrongProtocol":
         "the client or the server speaks another protocol than the port declares",
         "correct the `protocol` of the inbound, or the `appProtocol` of the Service; use `tcp` for TLS and for databases";
@@ -98,6 +98,15 @@ codes! {
     CLIENTS_REFUSED = Warning "ClientsRefused":
         "clients that report nothing themselves use the wrong protocol, or have no valid certificate",
         "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
+    CONNECTIONS_UNANSWERED = Warning "ConnectionsUnanswered":
+        "a TCP server that used to answer now accepts connections, but sends nothing",
+        "unless a pool has closed its unused connections, check whether the application hangs or rejects its clients";
+    CLIENT_ERRORS = Warning "ClientErrors":
+        "most requests now get the status 4xx or a client error of gRPC, which was rare before",
+        "check the last deployment of both sides, the credentials of the caller, and routes that rewrite paths";
+    FAILURES_TOLERATED = Warning "FailuresTolerated":
+        "calls fail, but the service is listed in `traffic.toleratedServices`",
+        "nothing, if this is normal for it; `kumactl top service NAME --errors` lists the calls";
     PASSTHROUGH_FAILING = Warning "PassthroughFailing":
         "some calls to addresses that are no service of the mesh fail",
         "`kumactl top service passthrough --errors` lists the addresses";

@@ -32,6 +32,8 @@ pub struct Inspector {
     pub history: HistoryReader,
     /// When calls count as failing or slow.
     pub traffic_thresholds: TrafficThresholds,
+    /// The names of services whose failed calls are only warnings.
+    pub tolerated_services: Vec<String>,
 }
 
 impl Inspector {
@@ -50,6 +52,7 @@ impl Inspector {
             controllers: None,
             history,
             traffic_thresholds: TrafficThresholds::default(),
+            tolerated_services: Vec::new(),
         }
     }
 

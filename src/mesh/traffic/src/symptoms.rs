@@ -21,6 +21,7 @@ const DURATION_MIN_S: u32 = 4;
 const DEVIATIONS: f64 = 3.0;
 /// A series is slow if this share of its responses is.
 const SLOW_SHARE: f64 = 0.25;
+const RARE_SHARE: f64 = 0.1;
 /// The responses from which the usual latency is taken.
 const USUAL_RESPONSES_MIN: f64 = 20.0;
 
@@ -55,6 +56,10 @@ pub enum Symptom {
     /// Attempts to connect fail, which retries may hide.
     Unreachable,
     Slow,
+    /// Most TCP connections end without a byte from the server, unlike before.
+    Unanswered,
+    /// Most requests get a client error from the application, unlike before.
+    ClientErrors,
 }
 
 /// A symptom that goes on.
@@ -111,6 +116,8 @@ impl TrafficThresholds {
                 judge.find_waiting(),
                 judge.find_unreachable(),
                 slow,
+                judge.find_jump(Symptom::Unanswered, |tally| tally.unanswered),
+                judge.find_jump(Symptom::ClientErrors, |tally| tally.client_errors),
             ];
             found.extend(episodes.into_iter().flatten().map(|episode| (index, episode)));
         }
@@ -175,6 +182,14 @@ impl Judge<'_> {
         let count = |tally: &CallTally| Counts { bad: tally.responses_after(limit), all: tally.responses() };
         let episode = self.describe(Symptom::Slow, self.find_evidence(SLOW_SHARE, count)?, count)?;
         Some(Episode { usual_ms: Some(high), ..episode })
+    }
+
+    /// Finds calls that are normal for some applications, if they were rare and are now the majority.
+    fn find_jump(&self, symptom: Symptom, read: fn(&CallTally) -> u64) -> Option<Episode> {
+        let count = |tally: &CallTally| Counts { bad: read(tally) as f64, all: tally.calls() };
+        let episode = self.describe(symptom, self.find_evidence(0.5, count)?, count)?;
+        let before = count(&episode.before);
+        (before.bad < before.all * RARE_SHARE).then_some(episode)
     }
 
     fn failure_share(&self) -> f64 {

@@ -43,6 +43,7 @@ pub(crate) fn connect(
     let mut api = ApiState::with_status(status, api_settings);
     api.inspector.controllers = Some(settings.controllers()?);
     api.inspector.traffic_thresholds = settings.traffic_thresholds();
+    api.inspector.tolerated_services = settings.tolerated_services();
     api.inspector.view_settings = Arc::new(settings.view(&api.inspector.view_settings));
     if proxies.is_some() {
         api.inspector.envoy_admin = Some(Arc::new(DirectAdmin::new(Arc::clone(store), settings.admin_port())));

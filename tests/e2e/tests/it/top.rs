@@ -224,3 +224,22 @@ bank@external: {requests: 15, denied: 10}";
     ensure!(measures(global, "/orders", of_east).await?["unknown"][0]["zone"] == "west");
     prints(kumactl, "services", 0, "The calls of zone west are missing").await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_permission_traffic_is_unknown() -> Result<()> {
+    let sandbox = &Sandbox::new().await?;
+    let variables = vec![
+        ("KUMA_ACCESS_STATIC_VIEW_STATS_GROUPS", "sre".to_owned()),
+        ("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned()),
+    ];
+    let control_plane = &ControlPlaneProcess::start(sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let report = control_plane.get("/check").await?;
+    ensure!(report["findings"][0]["code"] == "TrafficUnknown" && report["traffic"].is_null(), "{report}");
+    prints(
+        &Kumactl::for_control_plane(sandbox, control_plane).await?,
+        "service passthrough --errors",
+        1,
+        "Access Denied",
+    )
+    .await
+}

@@ -28,6 +28,8 @@ pub(super) fn order<'a>(directory: &MeshDirectory, mut problems: Vec<CallProblem
             root.code = match (root.code.severity, root.episode.symptom) {
                 (CheckSeverity::Error, _) => root.code,
                 (_, Symptom::Failing(cause)) => to_code(cause),
+                (_, Symptom::Unanswered) => codes::CONNECTION_RESET,
+                (_, Symptom::ClientErrors) => codes::APPLICATION_ERRORS,
                 _ => codes::DEPENDENCY_SLOW,
             };
             root.has_effects = true;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use api_types::{EndpointRole, TrafficService};
 use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
 use model::kinds::mesh_zone_address::MeshZoneAddress;
-use model::labels::ZONE;
+use model::labels::{ENV, NAMESPACE, ZONE};
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, MESH_ZONE_ADDRESS};
 use model::{Kind, Kri, Resource};
 use traffic::{PASSTHROUGH, SeriesSubject};
@@ -49,8 +49,10 @@ pub struct MeshDirectory {
 
 #[derive(Debug, Default)]
 struct ProxyIndex {
-    /// By zone, and by each of their names and addresses there.
+    /// By zone, and by their names there.
     dataplanes: BTreeMap<(String, String), Arc<Resource>>,
+    /// Those names by zone and address. Several Dataplanes can claim one.
+    addresses: BTreeMap<(String, String), Vec<String>>,
     /// The zone behind each address of a zone ingress.
     ingresses: BTreeMap<String, String>,
 }
@@ -145,18 +147,39 @@ impl MeshDirectory {
         let kri = Kri::parse(service);
         let is_external = kri.as_ref().is_some_and(|kri| kri.kind == MESH_EXTERNAL_SERVICE);
         let role = if is_external { EndpointRole::ZoneEgress } else { EndpointRole::Instance };
-        if let Some(dataplane) = self.find_dataplane(zone, name) {
-            return endpoint(role, zone, namespaced_name(&Kri::from_resource(dataplane)));
+        let is_own_report = matches!(subject, SeriesSubject::Instance(_));
+        if let Some(name) = if is_own_report { Some(name) } else { self.find_at(service, zone, name) } {
+            return endpoint(role, zone, name.to_owned());
         }
         let home = kri.as_ref().filter(|kri| kri.kind == MESH_SERVICE && !["", zone].contains(&&*kri.zone));
-        match (subject, home.map(|kri| &*kri.zone).or(self.index().ingresses.get(name).map(String::as_str))) {
-            (SeriesSubject::Instance(_), _) => endpoint(role, zone, name.to_owned()),
-            (_, Some(other)) => endpoint(EndpointRole::ZoneIngress, other, name.to_owned()),
-            (_, None) => endpoint(EndpointRole::Address, "", name.to_owned()),
+        match home.map(|kri| &*kri.zone).or(self.index().ingresses.get(name).map(String::as_str)) {
+            Some(other) => endpoint(EndpointRole::ZoneIngress, other, name.to_owned()),
+            None => endpoint(EndpointRole::Address, "", name.to_owned()),
         }
     }
 
-    /// The Dataplane with this name or address in a zone.
+    /// The name of the newest instance of a service at an address. A machine can claim any address.
+    fn find_at(&self, service: &str, zone: &str, address: &str) -> Option<&str> {
+        let names = self.index().addresses.get(&(zone.to_owned(), address.to_owned()))?.iter();
+        let services: Vec<_> =
+            self.list_members(service).chain([service.to_owned()]).filter_map(|id| self.services.get(&id)).collect();
+        let serves = |name: &str, dataplane: &Resource| {
+            services.iter().any(|service| match &service.details {
+                Details::External(_) => {
+                    dataplane.spec::<Dataplane>().is_some_and(|it| it.has_listener(ListenerType::ZoneEgress))
+                }
+                _ => {
+                    dataplane.label(NAMESPACE).is_some_and(|it| !it.is_empty() && *it == *service.kri.namespace)
+                        || service.selects(name, &dataplane.meta.labels)
+                }
+            })
+        };
+        let found =
+            names.filter_map(|name| Some((self.find_dataplane(zone, name).filter(|it| serves(name, it))?, &**name)));
+        found.max_by_key(|(dataplane, _)| dataplane.meta.creation_time).map(|(_, name)| name)
+    }
+
+    /// The Dataplane with this name in a zone.
     pub(super) fn find_dataplane(&self, zone: &str, name: &str) -> Option<&Arc<Resource>> {
         self.index().dataplanes.get(&(zone.to_owned(), name.to_owned()))
     }
@@ -169,20 +192,23 @@ impl MeshDirectory {
 
     fn index(&self) -> &ProxyIndex {
         self.index.get_or_init(|| {
-            let (mut index, mut all) = (ProxyIndex::default(), Vec::from_iter(&self.others));
-            // Of two Dataplanes with one address, the newer one has it.
-            all.sort_by_key(|resource| resource.meta.creation_time);
-            for resource in all {
+            let mut index = ProxyIndex::default();
+            for resource in &self.others {
                 let zone = resource.label(ZONE).unwrap_or_default();
                 if let Some(spec) = resource.spec::<Dataplane>() {
                     let (kri, zone) = (Kri::from_resource(resource), self.zone.as_deref().unwrap_or(zone));
                     let egresses =
                         zone_listeners(spec, ListenerType::ZoneEgress).into_iter().map(|it| (it.address, it.port));
                     let addresses = inbounds(spec).into_iter().map(|it| (it.address, it.port)).chain(egresses);
-                    let names = addresses
-                        .map(|(ip, port)| host_port(&ip, port))
-                        .chain([kri.name.to_string(), namespaced_name(&kri)]);
-                    index.dataplanes.extend(names.map(|name| ((zone.to_owned(), name), Arc::clone(resource))));
+                    let name = match self.zone {
+                        Some(_) => resource.key.name.to_string(),
+                        None if resource.label(ENV) == Some("kubernetes") => namespaced_name(&kri),
+                        None => kri.name.to_string(),
+                    };
+                    for (ip, port) in addresses {
+                        index.addresses.entry((zone.to_owned(), host_port(&ip, port))).or_default().push(name.clone());
+                    }
+                    index.dataplanes.insert((zone.to_owned(), name), Arc::clone(resource));
                 }
                 let addresses = resource.spec::<MeshZoneAddress>().into_iter().flat_map(MeshZoneAddress::endpoints);
                 index.ingresses.extend(addresses.map(|(ip, port)| (host_port(&ip.to_string(), port), zone.to_owned())));

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::registry::MESH_SERVICE;
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Kri, Timestamp};
-use traffic::{CallTally, CalledPort, PortSnapshot, RecordedFailure, SeriesSubject, Timeline, window_start};
+use traffic::{
+    CallTally, CalledPort, FailureCause, PortSnapshot, RecordedFailure, SeriesSubject, Timeline, bucket_length_s,
+    window_start,
+};
 
 use super::directory::MeshDirectory;
 
@@ -61,10 +64,8 @@ impl<'a> TrafficFacts<'a> {
     pub fn new(directory: &'a MeshDirectory, clock: TrafficClock, reported: Vec<(Arc<str>, PortSnapshot)>) -> Self {
         let mut ports = BTreeMap::<_, PortFacts>::new();
         for (zone, mut snapshot) in reported {
-            let is_foreign = |kri: Kri| kri.kind == MESH_SERVICE && !kri.zone.is_empty() && kri.zone != zone;
-            if directory.zone.is_none() && Kri::parse(&snapshot.port.service).is_some_and(is_foreign) {
-                snapshot.series.retain(|(it, _)| !matches!(it, SeriesSubject::Received | SeriesSubject::Instance(_)));
-                snapshot.failures.retain(|failure| failure.caller.is_some());
+            if directory.zone.is_none() {
+                keep_own(&zone, &mut snapshot);
             }
             let PortFacts { series, failures } = ports.entry(snapshot.port).or_default();
             let in_zone = |(subject, timeline)| ZoneSeries { zone: Arc::clone(&zone), subject, timeline };
@@ -102,18 +103,48 @@ impl<'a> TrafficFacts<'a> {
         };
         let received: Vec<_> = self.ports.keys().map(collect_received).collect();
         for (facts, refused) in self.ports.values_mut().zip(received) {
-            let buckets = facts.series.iter_mut().flat_map(|series| &mut series.timeline.0);
-            for bucket in buckets.filter(|bucket| bucket.tally.unanswered > 0) {
-                // Old buckets are up to five minutes long.
-                let end =
-                    bucket.start.saturating_add(traffic::bucket_length_s(self.clock.now, bucket.start) + REPORT_SKEW_S);
-                let near =
-                    refused.since(bucket.start.saturating_sub(REPORT_SKEW_S)).iter().take_while(|it| it.start < end);
-                let near = CallTally::sum(near.map(|it| &it.tally));
-                if let Some(cause) = near.main_cause(|_| true) {
-                    bucket.tally.add_failures(cause, bucket.tally.unanswered.min(near.failed(|_| true) as u64));
-                }
+            for series in facts.series.iter_mut().filter(|_| !refused.0.is_empty()) {
+                blame_refusals(&mut series.timeline, &refused, self.clock.now);
             }
         }
     }
+}
+
+fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: u32) {
+    // Scanners fail TLS handshakes all the time.
+    let is_meant = |cause| cause != FailureCause::Tls;
+    let (mut blamed, mut others) = (Vec::new(), CallTally::default());
+    for bucket in &mut timeline.0 {
+        let end = bucket.start.saturating_add(bucket_length_s(now, bucket.start) + REPORT_SKEW_S);
+        let near = refused.since(bucket.start.saturating_sub(REPORT_SKEW_S)).iter().take_while(|it| it.start < end);
+        let near = CallTally::sum(near.map(|it| &it.tally));
+        match near.main_cause(is_meant) {
+            Some(cause) => blamed.push((&mut bucket.tally, cause, near.failed(is_meant) as u64)),
+            None => others.add(&bucket.tally),
+        }
+    }
+    // A client that only writes never gets an answer.
+    if others.unanswered <= others.connections / 2 {
+        for (tally, cause, refusals) in blamed {
+            let count = tally.unanswered.min(refusals);
+            tally.unanswered -= count;
+            tally.add_failures(cause, count);
+        }
+    }
+}
+
+/// Removes what a zone claims about the instances and workloads of others.
+fn keep_own(zone: &str, PortSnapshot { port, series, failures, .. }: &mut PortSnapshot) {
+    let can_serve = |service: &String| {
+        let kri = Kri::parse(service);
+        kri.is_some_and(|it| {
+            it.kind == MESH_EXTERNAL_SERVICE || (it.kind == MESH_SERVICE && ["", zone].contains(&&*it.zone))
+        })
+    };
+    let is_served = can_serve(&port.service);
+    failures.retain(|failure| is_served || failure.caller.is_some());
+    series.retain(|(subject, _)| match subject {
+        SeriesSubject::Received | SeriesSubject::Instance(_) => is_served,
+        _ => subject.workload().is_none_or(|caller| caller.services.iter().all(can_serve)),
+    });
 }

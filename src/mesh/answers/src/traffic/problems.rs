@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::EndpointRole;
-use checks::{CheckCode, codes};
+use checks::{CheckCode, CheckSeverity, codes};
 use model::registry::MESH_EXTERNAL_SERVICE;
-use traffic::FailureCause::{ConnectionReset, NoConnection, NoInstance, NoResponse, Timeout, Tls, WrongProtocol};
+use traffic::FailureCause::{
+    ConnectionReset, NoConnection, NoInstance, NoResponse, ProxyError, Timeout, Tls, WrongProtocol,
+};
 use traffic::{CURRENT_S, CallTally, CalledPort, Episode, PASSTHROUGH, SeriesSubject, Symptom, TrafficThresholds};
 
 use super::directory::CalledEndpoint;
@@ -17,6 +19,10 @@ use super::{chains, wording};
 
 /// Calls have worked before if this share of them succeeded.
 const WORKED_SHARE: f64 = 0.1;
+/// With fewer earlier responses, a port may be one for streams.
+const ANSWERED_MIN: f64 = 20.0;
+/// For this long, failures at instances that have stopped are part of a deployment.
+const DEPARTURE_S: u32 = 20;
 /// The failures of an instance are hidden if callers have retried this share of them.
 const RETRIED_SHARE: f64 = 0.8;
 
@@ -79,6 +85,14 @@ impl TrafficFacts<'_> {
         chains::order(self.directory, problems)
     }
 
+    /// Turns the errors of the services with these names into warnings. A name may belong to another mesh.
+    pub fn tolerate(&self, names: &[String], problems: &mut [CallProblem<'_>]) {
+        let services: BTreeSet<_> =
+            names.iter().flat_map(|name| self.directory.find_services(name)).flatten().collect();
+        let errors = problems.iter_mut().filter(|problem| problem.code.severity == CheckSeverity::Error);
+        errors.filter(|it| services.contains(&it.port.service)).for_each(|it| it.code = codes::FAILURES_TOLERATED);
+    }
+
     /// For each series its denials, and the worst of its other symptoms.
     fn find_symptoms<'a>(&self, thresholds: &TrafficThresholds, facts: &'a PortFacts) -> Symptoms<'a> {
         let series: Vec<_> = facts.series.iter().map(|it| (&it.subject, &it.timeline)).collect();
@@ -124,7 +138,15 @@ impl<'a> Search<'a> {
             let found = self.group(port, found.map(|found| (self.judge_caller(port, found), found)));
             problems.extend(found);
         }
+        problems.retain(|problem| !self.is_departure(problem));
         problems
+    }
+
+    /// Whether only the last calls of stopped instances have failed, such as their streams, and other instances work.
+    fn is_departure(&self, CallProblem { port, episode, endpoints, .. }: &CallProblem<'_>) -> bool {
+        let (bad, good): (Vec<_>, Vec<_>) = endpoints.iter().partition(|(_, has_symptom)| **has_symptom);
+        self.facts.clock.now.saturating_sub(episode.since) < DEPARTURE_S
+            && !(bad.is_empty() || good.is_empty() || bad.iter().any(|(endpoint, _)| self.is_in_use(port, endpoint)))
     }
 
     fn judge_caller(&self, port: &CalledPort, (series, episode): &(&ZoneSeries, Episode)) -> CheckCode {
@@ -177,7 +199,7 @@ impl<'a> Search<'a> {
         match episode.symptom {
             Symptom::Failing(cause) if cause.is_denial() => codes::CALLS_DENIED,
             // Anybody who can reach the port can cause these.
-            Symptom::Failing(Tls | WrongProtocol) if is_own_report => codes::CLIENTS_REFUSED,
+            Symptom::Failing(Tls | WrongProtocol | ProxyError) if is_own_report => codes::CLIENTS_REFUSED,
             Symptom::Failing(_) if is_own_report && is_retried() => codes::RETRIES_HIDE_FAILURES,
             _ => judge_symptom(episode),
         }
@@ -245,7 +267,8 @@ impl<'a> Search<'a> {
                 let has_symptom =
                     self.symptoms[port].iter().any(|(own, it)| std::ptr::eq(*own, series) && is_alike(it.symptom));
                 let newest = series.timeline.since(self.facts.clock.start_of(CURRENT_S)).last().map(|it| &it.tally);
-                if has_symptom || newest.is_some_and(|it| it.calls() > 2.0 * it.failed(|_| true)) {
+                if has_symptom || newest.is_some_and(|it| it.calls() + it.streaming as f64 > 2.0 * it.failed(|_| true))
+                {
                     *endpoints.entry(endpoint).or_default() |= has_symptom;
                 }
             }
@@ -258,11 +281,13 @@ fn judge_symptom(Episode { symptom, recent, before, .. }: &Episode) -> CheckCode
     match symptom {
         Symptom::Failing(cause) => wording::to_code(*cause),
         // A stream may get its first response only with its first message. It is an outage if responses came before.
-        Symptom::Waiting if before.responses() > 0.0 && recent.waiting as f64 > recent.responses() => {
+        Symptom::Waiting if before.responses() >= ANSWERED_MIN && recent.waiting as f64 > recent.responses() => {
             codes::NO_RESPONSE
         }
         Symptom::Waiting => codes::CALLS_WAITING,
         Symptom::Unreachable => codes::RETRIES_HIDE_FAILURES,
         Symptom::Slow => codes::CALLS_SLOW,
+        Symptom::Unanswered => codes::CONNECTIONS_UNANSWERED,
+        Symptom::ClientErrors => codes::CLIENT_ERRORS,
     }
 }

@@ -11,8 +11,8 @@ use crate::explain::tests::resource;
 
 const NOW: u32 = 1_800_000_059;
 
-fn service(name: &str) -> String {
-    format!("kri_msvc_default_east__{name}_")
+fn service(name: &str, zone: &str) -> String {
+    format!("kri_msvc_m_{zone}__{name}_")
 }
 
 /// The calls of five seconds.
@@ -44,12 +44,15 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             let (proxy, to, role) = name
                 .split_once('>')
                 .map_or((name, own, CallRole::Server), |(from, to)| (from, to, CallRole::Caller(None)));
-            let workload = Arc::new(CallingWorkload { name: own.to_owned(), services: vec![service(own)] });
-            let service = if to == PASSTHROUGH { to.to_owned() } else { service(to) };
+            let workload = Arc::new(CallingWorkload {
+                name: own.to_owned(),
+                services: vec![service(own, if own == "forger" { "east" } else { zone })],
+            });
+            let service = if to == PASSTHROUGH { to.to_owned() } else { service(to, "east") };
             let peers = vec![PeerCalls { address: String::new(), tally: halves[usize::from(NOW - now < 30)].clone() }];
             let (table, port) = (
                 tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
-                CalledPort { service, section: "80".into(), mesh: "default".into() },
+                CalledPort { service, section: "80".into(), mesh: "m".into() },
             );
             table.record(
                 now,
@@ -66,16 +69,27 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
     tables.iter().flat_map(|(zone, table)| ports(table).into_iter().map(|port| (Arc::from(*zone), port))).collect()
 }
 
+fn instance(name: &str, address: &str) -> Arc<Resource> {
+    let labels = json!({"kuma.io/zone": "east", "app": name.split('-').next()});
+    let spec = json!({"networking": {"address": address, "inbound": [{"port": 80}]}});
+    resource(&json!({"type": "Dataplane", "name": name, "labels": labels, "spec": spec}))
+}
+
+/// The MeshService of an application.
+fn selecting(app: &str) -> Arc<Resource> {
+    let spec = json!({"selector": {"dataplaneLabels": {"matchLabels": {"app": app}}}, "ports": [{"port": 80}]});
+    resource(&json!({"type": "MeshService", "name": app, "labels": {"kuma.io/zone": "east"}, "spec": spec}))
+}
+
 /// The problems at a global control plane.
 fn diagnose(flows: &[Flow]) -> String {
-    let instances: [Arc<Resource>; 2] = [1, 2].map(|number| {
-        let networking = json!({"address": format!("10.0.0.{number}"), "inbound": [{"port": 80}]});
-        resource(&json!({"type": "Dataplane", "name": format!("orders-{number}"), "labels": {"kuma.io/zone": "east"}, "spec": {"networking": networking}}))
-    });
-    let directory = MeshDirectory::new(None, instances.iter());
+    let instances = [instance("orders-1", "10.0.0.1"), instance("orders-2", "10.0.0.2")];
+    let polls = selecting("polls");
+    let directory = MeshDirectory::new(None, instances.iter().chain([&polls]));
     let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
     let facts = TrafficFacts::new(&directory, clock, report(flows));
-    let problems = facts.find_problems(&TrafficThresholds::default());
+    let mut problems = facts.find_problems(&TrafficThresholds::default());
+    facts.tolerate(&["polls".to_owned()], &mut problems);
     let lines = problems
         .iter()
         .map(|it| facts.describe_problem(it, &[]))
@@ -99,6 +113,8 @@ fn stays(name: &'static str, tally: CallTally) -> Flow {
 fn problems_name_their_place() {
     let many = |failed, retries| CallTally { retries, ..calls(2000, Some((ApplicationError, failed)), 5) };
     let tcp = |tally| CallTally { connections: 20, requests: 0, latencies: Vec::new(), ..tally };
+    let (silent, not_found) =
+        (|| tcp(CallTally { unanswered: 20, ..good() }), || CallTally { client_errors: 20, ..good() });
     let one_of_two = |caller| vec![caller, stays("orders-1", good()), breaks("orders-2", ApplicationError)];
     let found = diagnose_all([
         ("one of many instances", one_of_two(("web-1>orders", [many(0, 0), many(20, 0)]))),
@@ -107,17 +123,25 @@ fn problems_name_their_place() {
         ("one of many callers", vec![stays("web-1>orders", many(0, 0)), breaks("web-2>orders", ProxyOverloaded)]),
         ("a slow instance", vec![stays("orders-1", good()), stays("orders-2", calls(20, None, 500))]),
         (
-            "a zone reports the instance of another",
-            vec![breaks("orders-1@west", ApplicationError), breaks("web-1>orders@west", ProxyError)],
+            "a zone reports the instance and the workload of another",
+            vec![
+                breaks("orders-1@west", ApplicationError),
+                breaks("web-1>orders@west", ProxyError),
+                breaks("forger-1>stock@west", Tls),
+            ],
         ),
         ("denials", vec![stays("batch-1>orders", bad(Denied)), breaks("web-1>orders", Denied)]),
+        ("a silent TCP server", vec![("web-1>orders", [tcp(good()), silent()])]),
+        (
+            "a client that only writes",
+            vec![stays("web-1>orders", silent()), ("orders-1", [tcp(good()), tcp(bad(Denied))])],
+        ),
+        ("404", vec![("web-1>orders", [good(), not_found()]), stays("crawler-1>orders", not_found())]),
+        ("tolerated", vec![stays("web-1>polls", bad(NoResponse))]),
         ("a scanner", vec![stays("web-1>orders", tcp(good())), stays("orders-1", tcp(bad(Tls)))]),
         (
             "TCP, refused after the handshake",
-            vec![
-                stays("web-1>orders", tcp(CallTally { unanswered: 20, ..good() })),
-                stays("orders-1", tcp(bad(ApplicationDown))),
-            ],
+            vec![stays("web-1>orders", silent()), stays("orders-1", tcp(bad(ApplicationDown)))],
         ),
         (
             "streams without a first message",
@@ -145,4 +169,12 @@ fn the_deepest_service_of_a_chain_comes_first() {
         ("a circle", vec![web(), breaks("orders-1>web", ApplicationError)]),
     ]);
     expect_test::expect![[""]].assert_eq(&found);
+}
+
+#[test]
+fn a_machine_cannot_claim_the_address_of_an_instance() {
+    let resources = [selecting("orders"), instance("orders-1", "10.0.0.1"), instance("thief-1", "10.0.0.1")];
+    let address = SeriesSubject::Endpoint("10.0.0.1:80".to_owned());
+    let found = MeshDirectory::new(None, resources.iter()).identify(&service("orders", "east"), "east", &address);
+    assert_eq!(found.unwrap().name, "orders-1");
 }

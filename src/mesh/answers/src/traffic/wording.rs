@@ -117,6 +117,8 @@ impl TrafficFacts<'_> {
         let is_explicit = groups().filter_map(|it| it.access.as_ref()).any(|it| it.reason == AccessReason::Denied);
         if is_denial(symptom) && is_explicit && problem.series.len() == 1 && !problem.has_effects {
             problem.code = codes::CALLS_DENIED;
+        } else if symptom == Symptom::Unanswered && explanation.verdict == RequestVerdict::Denied && !is_explicit {
+            problem.code = codes::CALLS_NEWLY_DENIED;
         }
         let fails = |verdict| matches!(verdict, RequestVerdict::Denied | RequestVerdict::Failed);
         let of_routes = explanation.routes.iter().filter(|it| it.verdict.is_some_and(fails)).map(|it| &it.message);
@@ -201,6 +203,8 @@ impl TrafficFacts<'_> {
                 format!("{calls} have been waiting for a response for over {}s", traffic::PENDING_INTERVAL_S)
             }
             Symptom::Unreachable => format!("{calls} are retried: {}", codes::CANNOT_CONNECT.meaning),
+            Symptom::Unanswered => format!("most {calls} now end without a byte from the server"),
+            Symptom::ClientErrors => format!("most {calls} now get a client error from the application"),
             Symptom::Slow => {
                 let [now, usual] = [recent.latency_ms(0.9), episode.usual_ms].map(|ms| ms.unwrap_or_default().ceil());
                 format!("{calls} are slow: p90 is {now}ms instead of {usual}ms")
@@ -266,7 +270,7 @@ fn is_limit(symptom: Symptom, detail: &str, EffectiveValue { kind, field, value,
         Symptom::Failing(NoConnection) => {
             field == "connectionTimeout" && value.as_str().is_some_and(|it| it.ends_with("ms"))
         }
-        Symptom::Failing(_) | Symptom::Unreachable => false,
+        Symptom::Failing(_) | Symptom::Unreachable | Symptom::Unanswered | Symptom::ClientErrors => false,
     }
 }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use answers::traffic::{MeshDirectory, TrafficClock};
 use api_types::{ProxyCoverage, UnreachablePeer};
-use model::Timestamp;
 use model::registry::DATAPLANE;
+use model::{Kri, Timestamp};
 use status::{Gathered, StatusService};
 use store::State;
-use traffic::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficGap, TrafficQuery};
+use traffic::{CalledPort, MeshCoverage, PASSTHROUGH, PortSnapshot, SeriesFilter, TrafficGap, TrafficQuery};
 
 use crate::inspector::Inspector;
 
@@ -51,7 +51,8 @@ impl TrafficCollector<'_> {
         unreachable.retain(|peer| !self.unreachable.contains(peer));
         self.unreachable.extend(unreachable);
         let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
-        for (zone, snapshot) in answers {
+        for (zone, mut snapshot) in answers {
+            snapshot.ports.retain(|it| is_in_mesh(&it.port, selection.map_or(&it.port.mesh, |(mesh, _)| mesh)));
             let zone = Arc::<str>::from(zone);
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
@@ -99,4 +100,9 @@ impl TrafficCollector<'_> {
         }
         notes
     }
+}
+
+fn is_in_mesh(port: &CalledPort, mesh: &str) -> bool {
+    *port.mesh == *mesh
+        && (port.service == PASSTHROUGH || Kri::parse(&port.service).is_some_and(|it| *it.mesh == *mesh))
 }

@@ -46,6 +46,7 @@ impl Inspector {
         }
         asked.truncate(EXPLAINED_MAX);
         let (changes, _) = futures::join!(self.list_changes(state, mesh), join_all(asked));
+        facts.tolerate(&self.tolerated_services, &mut problems);
         problems.iter().map(|problem| (problem.code, facts.describe_problem(problem, &changes))).collect()
     }
 

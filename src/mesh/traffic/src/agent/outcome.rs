@@ -57,7 +57,7 @@ pub(super) fn classify_connection(line: &Line<'_>) -> Option<FailureCause> {
         Some(RateLimit)
     } else if line.flags.is_empty() && has("SSL_routines") {
         // A TCP port accepts only the identities that have a permission. Other clients are anonymous.
-        Some(if has("SAN_matcher") { Denied } else { Tls })
+        Some(if has("SAN_match") { Denied } else { Tls })
     } else if line.side == CallSide::Outbound && has("ALERT_CERTIFICATE_UNKNOWN") {
         Some(Denied)
     } else {

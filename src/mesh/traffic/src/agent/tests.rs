@@ -75,7 +75,7 @@ fn a_connection_counts_once_and_a_port_scan_never() {
         ),
         (1, &["TcpConnectionEnd;0;-;- - - -"], 0, None),
         (1, &["TcpConnectionEnd;0;-;- - - TLS_error:|33554536:system_library:Connection_reset_by_peer"], 0, None),
-        (1, &["TcpConnectionEnd;0;-;- - - TLS_error:|1:SSL_routines:verify_cert_failed:_SAN_matcher"], 1, Some(Denied)),
+        (1, &["TcpConnectionEnd;0;-;- - - TLS_error:|1:SSL_routines:verify_cert_failed:_SAN_match"], 1, Some(Denied)),
         (1, &["TcpConnectionEnd;0;-;- - - TLS_error:|1:SSL_routines:OPENSSL_internal:HTTP_REQUEST"], 1, Some(Tls)),
         (1, &["TcpConnectionEnd;0;URX;- local_ratelimit_close_over_limit - -"], 1, Some(RateLimit)),
         (3, &["TcpConnectionEnd;;NR"], 1, Some(Blocked)),

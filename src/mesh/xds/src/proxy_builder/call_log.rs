@@ -98,3 +98,27 @@ fn build_logger(format: LogFormat, side: CallSide, port: &str) -> AccessLog {
         config_type: Some(access_log::ConfigType::TypedConfig(pack(&file))),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::json::to_json;
+
+    #[test]
+    fn the_logs_of_users_get_no_further_lines() {
+        let own = || vec![AccessLog { filter: Some(has_response_flag(&["UF"])), ..AccessLog::default() }];
+        let mut hcm = HttpConnectionManager { access_log: own(), ..Default::default() };
+        let mut proxy = TcpProxy { access_log: own(), ..Default::default() };
+        log_requests(&mut hcm, CallSide::Inbound, "80");
+        log_connections(&mut proxy, CallSide::Inbound, "80");
+        for (loggers, event) in [(hcm.access_log, "DownstreamPeriodic"), (proxy.access_log, "TcpUpstreamConnected")] {
+            let both = json!([{"logTypeFilter": {"types": [event], "exclude": true}}, {"responseFlagFilter": {"flags": ["UF"]}}]);
+            assert_eq!(
+                (&to_json(&loggers[0]).unwrap()["filter"]["andFilter"]["filters"], &loggers[1].filter),
+                (&both, &None)
+            );
+        }
+    }
+}

@@ -109,6 +109,17 @@ impl Destination {
         }
     }
 
+    /// Whether it is a MeshService whose selector matches the Dataplane with this name and these labels.
+    pub fn selects(&self, name: &str, labels: &Labels) -> bool {
+        let Details::Service { selector, .. } = &self.details else { return false };
+        match selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
+            Some(reference) => reference.name == name,
+            None => selector.dataplane_labels.as_ref().is_some_and(|wanted| {
+                wanted.match_labels.iter().flatten().all(|(key, value)| labels.get(key) == Some(value))
+            }),
+        }
+    }
+
     /// The identifier of a port.
     pub fn port_kri(&self, port: &Port) -> Kri {
         Kri { section: Arc::clone(&port.section), ..self.kri.clone() }

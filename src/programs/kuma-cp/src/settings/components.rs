@@ -85,6 +85,10 @@ impl Settings {
         }
     }
 
+    pub(crate) fn tolerated_services(&self) -> Vec<String> {
+        self.tree.get(keys::TRAFFIC_TOLERATED_SERVICES)
+    }
+
     /// The quotas of namespaces and tokens.
     pub(crate) fn quotas(&self) -> store::QuotaTracker {
         let namespace = self.quota(&[

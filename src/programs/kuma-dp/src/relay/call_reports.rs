@@ -1,6 +1,6 @@
 //! Reads the lines that Envoy writes for its calls, and adds reports about them to its xDS stream.
 
-use std::io::{BufRead, BufReader, PipeReader, PipeWriter};
+use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,7 +86,7 @@ impl CallReporter {
 
 fn read_lines(pipe: PipeReader, unreported: &watch::Sender<Unreported>) {
     let (mut pipe, mut line) = (BufReader::with_capacity(READ_BYTES, pipe), Vec::new());
-    while pipe.read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
+    while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         let text = String::from_utf8_lossy(&line);
         unreported.send_if_modified(|Unreported { calls, since }| {
             calls.add_line(text.trim_end_matches('\n'));

@@ -77,14 +77,8 @@ impl MeshView {
         let (name, mut served) = (&**entry.name(), Vec::new());
         let candidates: BTreeSet<_> = self.destinations.candidates(name, &entry.labels).collect();
         for service in candidates.into_iter().filter_map(|key| self.destinations.get(key)) {
-            let Details::Service { selector, .. } = &service.details else { continue };
             let listed = self.listed_endpoints(service).filter(|listed| !listed.partial);
-            let is_selected = match selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
-                Some(reference) => reference.name == name,
-                None => selector.dataplane_labels.as_ref().is_some_and(|wanted| {
-                    wanted.match_labels.iter().flatten().all(|(key, value)| entry.labels.get(key) == Some(value))
-                }),
-            };
+            let is_selected = service.selects(name, &entry.labels);
             for port in &service.ports {
                 let is_target = |inbound: &&Inbound| match listed {
                     Some(listed) => listed
