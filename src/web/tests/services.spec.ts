@@ -11,9 +11,15 @@ test("a denied call leads to its explanation, and to the permission that lets it
   expectAccessible,
 }) => {
   await page.goto("services");
-  await page.getByRole("link", { name: "backend", exact: true }).click();
+  const row = page.getByRole("row", { name: /^backend/ });
+  await expect(row).toContainText(/Calls denied.*req\/s.*%.*ms/s);
+  await page.getByRole("link", { name: "Graph" }).click();
+  await page.getByRole("link", { name: /^backend, .*denied$/ }).click();
   await expect(page.getByRole("heading", { name: "Calls from orders to backend are denied" })).toBeVisible();
   await expect(page.getByRole("link", { name: /^client to backend: .*allowed by client-to-backend/ })).toBeVisible();
+  await expect(page.getByRole("figure").locator("canvas")).toHaveCount(3);
+  await expect(page.getByRole("table", { name: "Instances" })).toContainText(/backend-1.*denied/s);
+  await expect(page.getByRole("table", { name: "Recent failed calls" })).toContainText(/GET \/.*403/s);
   await expectAccessible();
 
   const edge = page.getByRole("link", { name: /^orders to backend:/ });
@@ -26,9 +32,13 @@ test("a denied call leads to its explanation, and to the permission that lets it
   const name = /name: (\S+)/.exec(await dialog.locator("pre", { hasText: "targetRef" }).innerText())?.[1];
   await api.restoreLater(`${PERMISSIONS}/${name}`);
   await dialog.getByRole("button", { name: "Save the permission" }).click();
-  await expect(dialog.getByRole("heading", { name: /is allowed/ })).toBeVisible();
+  await expect(dialog.getByRole("heading", { name: /is allowed, but recent calls were denied/ })).toBeVisible();
   await page.keyboard.press("Escape");
-  await expect(edge).toHaveAccessibleName(new RegExp(`: [\\d.]+ req/s allowed by ${name}`));
+  await expect(page.getByRole("group", { name: "Changes" }).getByRole("link", { name }).first()).toHaveAttribute(
+    "href",
+    /changes\/\d+/,
+  );
+  await expect(edge).toHaveAccessibleName(new RegExp(`req/s.* allowed by ${name}`));
   await expect(edge.locator("g")).toHaveAttribute("transform", position ?? "");
 });
 
@@ -49,4 +59,19 @@ test("a rule that denies is linked instead of a permission", async ({ page, api,
   await expect(page.getByRole("button", { name: "Preview the permission" })).toHaveCount(0);
   await expectAccessible();
   expect(api.kumactl("inspect", "service", "backend")).toMatch(/orders .* Denied\s+.*quarantine/);
+});
+
+test("unknown traffic is no success, and breaks no page", async ({ page, allowErrors }) => {
+  allowErrors(/403.*_traffic/);
+  await page.route(/_traffic/, (route) => route.fulfill({ status: 403, json: {} }));
+  await page.route(/\/check\?/, (route) =>
+    route.fulfill({ json: { findings: [], complete: true, connectedProxies: 3 } }),
+  );
+  await page.goto("");
+  await expect(page.getByRole("heading", { name: "It is not known whether all calls succeed" })).toBeVisible();
+  await page.getByRole("link", { name: "Services", exact: true }).click();
+  await page.getByRole("link", { name: "backend", exact: true }).click();
+  await expect(page.getByRole("table", { name: "Possible callers" })).toBeVisible();
+  await expect(page.getByText("You do not have permission to view statistics")).toBeVisible();
+  await expect(page.locator(".answer")).toHaveAttribute("data-tone", "neutral");
 });

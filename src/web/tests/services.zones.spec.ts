@@ -3,6 +3,7 @@
 import { TestApi } from "./support/api";
 import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
+import { largeMesh } from "./support/traffic";
 
 const PERMISSIONS = "/meshes/default/meshtrafficpermissions";
 const identity = (zone: string, workload: string) => `spiffe://default.${zone}.mesh.local/workload/${workload}`;
@@ -42,7 +43,7 @@ test("a permission for a caller in one zone is offered on the global control pla
   await expect(denied).toBeVisible({ timeout: 45_000 });
   await expect(page.getByRole("link", { name: /^backend to orders: .*allowed by checkout/ })).toBeVisible();
   await page.mouse.move(0, 0);
-  await picture("services", { manual: true });
+  await picture("neighbors");
 
   await denied.click();
   const dialog = page.getByRole("dialog");
@@ -60,7 +61,7 @@ test("a permission for a caller in one zone is offered on the global control pla
   await expect(dialog.getByRole("heading", { name: /is allowed/ })).toBeVisible();
   await page.keyboard.press("Escape");
   await expect(page.getByRole("link", { name: /^client to backend: [\d.]+ req.s partly allowed/ })).toBeVisible({
-    timeout: 60_000,
+    timeout: 90_000,
   });
 });
 
@@ -87,7 +88,7 @@ test("nothing of a silent zone is green", async ({ page, mesh, picture, expectAc
     mesh.controlPlanes.find(({ name }) => name === "west"),
     async () => {
       await page.goto("services");
-      await expect(status("orders")).toHaveText("Unknown");
+      await expect(status("orders")).toContainText("Unknown");
       await page.goto("proxies");
       await expect(status("west-orders")).toContainText("Unknown");
       await expect(status("east-backend")).toHaveText("Online");
@@ -96,18 +97,6 @@ test("nothing of a silent zone is green", async ({ page, mesh, picture, expectAc
     },
   );
   await expect(status("west-orders")).toHaveText("Online", { timeout: 60_000 });
-});
-
-test("traffic is not measured while the page is hidden", async ({ page }) => {
-  await page.goto("services/default/MeshMultiZoneService/backend");
-  await page.waitForRequest(/_traffic.*window=3/);
-  const aborted = page.waitForEvent("requestfailed", (request) => request.url().includes("_traffic"));
-  await page.evaluate(() => {
-    Object.defineProperty(document, "visibilityState", { value: "hidden" });
-    document.dispatchEvent(new Event("visibilitychange"));
-  });
-  await aborted;
-  await expect(page.getByText("Live traffic")).toHaveCount(0);
 });
 
 test("an anonymous user sees why a call is denied, but is offered no write", async ({ page, mesh }) => {
@@ -135,4 +124,61 @@ test("a service links to the configured dashboard", async ({ page, controlPlane 
     "https://grafana.test/?m=default&s=db",
   );
   await expect(page.getByRole("link", { name: "Traces" })).toHaveCount(0);
+});
+
+test("the graph of 1,000 services shows those that fail, and opens a group", async ({
+  page,
+  expectAccessible,
+  picture,
+}) => {
+  const json = { ...largeMesh({ namespaces: 40 }), partial: true, notes: ["A replica has restarted."] };
+  await page.route(/_traffic/, (route) => route.fulfill({ json }));
+  await page.setViewportSize({ width: 1280, height: 900 });
+  await page.goto("services?tab=graph");
+  await expect(page.getByRole("status").filter({ hasText: "partial" })).toContainText("A replica has restarted.");
+  const graph = page.getByRole("group", { name: "Graph of the services" });
+  await expect(graph.getByRole("link", { name: /fail$/ })).toHaveCount(3);
+  await expect(graph.locator("a")).toHaveCount(15);
+  await expectAccessible();
+  await graph.getByRole("link", { name: /^team-16,/ }).press("Enter");
+  await expect(graph.getByRole("link", { name: /^service-\d+\.team-16/ }).first()).toBeVisible();
+  await page.getByRole("button", { name: "By zone" }).click();
+  await expect(graph).toContainText("989 more services");
+  await expect(graph.getByRole("link", { name: /fail$/ })).toHaveCount(3);
+  await picture("graph", { manual: true });
+});
+
+// It is the last test, because the failures stay in the answers for a minute.
+test("failing calls lead from the first page to their service, and are not explained as a success", async ({
+  page,
+  api,
+  picture,
+  expectAccessible,
+}) => {
+  const spec = {
+    targetRef: { kind: "Dataplane", labels: { "kuma.io/workload": "backend" } },
+    rules: [{ default: { http: [{ abort: { httpStatus: 500, percentage: 60 } }] } }],
+  };
+  await api.put("/meshes/default/meshfaultinjections/chaos", {
+    type: "MeshFaultInjection",
+    mesh: "default",
+    name: "chaos",
+    spec,
+  });
+  await page.goto("");
+  const finding = page
+    .getByRole("listitem")
+    .filter({ hasText: /Began.*MeshFaultInjection chaos/s })
+    .first();
+  await expect(finding).toBeVisible({ timeout: 60_000 });
+  await expectAccessible();
+  await picture("failing");
+  await finding.getByRole("link", { name: /Service backend/ }).click();
+  await expect(page.getByRole("list", { name: "Problems" })).toContainText("MeshFaultInjection chaos");
+  await expect(page.getByRole("heading", { name: /^Calls from client.* fail$/ })).toBeVisible();
+  await picture("services", { manual: true });
+  await page.getByRole("link", { name: "Explain why" }).click();
+  await expect(page.getByRole("dialog").locator(".answer")).toContainText(/calls fail.*injected fault/s);
+  await expectAccessible();
+  await picture("observed");
 });

@@ -15,8 +15,6 @@ const RETRY_MS = 2_000;
 export interface QueryOptions extends Interest {
   /** Also asks at this interval, for data that changes without a write. */
   everyMs?: number;
-  /** The server mostly waits while it answers, so a slow answer needs no pause after it. */
-  waits?: boolean;
 }
 
 type Load<Data> = (signal: AbortSignal) => Promise<Data>;
@@ -73,7 +71,7 @@ export class Query<Data> {
       const due = new Promise<void>((resolve) => (wake = resolve));
       const started = performance.now();
       await this.#ask(load, stop);
-      const cost = this.error || options.waits ? 0 : performance.now() - started;
+      const cost = this.error ? 0 : performance.now() - started;
       const interval = this.error ? this.error.temporary && RETRY_MS : options.everyMs;
       // The live stream wakes all queries when a hidden tab is shown again.
       const timer = interval ? setTimeout(() => document.hidden || wake(), interval) : undefined;

@@ -42,7 +42,7 @@
       };
       return data(api.GET("/meshes/{mesh}/dataplanes/{name}/_explain/request", { params, signal }));
     },
-    { proxies: true },
+    { proxies: true, everyMs: 5000 },
   );
 
   function onsubmit(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
@@ -101,7 +101,9 @@
         {/if}
       {/snippet}
     </Loaded>
-    <small class="muted">No request is sent. The answer comes from the configuration of the proxies.</small>
+    <small class="muted">
+      No request is sent. The answer comes from the configuration of the proxies, and from the calls that they report.
+    </small>
   {/if}
 </Dialog>
 

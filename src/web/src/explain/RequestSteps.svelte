@@ -4,15 +4,18 @@
   import type { Schema } from "../api/client";
   import Answer from "../components/Answer.svelte";
   import Badge from "../components/Badge.svelte";
-  import type { Status } from "../design/tone";
+  import type { Status, Tone } from "../design/tone";
   import { links } from "../routing/links";
   import { count } from "../text/format";
+  import Prose from "../text/Prose.svelte";
+  import Problems from "../traffic/Problems.svelte";
+  import { latency, outcome, severity, symptoms, trafficTone } from "../traffic/rates";
   import Caveats from "./Caveats.svelte";
   import PolicyLink from "./PolicyLink.svelte";
   import ValueTable from "./ValueTable.svelte";
 
   let { explanation, children }: { explanation: Schema<"RequestExplanation">; children: Snippet } = $props();
-  const { verdict, from, to, scope, routes, caveats, partial } = $derived(explanation);
+  const { verdict, from, to, scope, routes, caveats, partial, observed } = $derived(explanation);
 
   const VERDICTS: Record<Schema<"RequestVerdict">, Status & { result: string }> = {
     Allowed: { tone: "ok", label: "Allowed", result: "is allowed" },
@@ -23,7 +26,20 @@
     Mixed: { tone: "warn", label: "Mixed", result: "depends on the endpoint that gets it" },
     Unknown: { tone: "warn", label: "Unknown", result: "has an unknown result" },
   };
-  const { tone, result } = $derived(VERDICTS[verdict]);
+  const [tone, result] = $derived.by((): [Tone, string] => {
+    const { tone, result } = VERDICTS[verdict];
+    if (tone !== "ok") return [tone, result];
+    if (observed) {
+      const { traffic, problems } = observed;
+      const alarm = severity(traffic) > 1 || problems.some((it) => it.severity === "error") ? "bad" : "warn";
+      if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
+      if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
+      if (problems.length) return [alarm, `${result}, but calls have problems`];
+    }
+    // A permission does not prove that calls succeed.
+    const works = observed && !observed.notes.length && trafficTone(observed.traffic) === "ok";
+    return [caveats.length ? "warn" : works ? "ok" : "info", result];
+  });
   const share = (percent: number) => (percent < 100 ? `${Number(percent.toFixed(1))}%: ` : "");
 </script>
 
@@ -37,12 +53,26 @@
   {#if policy}<p><PolicyLink {policy} /></p>{/if}
 {/snippet}
 
-<Answer
-  tone={tone === "ok" && caveats.length ? "warn" : tone}
-  title="The request from {from.name} to {to.name} {result}"
-/>
+<Answer {tone} title="The request from {from.name} to {to.name} {result}">
+  {#if observed}
+    {const { traffic, windowSeconds, notes } = $derived(observed)}
+    {const facts = $derived([
+      outcome(traffic),
+      symptoms(traffic),
+      traffic.latency && `p95 ${latency(traffic.latency.p95Ms)}`,
+    ])}
+    <p>
+      Calls in the last {windowSeconds} seconds, with any method and path: {facts.filter(Boolean).join(" · ") ||
+        "none reported"}
+    </p>
+    <p><Prose text={notes.join(" ")} /></p>
+  {:else}
+    This is what the configuration says. What happens to real calls is not known.
+  {/if}
+</Answer>
 <Caveats {caveats} {partial} />
 {@render children()}
+<Problems problems={observed?.problems ?? []} />
 <dl class="facts">
   <dt>Caller</dt>
   <dd>

@@ -7,7 +7,7 @@
   import Filter from "../list/Filter.svelte";
   import Pager from "../list/Pager.svelte";
   import StatusFilter from "../list/StatusFilter.svelte";
-  import type { Status } from "../design/tone";
+  import type { Status, Verdict } from "../design/tone";
   import { route } from "../routing/route.svelte";
   import { summarize, type CountedPage } from "./health";
   import Unanswered from "../components/Unanswered.svelte";
@@ -16,19 +16,21 @@
     page: CountedPage;
     statuses: Record<string, Status>;
     noun: string;
-    /** What the summary does not cover. */
-    note?: string;
+    /** Replaces the summary, which it gets. */
+    answer?: Snippet<[Omit<Verdict, "detail">]>;
     filters?: Snippet;
     children: Snippet;
   }
-  let { page, statuses, noun, note, filters, children }: Props = $props();
+  let { page, statuses, noun, answer, filters, children }: Props = $props();
   const filtered = $derived(["name", "zone", "kind", "service"].some(route.get));
   const subject = $derived(filtered ? `matching ${noun}` : noun);
-  const summary = $derived(summarize(page, statuses, subject));
+  const summary = $derived(
+    summarize(page, statuses, subject) ?? { tone: "neutral" as const, title: `There is no ${subject}` },
+  );
   const zone = $derived(route.get("zone"));
 </script>
 
-<Answer tone={summary?.tone ?? "neutral"} title={summary?.title ?? `There is no ${subject}`}>{note}</Answer>
+{#if answer}{@render answer(summary)}{:else}<Answer {...summary} />{/if}
 <Unanswered unknown={page.unknown} />
 <div class="row spread">
   <div class="row">

@@ -6,10 +6,12 @@
   import Notice from "../components/Notice.svelte";
   import { links } from "../routing/links";
   import { count } from "../text/format";
-  import { callSentence, changedCalls, closedConnections, someOf, summarize } from "./summary";
+  import { rate } from "../traffic/rates";
+  import { brokenCalls, callSentence, changedCalls, closedConnections, someOf, summarize } from "./summary";
 
   let { report }: { report: Schema<"PreviewReport"> } = $props();
   const calls = $derived(changedCalls(report));
+  const broken = $derived(brokenCalls(report));
   const closed = $derived(closedConnections(report));
   const sum = (of: (mesh: Schema<"MeshPreview">) => number) =>
     report.meshes.reduce((total, mesh) => total + of(mesh), 0);
@@ -45,6 +47,25 @@
   {#if offline}Offline proxies ({count(offline)}) get the change when they connect.{/if}
 </Answer>
 
+{#if broken.length}
+  <Notice tone={broken.some((it) => it.callsPerSecond !== 0) ? "bad" : "warn"} title="Calls that work now would fail">
+    <div class="stack tight">
+      {#each broken as { service, zone, requests, percent, message, callers, callsPerSecond }}
+        {const names = $derived(someOf({ ...callers, items: callers.items.map((it) => it.name) }, 4))}
+        <p>
+          {percent < 100 ? `${percent}% of the calls` : "Calls"} from {names}{inZone(zone)} to
+          <strong>{service}</strong>{requests.total ? ` (${someOf(requests, 4)})` : ""}: {message}.
+          {#if callsPerSecond}
+            These callers now make <strong>{rate(callsPerSecond)} calls a second</strong> to the service.
+          {:else}
+            {callsPerSecond === 0 ? "These callers do not call the service now." : "Their current rate is unknown."}
+          {/if}
+        </p>
+      {/each}
+      {@render more({ total: sum((mesh) => mesh.brokenCalls?.total ?? 0), items: broken })}
+    </div>
+  </Notice>
+{/if}
 {#if !report.complete}
   <Notice title="This preview is partial">
     {#each report.unknown as { zone, why }}<p>Zone {zone} is missing: {why}</p>{/each}

@@ -25,6 +25,13 @@ export function changedCalls({ meshes }: Report) {
   );
 }
 
+/** The calls that work now and would fail, the busiest first. */
+export function brokenCalls({ meshes }: Report) {
+  return meshes
+    .flatMap(({ zone, brokenCalls }) => brokenCalls?.items.map((calls) => ({ ...calls, zone })) ?? [])
+    .sort((a, b) => (b.callsPerSecond ?? 0) - (a.callsPerSecond ?? 0));
+}
+
 export function closedConnections({ meshes }: Report) {
   return meshes.flatMap(({ zone, closedConnections = [] }) => closedConnections.map((closed) => ({ ...closed, zone })));
 }
@@ -41,6 +48,8 @@ export function summarize(report: Report): { tone: Tone; title: string } {
   const proxies = changed ? some : complete ? "No proxy changes" : "It is not known whether proxies change";
   const calls = changedCalls(report);
   const [first, second] = new Set(calls.map((call) => callSentence(call, 2)));
+  const broken = brokenCalls(report);
+  const services = [...new Set(broken.map((it) => it.service))];
   const parts = [
     proxies,
     first,
@@ -48,18 +57,27 @@ export function summarize(report: Report): { tone: Tone; title: string } {
       (calls[0]?.decision.allowed === calls.at(-1)?.decision.allowed
         ? "and more calls are affected"
         : "and other calls become allowed"),
+    broken.length && `and calls to ${someOf({ items: services, total: services.length }, 2)} would fail`,
     unapplied.length && "but not everything would be in effect",
   ];
-  const risky = !complete || closedConnections(report).length > 0 || calls.some((call) => !call.decision.allowed);
-  return { tone: unapplied.length ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
+  const risky =
+    !complete ||
+    broken.length > 0 ||
+    closedConnections(report).length > 0 ||
+    calls.some((call) => !call.decision.allowed);
+  const harmful = unapplied.length > 0 || broken.some((it) => it.callsPerSecond !== 0);
+  return { tone: harmful ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
 }
 
-/** Whether a user who accepted one report would accept the other. Proxies come and go, so they are not compared. */
+/** Whether a user who accepted one report would accept the other. Proxies and rates vary, so they are not compared. */
 export function sameConsequences(a: Report, b: Report): boolean {
   const essence = (report: Report) =>
     JSON.stringify([
       report.complete,
       changedCalls(report),
+      brokenCalls(report)
+        .map(({ zone, service, requests, callers }) => [zone, service, requests.items, callers.total].join())
+        .sort(),
       [...new Set(closedConnections(report).map(({ message }) => message))],
       [...new Set(report.unapplied.map(({ reason }) => reason))],
     ]);

@@ -31,3 +31,8 @@ export function shellWord(value: string): string {
 export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
+
+/** Shortens in the middle, because names and SPIFFE IDs differ at either end. */
+export function fit(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 9)}…${text.slice(-8)}` : text;
+}

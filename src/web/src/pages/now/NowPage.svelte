@@ -8,6 +8,7 @@
   import PageHeader from "../../components/PageHeader.svelte";
   import { links } from "../../routing/links";
   import { count } from "../../text/format";
+  import { rate } from "../../traffic/rates";
   import ChangeTable from "../changes/ChangeTable.svelte";
   import { historyQuery } from "../changes/history";
   import Finding from "./Finding.svelte";
@@ -42,9 +43,15 @@
     {const errors = $derived(findings.filter((finding) => finding.severity === "error").length)}
     {const warnings = $derived(findings.length > errors ? count(findings.length - errors, "warning") : "")}
     {#snippet coverage()}
-      Checked {count(report.connectedProxies, "connected proxy")} in all meshes. Traffic is not checked:
-      <a href={links.services()}>open a service</a>
-      to see its errors and denials.
+      Checked {count(report.connectedProxies, "connected proxy")} in all meshes.
+      {#if report.traffic?.callsPerSecond}
+        {const { callsPerSecond, failuresPerSecond } = $derived(report.traffic)}
+        Of <a href={links.services({ tab: "graph" })}>{rate(callsPerSecond)} calls a second</a>, {failuresPerSecond
+          ? rate(failuresPerSecond)
+          : "none"} fail.
+      {:else if report.traffic}
+        There were no calls in the last minute.
+      {/if}
       {#if !report.complete}This is partial: not all replicas and zones have answered.{/if}
     {/snippet}
     {#if errors}
@@ -55,6 +62,8 @@
       />
     {:else if check.waiting}
       <Answer tone="warn" title="Waiting for a replica or zone" children={coverage} />
+    {:else if findings.some(({ code }) => code === "TrafficUnknown") || (!warnings && report.connectedProxies && !report.traffic)}
+      <Answer tone="warn" title="It is not known whether all calls succeed" children={coverage} />
     {:else if warnings || !report.complete}
       <Answer tone="warn" title="No errors found{warnings && `, but ${warnings}`}" children={coverage} />
     {:else if report.connectedProxies}

@@ -4,7 +4,9 @@
   import { links } from "../../routing/links";
   import { session } from "../../session/session.svelte";
   import { count } from "../../text/format";
+  import Prose from "../../text/Prose.svelte";
   import Time from "../../text/Time.svelte";
+  import Details from "../../traffic/Details.svelte";
   import ChangeLine from "../changes/ChangeLine.svelte";
   import LastChange from "../changes/LastChange.svelte";
 
@@ -13,7 +15,7 @@
 
   let { item, meaning, changes }: { item: Schema<"CheckItem">; meaning: string; changes: Schema<"HistoryEntry">[] } =
     $props();
-  const { origins = [], mesh = "", zone, dataplane, since } = $derived(item);
+  const { origins = [], details = [], mesh = "", zone, dataplane, since } = $derived(item);
   const policy = $derived(origins.find(({ type }) => session.kind(type)?.policy));
   const before = $derived(
     changes.find((entry) => {
@@ -45,8 +47,13 @@
   </p>
   {#if since}<span class="muted">Began <Time at={since} /></span>{/if}
 </div>
-{#if item.message !== meaning}<p class="mono">{item.message}</p>{/if}
-{#if policy}<LastChange resource={policy} children={justBefore} />{:else}{@render justBefore()}{/if}
+{#if details.length}
+  <p><Prose text={item.message} /></p>
+  <Details lines={details} />
+{:else}
+  {#if item.message !== meaning}<p class="mono">{item.message}</p>{/if}
+  {#if policy}<LastChange resource={policy} children={justBefore} />{:else}{@render justBefore()}{/if}
+{/if}
 
 <style>
   p {

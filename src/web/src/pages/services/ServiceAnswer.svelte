@@ -5,37 +5,40 @@
   import type { Tone } from "../../design/tone";
   import { SERVICE_STATUS } from "../../inventory/health";
   import { links } from "../../routing/links";
-  import { callOf, edgesOf, neighborOf, rate } from "./calls";
+  import { count } from "../../text/format";
+  import { calls, latency, percent, severity, severityTone, trafficTone, volume } from "../../traffic/rates";
   import { fullName, shortName } from "./names";
+  import { explainEdge } from "./neighbors/calls";
 
   let { service, report }: { service: Schema<"ServiceSummary">; report?: Schema<"TrafficReport"> } = $props();
   const name = $derived(shortName(service));
   const status = $derived(SERVICE_STATUS[service.status]);
   const own = $derived(report?.services.find((it) => it.service.kri === service.kri)?.traffic);
-  const worst = $derived(
-    [...edgesOf("callers", report), ...edgesOf("callees", report)].find(
-      ({ traffic }) => traffic.denied || traffic.errors,
-    ),
+  const problems = $derived(report?.problems ?? []);
+  const [worst] = $derived(
+    [...(report?.callers ?? []), ...(report?.outgoing ?? [])]
+      .filter((edge) => severity(edge.traffic))
+      .sort((a, b) => severity(b.traffic) - severity(a.traffic)),
   );
-  const why = $derived(worst && callOf("callers", neighborOf("callers", worst), [worst]).href);
+  const why = $derived(worst && explainEdge(worst));
 
   const [tone, title] = $derived.by((): [Tone, string] => {
     const failing = worst?.traffic ?? own;
-    if (status.tone !== "bad" && (failing?.denied || failing?.errors)) {
-      const calls = worst
+    const level = failing ? severity(failing) : 0;
+    const isError = problems.some((it) => it.severity === "error");
+    if (status.tone !== "bad" && level) {
+      const which = worst
         ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
         : `to ${name}`;
-      return failing.denied ? ["bad", `Calls ${calls} are denied`] : ["warn", `Calls ${calls} fail`];
+      return [isError ? "bad" : severityTone(level), `Calls ${which} ${level > 1 ? "fail" : "are denied"}`];
     }
+    if (status.tone !== "bad" && problems.length)
+      return [isError ? "bad" : "warn", `The calls of ${name} have ${count(problems.length, "problem")}`];
     if (service.status === "Unknown") return [status.tone, `The state of ${name} is unknown`];
     const state = service.status === "External" ? "outside the mesh" : status.label.toLowerCase();
     // Ready instances do not prove that calls succeed.
-    return [
-      status.tone === "ok" && (!own || report?.partial || own.clientErrors > (own.requests ?? 0) / 2)
-        ? "neutral"
-        : status.tone,
-      `${name} is ${state}`,
-    ];
+    const works = own && !report?.partial && trafficTone(own) === "ok";
+    return [status.tone === "ok" && !works ? "neutral" : status.tone, `${name} is ${state}`];
   });
 </script>
 
@@ -46,9 +49,8 @@
   {:else}
     <a href={links.proxies({ service: fullName(service.kri) })}>Proxies</a>: {service.message}
   {/if}
-  {#if own}
-    · {rate(own.requests ?? own.connections)}
-    {typeof own.requests === "number" ? "requests" : "connections"} a second
-    {#if own.latency}· p95 {own.latency.p95Ms < 1 ? "under 1" : rate(own.latency.p95Ms)} ms{/if}
+  {#if own && calls(own)}
+    · {volume(own)} · {percent(own.successPercent)} succeed
+    {#if own.latency}· p95 {latency(own.latency.p95Ms)}{/if}
   {/if}
 </Answer>

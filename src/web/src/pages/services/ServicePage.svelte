@@ -1,4 +1,4 @@
-<!-- @component One service: its health, who may call it, whom it calls, and the live traffic. -->
+<!-- @component One service: its health, who may call it, whom it calls, and what happened to its calls. -->
 <script lang="ts">
   import { api, data } from "../../api/client";
   import { query } from "../../api/query.svelte";
@@ -13,10 +13,16 @@
   import { config } from "../../session/config";
   import { session } from "../../session/session.svelte";
   import Command from "../../text/Command.svelte";
-  import { count } from "../../text/format";
+  import Coverage from "../../traffic/Coverage.svelte";
+  import Problems from "../../traffic/Problems.svelte";
+  import { WINDOW_SECONDS } from "../../traffic/rates";
+  import { current } from "../../traffic/report";
+  import FailedCalls from "./FailedCalls.svelte";
+  import Instances from "./Instances.svelte";
+  import LastHour from "./LastHour.svelte";
   import { fullName, portList, shortName } from "./names";
   import ServiceAnswer from "./ServiceAnswer.svelte";
-  import ServiceCalls from "./ServiceCalls.svelte";
+  import ServiceCalls from "./neighbors/ServiceCalls.svelte";
 
   const [mesh, type, name] = [route.param("mesh"), route.param("kind"), route.param("name")];
   const summary = query(
@@ -27,33 +33,16 @@
   const kri = $derived(summary.data?.kri);
   const argument = $derived(kri ? fullName(kri) : name);
 
-  // Each measurement reads the statistics of Envoys, so there is none while nobody looks.
-  let visibility = $state<DocumentVisibilityState>(document.visibilityState);
-  const measured = $derived(session.access.viewStats && visibility === "visible" && kri);
-  /** The first measurement is short, so that numbers appear at once. */
-  let seconds = 1;
-  const WINDOW_SECONDS = 3;
   const traffic = query(
     async (signal) => {
-      if (!measured) return undefined;
-      const params = { path: { mesh, service: measured }, query: { window: seconds } };
-      seconds = WINDOW_SECONDS;
+      if (!kri || !session.access.viewStats) return undefined;
+      const params = { path: { mesh, service: kri }, query: { window: WINDOW_SECONDS, history: true } };
       return data(api.GET("/meshes/{mesh}/_traffic/{service}", { params, signal }));
     },
-    { everyMs: 1, waits: true },
+    { everyMs: 5000 },
   );
-  const report = $derived(traffic.stale ? undefined : traffic.data);
-  const caption = $derived.by(() => {
-    if (!session.access.viewStats) return "You do not have permission to see traffic";
-    if (traffic.stale) return `Traffic is unknown: ${traffic.error?.message ?? "no connection"}`;
-    if (!report) return "Measuring traffic…";
-    const { sampled, partial, proxies, windowSeconds } = report;
-    const source = `${proxies.answered} of ${count(proxies.total, "proxy")}, over ${count(Math.round(windowSeconds), "second")}`;
-    return `${partial ? "Partial" : "Live"} ${sampled ? "sample" : "traffic"}: ${source}`;
-  });
+  const report = $derived(current(traffic));
 </script>
-
-<svelte:document bind:visibilityState={visibility} />
 
 <PageHeader
   title={summary.data ? shortName(summary.data) : name}
@@ -75,7 +64,17 @@
 <Loaded query={summary}>
   {#snippet children(service)}
     <ServiceAnswer {service} {report} />
-    <ServiceCalls {service} {report} {caption} />
+    <Coverage {traffic} />
+    {#if report}
+      <Problems problems={report.problems} />
+      <LastHour
+        history={report.services.find((it) => it.service.kri === kri)?.history ?? []}
+        changes={report.changes}
+      />
+      {#if report.instances.length}<Instances instances={report.instances} />{/if}
+      {#if report.failedCalls.length}<FailedCalls calls={report.failedCalls} />{/if}
+    {/if}
+    <ServiceCalls {service} {report} />
     <Card title="Details">
       <dl class="facts">
         <dt>Resource</dt>

@@ -1,0 +1,104 @@
+<!-- @component The calls to a service in the last hour, and the changes in that time. -->
+<script lang="ts">
+  import type { Schema } from "../../api/client";
+  import Card from "../../components/Card.svelte";
+  import Failure from "../../components/Failure.svelte";
+  import Table from "../../components/Table.svelte";
+  import { links } from "../../routing/links";
+  import { count } from "../../text/format";
+  import type { Series } from "../../traffic/Chart.svelte";
+  import { clockTime, lastHour } from "../../traffic/minutes";
+  import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
+  import { calls, latency, rate, symptoms } from "../../traffic/rates";
+
+  let { history, changes }: { history: Schema<"TrafficPoint">[]; changes: Schema<"RecentChange">[] } = $props();
+
+  const LATEST_CHANGES = 3;
+  const RATE: Series[] = [
+    { label: "Retries", tone: "neutral", value: (it) => it.retries },
+    { label: "Calls", tone: "info", value: calls },
+  ];
+  const FAILURES: Series[] = [
+    { label: "Denied", tone: "warn", value: (it) => it.denied },
+    { label: "Errors", tone: "bad", value: (it) => it.errors },
+  ];
+  const LATENCY: Series[] = [
+    { label: "p50", tone: "neutral", value: (it) => it.latency?.p50Ms },
+    { label: "p95", tone: "info", value: (it) => it.latency?.p95Ms },
+    { label: "p99", tone: "warn", value: (it) => it.latency?.p99Ms },
+  ];
+
+  let asTable = $state(false);
+  const minutes = $derived(lastHour(history));
+  const marks = $derived(
+    changes.map(({ time, description, resource, revision, zone }) => ({
+      time: Date.parse(time),
+      description,
+      href: revision ? links.change(revision, { zone }) : links.resource(resource),
+    })),
+  );
+</script>
+
+{#snippet list(some: typeof marks)}
+  {#each some as { time, description, href }}
+    <p><span class="muted number">{clockTime(time)}</span> <a {href}>{description}</a></p>
+  {/each}
+{/snippet}
+
+<Card title="The last hour" flush>
+  {#snippet actions()}
+    {#if history.length}<button aria-pressed={asTable} onclick={() => (asTable = !asTable)}>Table</button>{/if}
+  {/snippet}
+  {#if !history.length}
+    <p class="charts muted">No call to this service was reported.</p>
+  {:else if asTable}
+    <Table label="Calls by minute" columns={["Minute", ...RATE_COLUMNS, "Failures"]} rows={history.toReversed()}>
+      {#snippet row({ time, traffic })}
+        <td>{clockTime(Date.parse(time))}</td>
+        <RateCells {traffic} />
+        <td>{symptoms(traffic)}</td>
+      {/snippet}
+    </Table>
+  {:else}
+    <div class="charts">
+      {#await import("../../traffic/Chart.svelte")}
+        <p class="muted" aria-busy="true">Loading…</p>
+      {:then { default: Chart }}
+        <Chart title="Calls per second" series={RATE} format={rate} {minutes} {marks} />
+        <Chart title="Failures per second" series={FAILURES} format={rate} {minutes} {marks} />
+        {#if history.some((it) => it.traffic.latency)}
+          <Chart title="Latency" series={LATENCY} format={latency} {minutes} {marks} />
+        {/if}
+      {:catch error}
+        <Failure {error} />
+      {/await}
+    </div>
+  {/if}
+  {#if marks.length}
+    <div class="changes" role="group" aria-label="Changes">
+      <h3>Changes</h3>
+      {@render list(marks.slice(0, LATEST_CHANGES))}
+      {#if marks.length > LATEST_CHANGES}
+        <details>
+          <summary class="muted">{count(marks.length - LATEST_CHANGES, "earlier change")}</summary>
+          {@render list(marks.slice(LATEST_CHANGES))}
+        </details>
+      {/if}
+    </div>
+  {/if}
+</Card>
+
+<style>
+  .charts {
+    display: grid;
+    grid-template-columns: repeat(auto-fit, minmax(min(280px, 100%), 1fr));
+    gap: 16px 24px;
+    padding: 16px;
+  }
+  .changes {
+    padding: 8px 16px;
+    border-top: 1px solid var(--border);
+    font-size: 0.8125rem;
+    line-height: 24px;
+  }
+</style>

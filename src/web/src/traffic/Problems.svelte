@@ -1,0 +1,36 @@
+<!-- @component What `kumactl check` reports about some calls. -->
+<script lang="ts">
+  import type { Schema } from "../api/client";
+  import Badge from "../components/Badge.svelte";
+  import Card from "../components/Card.svelte";
+  import Prose from "../text/Prose.svelte";
+  import Time from "../text/Time.svelte";
+  import Details from "./Details.svelte";
+  import { serviceLink } from "./report";
+
+  let { problems }: { problems: Schema<"TrafficProblem">[] } = $props();
+</script>
+
+{#if problems.length}
+  <Card flush>
+    <ul class="items" aria-label="Problems">
+      {#each problems as { code, severity, service, message, details, remedy, since }}
+        <li class="stack tight">
+          <div class="row spread">
+            <p class="row">
+              {#if severity === "error"}<Badge tone="bad" label="Error" />{:else}<Badge
+                  tone="warn"
+                  label="Warning"
+                />{/if}
+              <a href={serviceLink(service)}><strong>{service.displayName}</strong></a>
+              <code class="muted">{code}</code>
+            </p>
+            <span class="muted">Began <Time at={since} /></span>
+          </div>
+          <p><Prose text={message} /></p>
+          <Details lines={[...details, `What to do: ${remedy}`]} />
+        </li>
+      {/each}
+    </ul>
+  </Card>
+{/if}

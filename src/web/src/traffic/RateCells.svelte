@@ -1,0 +1,38 @@
+<!-- @component The cells for `RATE_COLUMNS`. With `history`, each has a small chart of the last hour. -->
+<script lang="ts" module>
+  export const RATE_COLUMNS = ["Rate", "Success", "Latency (p95)"].map((label) => ({ label, number: true }));
+</script>
+
+<script lang="ts">
+  import type { Schema } from "../api/client";
+  import { lastHour } from "./minutes";
+  import { calls, latency, percent, severity, severityTone, volume } from "./rates";
+  import Sparkline from "./Sparkline.svelte";
+
+  let { traffic, history }: { traffic?: Schema<"TrafficRates">; history?: Schema<"TrafficPoint">[] } = $props();
+  const minutes = $derived(history && lastHour(history).map((it) => it.traffic));
+  const tone = $derived(traffic && severity(traffic) ? severityTone(severity(traffic)) : undefined);
+</script>
+
+<td class="number">
+  {(traffic && volume(traffic)) || "–"}
+  {#if minutes}<Sparkline values={minutes.map((it) => it && calls(it))} />{/if}
+</td>
+<td class="number" data-tone={tone}>
+  {percent(traffic?.successPercent)}
+  {#if minutes}<Sparkline values={minutes.map((it) => it?.successPercent)} max={100} {tone} />{/if}
+</td>
+<td class="number">
+  {latency(traffic?.latency?.p95Ms)}
+  {#if minutes}<Sparkline values={minutes.map((it) => it?.latency?.p95Ms)} />{/if}
+</td>
+
+<style>
+  td {
+    padding-left: 0;
+  }
+  [data-tone] {
+    color: var(--tone);
+    font-weight: 600;
+  }
+</style>
