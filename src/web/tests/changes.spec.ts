@@ -11,7 +11,8 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
   picture,
 }) => {
   await page.goto("");
-  await expect(page.getByRole("heading", { name: "No problems found" })).toBeVisible();
+  // The calls of orders are denied, which is a warning as soon as they are reported.
+  await expect(page.getByRole("heading", { name: /^No (problems|errors) found/ })).toBeVisible();
   const written = await api.put(PATCH_PATH, maglevPatch(1000));
   const finding = page.getByRole("region").filter({ hasText: "RejectedByEnvoy" });
   await expect(finding.getByRole("link", { name: "MeshProxyPatch sticky-sessions", exact: true })).toHaveAttribute(

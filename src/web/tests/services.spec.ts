@@ -12,10 +12,11 @@ test("a denied call leads to its explanation, and to the permission that lets it
 }) => {
   await page.goto("services");
   const row = page.getByRole("row", { name: /^backend/ });
-  await expect(row).toContainText(/Calls denied.*req\/s.*%.*ms/s);
+  // Errors from the start of the mesh may still be in the window.
+  await expect(row).toContainText(/Calls denied.*req\/s.*%.*ms/s, { timeout: 50_000 });
   await page.getByRole("link", { name: "Graph" }).click();
   await page.getByRole("link", { name: /^backend, .*denied$/ }).click();
-  await expect(page.getByRole("heading", { name: "Calls from orders to backend are denied" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: /^Calls (from orders )?to backend are denied/ })).toBeVisible();
   await expect(page.getByRole("link", { name: /^client to backend: .*allowed by client-to-backend/ })).toBeVisible();
   await expect(page.getByRole("figure").locator("canvas")).toHaveCount(3);
   await expect(page.getByRole("table", { name: "Instances" })).toContainText(/backend-1.*denied/s);
@@ -64,11 +65,13 @@ test("a rule that denies is linked instead of a permission", async ({ page, api,
 test("unknown traffic is no success, and breaks no page", async ({ page, allowErrors }) => {
   allowErrors(/403.*_traffic/);
   await page.route(/_traffic/, (route) => route.fulfill({ status: 403, json: {} }));
-  await page.route(/\/check\?/, (route) =>
-    route.fulfill({ json: { findings: [], complete: true, connectedProxies: 3 } }),
-  );
+  const json: object = { findings: [], complete: true, connectedProxies: 3 };
+  await page.route(/\/check\?/, (route) => route.fulfill({ json }));
   await page.goto("");
   await expect(page.getByRole("heading", { name: "It is not known whether all calls succeed" })).toBeVisible();
+  Object.assign(json, { traffic: { callsPerSecond: 8, failuresPerSecond: 0 } });
+  await page.reload();
+  await expect(page.locator(".answer")).toContainText(/No problems found.*Of 8 calls a second, none fail/s);
   await page.getByRole("link", { name: "Services", exact: true }).click();
   await page.getByRole("link", { name: "backend", exact: true }).click();
   await expect(page.getByRole("table", { name: "Possible callers" })).toBeVisible();

@@ -168,14 +168,14 @@ test("failing calls lead from the first page to their service, and are not expla
   await page.goto("");
   const finding = page
     .getByRole("listitem")
-    .filter({ hasText: /Began.*MeshFaultInjection chaos/s })
+    .filter({ hasText: /MeshMultiZoneService backend.*Began.*MeshFaultInjection chaos/s })
     .first();
   await expect(finding).toBeVisible({ timeout: 60_000 });
   await expectAccessible();
   await picture("failing");
   await finding.getByRole("link", { name: /Service backend/ }).click();
   await expect(page.getByRole("list", { name: "Problems" })).toContainText("MeshFaultInjection chaos");
-  await expect(page.getByRole("heading", { name: /^Calls from client.* fail$/ })).toBeVisible();
+  await expect(page.getByRole("heading", { name: /^Calls .*to backend@any fail$/ })).toBeVisible();
   await picture("services", { manual: true });
   await page.getByRole("link", { name: "Explain why" }).click();
   await expect(page.getByRole("dialog").locator(".answer")).toContainText(/calls fail.*injected fault/s);

@@ -50,6 +50,7 @@ export function summarize(report: Report): { tone: Tone; title: string } {
   const [first, second] = new Set(calls.map((call) => callSentence(call, 2)));
   const broken = brokenCalls(report);
   const services = [...new Set(broken.map((it) => it.service))];
+  const denies = calls.some((call) => !call.decision.allowed);
   const parts = [
     proxies,
     first,
@@ -57,14 +58,10 @@ export function summarize(report: Report): { tone: Tone; title: string } {
       (calls[0]?.decision.allowed === calls.at(-1)?.decision.allowed
         ? "and more calls are affected"
         : "and other calls become allowed"),
-    broken.length && `and calls to ${someOf({ items: services, total: services.length }, 2)} would fail`,
+    !denies && broken.length && `and calls to ${someOf({ items: services, total: services.length }, 2)} would fail`,
     unapplied.length && "but not everything would be in effect",
   ];
-  const risky =
-    !complete ||
-    broken.length > 0 ||
-    closedConnections(report).length > 0 ||
-    calls.some((call) => !call.decision.allowed);
+  const risky = !complete || broken.length > 0 || closedConnections(report).length > 0 || denies;
   const harmful = unapplied.length > 0 || broken.some((it) => it.callsPerSecond !== 0);
   return { tone: harmful ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
 }

@@ -57,7 +57,13 @@
       cursor: { y: false, drag: { x: false }, points: { show: false }, sync: { key: "traffic" } },
       scales: { y: { range: (_plot, _min, max) => [0, max * 1.1 || 1] } },
       axes: [
-        { ...axis, size: MARGIN.bottom, grid: { show: false }, values: (_, times) => times.map(clockTime) },
+        {
+          ...axis,
+          size: MARGIN.bottom,
+          incrs: [1, 2, 5, 10, 15, 30].map((it) => it * MINUTE_MS),
+          grid: { show: false },
+          values: (_, times) => times.map(clockTime),
+        },
         {
           ...axis,
           size: MARGIN.left,
@@ -158,5 +164,9 @@
     border-top: 3px solid;
     color: var(--tone);
     vertical-align: middle;
+  }
+  /* The amber of text is too close to red for a thin line. */
+  .swatch[data-tone="warn"] {
+    color: light-dark(#c48400, var(--warn));
   }
 </style>

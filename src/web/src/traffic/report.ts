@@ -19,7 +19,7 @@ export function trafficQuery(filters: () => Filters, everyMs: number): TrafficQu
     async (signal) => {
       const selected = session.access.viewStats && filters();
       if (!selected) return undefined;
-      const params = { path: { mesh: session.mesh }, query: { window: WINDOW_SECONDS, ...selected } };
+      const params = { path: { mesh: session.mesh }, query: { window: String(WINDOW_SECONDS), ...selected } };
       return data(api.GET("/meshes/{mesh}/_traffic", { params, signal }));
     },
     { everyMs },

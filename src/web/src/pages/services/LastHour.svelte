@@ -7,13 +7,15 @@
   import { links } from "../../routing/links";
   import { count } from "../../text/format";
   import type { Series } from "../../traffic/Chart.svelte";
-  import { clockTime, lastHour } from "../../traffic/minutes";
+  import { clockTime, lastHour, MINUTE_MS } from "../../traffic/minutes";
   import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
   import { calls, latency, rate, symptoms } from "../../traffic/rates";
 
   let { history, changes }: { history: Schema<"TrafficPoint">[]; changes: Schema<"RecentChange">[] } = $props();
 
   const LATEST_CHANGES = 3;
+  /** The charts begin with the first call or change, but are not shorter than this. */
+  const MIN_MINUTES = 10;
   const RATE: Series[] = [
     { label: "Retries", tone: "neutral", value: (it) => it.retries },
     { label: "Calls", tone: "info", value: calls },
@@ -29,7 +31,12 @@
   ];
 
   let asTable = $state(false);
-  const minutes = $derived(lastHour(history));
+  const minutes = $derived.by(() => {
+    const first = Math.min(...[...history, ...changes].map(({ time }) => Date.parse(time)));
+    return lastHour(history).filter(
+      ({ start }, index, all) => start + MINUTE_MS > first || index >= all.length - MIN_MINUTES,
+    );
+  });
   const marks = $derived(
     changes.map(({ time, description, resource, revision, zone }) => ({
       time: Date.parse(time),

@@ -15,7 +15,7 @@
   const status = $derived(SERVICE_STATUS[service.status]);
   const own = $derived(report?.services.find((it) => it.service.kri === service.kri)?.traffic);
   const problems = $derived(report?.problems ?? []);
-  const [worst] = $derived(
+  const [worst, ...others] = $derived(
     [...(report?.callers ?? []), ...(report?.outgoing ?? [])]
       .filter((edge) => severity(edge.traffic))
       .sort((a, b) => severity(b.traffic) - severity(a.traffic)),
@@ -27,9 +27,11 @@
     const level = failing ? severity(failing) : 0;
     const isError = problems.some((it) => it.severity === "error");
     if (status.tone !== "bad" && level) {
-      const which = worst
-        ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
-        : `to ${name}`;
+      const shared = others.some((it) => it.service.kri === worst?.service.kri && severity(it.traffic) === level);
+      const which =
+        worst && !shared
+          ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
+          : `to ${worst?.service.displayName ?? name}`;
       return [isError ? "bad" : severityTone(level), `Calls ${which} ${level > 1 ? "fail" : "are denied"}`];
     }
     if (status.tone !== "bad" && problems.length)

@@ -36,7 +36,7 @@
   const traffic = query(
     async (signal) => {
       if (!kri || !session.access.viewStats) return undefined;
-      const params = { path: { mesh, service: kri }, query: { window: WINDOW_SECONDS, history: true } };
+      const params = { path: { mesh, service: kri }, query: { window: String(WINDOW_SECONDS), history: true } };
       return data(api.GET("/meshes/{mesh}/_traffic/{service}", { params, signal }));
     },
     { everyMs: 5000 },

@@ -18,7 +18,7 @@
   function describe({ id, group, members, traffic, severity }: Box) {
     const [only, second] = members;
     if (only && !second) {
-      const state = only.isService ? (severity ? outcome : volume)(traffic) || "no incoming calls" : "client";
+      const state = only.isService ? (severity ? outcome : volume)(traffic) || "no incoming calls" : "only makes calls";
       return {
         name: only.name,
         place: only.group,
