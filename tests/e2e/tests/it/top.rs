@@ -206,11 +206,12 @@ bank@external: {requests: 15, denied: 10}";
         load.add(&zones.clients[1], outbound, "/", 5)?;
     }
     measures(global, "", TOTALS).await?;
-    for (path, to) in [("/orders", "orders@west"), ("/backend@west", "backend@any"), ("/bank", "bank@external")] {
+    for (path, to) in [("/orders", "orders@west"), ("/backend@east", "backend@any"), ("/bank", "bank@external")] {
         let expected =
             format!("client@east > {to}: {{requests: 10, denied: 10}}\nclient@west > {to}: {{requests: 5, denied: 0}}");
         let report = measures(global, path, &expected).await?;
         ensure!(report["partial"] == false && report["callers"][2].is_null(), "{report}");
+        ensure!(report["problems"].as_array().map(Vec::len) == Some(1), "{}", report["problems"]);
         let explained = global.get(&format!("/meshes/default/dataplanes/client@east/_explain/request?to={to}")).await?;
         ensure!(
             explained["verdict"] == "Denied" && explained["observed"]["traffic"]["denied"].as_f64() > Some(0.0),

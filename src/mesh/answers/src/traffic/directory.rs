@@ -43,6 +43,8 @@ pub struct MeshDirectory {
     /// `None` on a global control plane.
     pub(super) zone: Option<String>,
     services: BTreeMap<String, Arc<Destination>>,
+    /// The multizone services that select each MeshService.
+    parents: BTreeMap<String, Vec<String>>,
     others: Vec<Arc<Resource>>,
     index: OnceLock<ProxyIndex>,
 }
@@ -68,7 +70,13 @@ impl MeshDirectory {
             resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
         let services = services.iter().filter_map(|it| Destination::read(it).ok());
         let services = services.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
-        Self { zone: zone.map(str::to_owned), services, others, index: OnceLock::new() }
+        let directory =
+            Self { zone: zone.map(str::to_owned), services, parents: BTreeMap::new(), others, index: OnceLock::new() };
+        let mut parents = BTreeMap::<_, Vec<_>>::new();
+        for id in directory.services.keys() {
+            directory.list_members(id).for_each(|member| parents.entry(member).or_default().push(id.clone()));
+        }
+        Self { parents, ..directory }
     }
 
     /// The identifiers of the services that match. The passthrough is one of them, and has neither zone nor namespace.
@@ -101,8 +109,17 @@ impl MeshDirectory {
 
     /// These services, their members, and the multizone services that select them. All of those count some of their calls.
     pub fn add_related(&self, services: &BTreeSet<String>) -> BTreeSet<String> {
-        let parents = self.services.keys().filter(|id| self.list_members(id).any(|member| services.contains(&member)));
-        services.iter().chain(parents).cloned().chain(services.iter().flat_map(|id| self.list_members(id))).collect()
+        services.iter().flat_map(|id| self.with_parents(id).cloned().chain(self.list_members(id))).collect()
+    }
+
+    /// A service, and the multizone services that select it.
+    pub(super) fn with_parents<'a>(&'a self, service: &'a String) -> impl Iterator<Item = &'a String> {
+        self.parents.get(service).into_iter().flatten().chain([service])
+    }
+
+    /// The name of the port of a member that a port of its multizone service leads to.
+    pub(super) fn find_section(&self, member: &str, section: &str) -> Option<&str> {
+        Some(&self.services.get(member)?.port(section)?.section)
     }
 
     /// The MeshServices of a multizone service.

@@ -90,7 +90,12 @@ impl<'a> TrafficFacts<'a> {
     /// The ports at which the calls to this one arrive: itself, and those of its members.
     pub(super) fn list_serving(&self, port: &CalledPort) -> Vec<(&CalledPort, &PortFacts)> {
         let services = self.directory.list_members(&port.service).chain([port.service.clone()]);
-        services.flat_map(|service| self.ports_of(&service)).filter(|(it, _)| it.section == port.section).collect()
+        services
+            .flat_map(|service| self.ports_of(&service))
+            .filter(|(it, _)| {
+                *it.section == *self.directory.find_section(&it.service, &port.section).unwrap_or(&port.section)
+            })
+            .collect()
     }
 
     /// The proxy of a server can refuse a TCP connection after the caller has counted it as open. So connections that ended

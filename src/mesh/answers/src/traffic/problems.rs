@@ -206,9 +206,8 @@ impl<'a> Search<'a> {
     }
 
     fn count_retries(&self, port: &CalledPort) -> f64 {
-        let related = self.facts.directory.add_related(&BTreeSet::from([port.service.clone()]));
-        let series =
-            related.iter().flat_map(|service| self.facts.ports_of(service)).flat_map(|(_, facts)| &facts.series);
+        let related = self.facts.directory.with_parents(&port.service);
+        let series = related.flat_map(|service| self.facts.ports_of(service)).flat_map(|(_, facts)| &facts.series);
         series.filter(|it| it.subject == SeriesSubject::Sent).map(|it| self.sum_current(it).retries as f64).sum()
     }
 

@@ -97,7 +97,7 @@ impl TrafficFacts<'_> {
         for (series, workload, ports) in self.iter_callers().filter(|(_, workload, ports)| is_meant(workload, *ports)) {
             for bucket in series.timeline.since(self.clock.start_of(window_s)) {
                 let (services, tally) = found.entry((&workload.name, &series.zone, ports)).or_default();
-                services.extend(&workload.services);
+                services.extend(workload.services.iter().flat_map(|own| self.directory.with_parents(own)));
                 tally.add(&bucket.tally);
             }
         }

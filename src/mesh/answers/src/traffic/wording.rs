@@ -143,7 +143,9 @@ impl TrafficFacts<'_> {
         let changes = changes.iter().chain(&instances).map(|it| (since.as_second() - it.time.as_second(), it));
         let mut changes: Vec<_> =
             changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
-        let is_named = |it: &RecentChange| problem.policies.iter().any(|line| line.contains(&it.resource.kind));
+        let is_named = |it: &RecentChange| {
+            problem.policies.iter().any(|line| line.split(' ').any(|word| word == it.resource.kind))
+        };
         changes.sort_by_key(|(_, change)| std::cmp::Reverse((is_named(change), change.time)));
         let count = if changes.first().is_some_and(|(_, change)| is_named(change)) { 1 } else { 2 };
         details.extend(changes.iter().take(count).map(|(before_s, change)| {

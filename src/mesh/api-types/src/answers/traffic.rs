@@ -97,7 +97,7 @@ pub struct TrafficEdge {
     pub caller: String,
     /// The zone of the caller.
     pub zone: String,
-    /// The identifiers of the MeshServices of the caller.
+    /// The identifiers of the MeshServices of the caller, and of the multizone services that select them.
     pub caller_services: Vec<String>,
     pub service: TrafficService,
     /// The name or number of the port; empty for `passthrough`.
