@@ -9,7 +9,7 @@ use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Kri, Timestamp};
 use prost::Message;
 use traffic::{
-    CallReport, CallRole, CallSide, CalledPort, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest,
+    CallReport, CallRole, CallSide, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest, ReportedPort,
     ReportingProxy, TrafficGap, TrafficTable,
 };
 use xds::MeshView;
@@ -92,7 +92,7 @@ impl CallReports {
         services.dedup();
         let workload = Arc::new(CallingWorkload { name: name_workload(&own.labels, own.name()), services });
         let proxy = ReportingProxy { name: Arc::clone(&self.id.name), workload };
-        let describe = |service: &Destination, port: &Port| CalledPort {
+        let describe = |service: &Destination, port: &Port| ReportedPort {
             service: service.kri.to_string(),
             section: Arc::clone(&port.section),
             mesh: Arc::clone(mesh),
@@ -115,7 +115,7 @@ impl CallReports {
                 },
                 CallSide::Passthrough => {
                     let port =
-                        CalledPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
+                        ReportedPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
                     record(port, CallRole::Caller(None));
                 }
                 CallSide::Inbound => {

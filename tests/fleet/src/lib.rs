@@ -14,5 +14,5 @@ mod wait;
 
 pub use machine::{CommandOutput, FleetMachine};
 pub use network::Fleet;
-pub use traffic::{CallKind, CallTally, CallTraffic};
+pub use traffic::{CallKind, CallResults, CallTraffic};
 pub use wait::{seconds, until, within};

@@ -41,7 +41,7 @@ pub struct CallTraffic {
 
 /// The results of the calls that started in a period.
 #[derive(Clone, Debug, Default)]
-pub struct CallTally {
+pub struct CallResults {
     /// Successful calls, by the machine that answered.
     pub answered: BTreeMap<String, usize>,
     /// Failed calls, by error.
@@ -110,7 +110,7 @@ impl FleetMachine {
 
 impl CallTraffic {
     /// Waits until all calls that start in the period are over, and counts them.
-    pub fn tally(&self, from: Instant, length: Duration) -> CallTally {
+    pub fn tally(&self, from: Instant, length: Duration) -> CallResults {
         let period = from..from + length;
         let timeout = period.end.saturating_duration_since(Instant::now()) + 2 * CALL_TIMEOUT;
         within(timeout, "the calls are over", || {
@@ -118,7 +118,7 @@ impl CallTraffic {
             calls.last().is_some_and(|call| call.started >= period.end)
                 && calls.iter().all(|call| call.finished.is_some() || !period.contains(&call.started))
         });
-        let mut tally = CallTally::default();
+        let mut tally = CallResults::default();
         for call in self.calls.borrow().iter().filter(|call| period.contains(&call.started)) {
             match call.finished.clone().expect("the calls of the period are over") {
                 (duration, Ok(instance)) => {
@@ -136,7 +136,7 @@ impl CallTraffic {
 
     /// Like [`Self::tally`], but panics if a call failed or none was made.
     #[track_caller]
-    pub fn assert_lossless(&self, what: &str, from: Instant, length: Duration) -> CallTally {
+    pub fn assert_lossless(&self, what: &str, from: Instant, length: Duration) -> CallResults {
         let tally = self.tally(from, length);
         println!("{what}: {tally:?}");
         assert!(tally.failed.is_empty() && !tally.answered.is_empty(), "{what}: {tally:?}");

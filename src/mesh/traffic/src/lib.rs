@@ -9,23 +9,26 @@
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
 //! | `cause`, `tally` | why a call failed, and the counts of many calls |
 //! | `report` | the messages between `kuma-dp` and a replica |
+//! | `series`, `timeline` | what is counted separately, and its counts over time |
 //! | `table` | the last hour in the memory of a replica, and the questions that it answers |
 //! | `symptoms` | whether calls fail, hang or are slow, and since when |
 
 mod agent;
 mod cause;
 mod report;
+mod series;
 mod symptoms;
 mod table;
 mod tally;
+mod timeline;
 
 pub use agent::collector::CallCollector;
 pub use agent::line::{LOG_PATH, LogFormat, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER};
 pub use cause::FailureCause;
 pub use report::{CallReport, CallSide, FailureSample, PeerCalls, ReportEnvelope, ReportRequest, TargetCalls};
+pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::query::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
-pub use table::series::{CalledPort, CallingWorkload, PASSTHROUGH, RecordedFailure, SeriesSubject};
 pub use table::storage::{CallRole, ReportingProxy, TrafficGap, TrafficTable};
-pub use table::timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};
 pub use tally::{CallTally, FailureCount};
+pub use timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};

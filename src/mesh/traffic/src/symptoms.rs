@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::line::PENDING_INTERVAL_S;
 use crate::cause::FailureCause;
-use crate::table::series::SeriesSubject;
-use crate::table::timeline::{TimeBucket, Timeline, window_start};
+use crate::series::SeriesSubject;
 use crate::tally::CallTally;
+use crate::timeline::{TimeBucket, Timeline, window_start};
 
 /// A symptom ends at the latest when no call has had it for this long.
 pub const CURRENT_S: u32 = 60;

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use api_types::{EndpointRole, TrafficService};
 use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
+use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ENV, NAMESPACE, ZONE};
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, MESH_ZONE_ADDRESS};
@@ -43,7 +44,8 @@ pub struct MeshDirectory {
     /// `None` on a global control plane.
     pub(super) zone: Option<String>,
     services: BTreeMap<String, Arc<Destination>>,
-    /// The multizone services that select each MeshService.
+    /// The MeshServices of each multizone service, and the other way round.
+    members: BTreeMap<String, Vec<String>>,
     parents: BTreeMap<String, Vec<String>>,
     others: Vec<Arc<Resource>>,
     index: OnceLock<ProxyIndex>,
@@ -68,15 +70,22 @@ impl MeshDirectory {
     pub fn new<'a>(zone: Option<&str>, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
         let (others, services): (Vec<_>, Vec<_>) =
             resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
-        let services = services.iter().filter_map(|it| Destination::read(it).ok());
-        let services = services.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
-        let directory =
-            Self { zone: zone.map(str::to_owned), services, parents: BTreeMap::new(), others, index: OnceLock::new() };
-        let mut parents = BTreeMap::<_, Vec<_>>::new();
-        for id in directory.services.keys() {
-            directory.list_members(id).for_each(|member| parents.entry(member).or_default().push(id.clone()));
+        let parsed = services.iter().filter_map(|it| Destination::read(it).ok());
+        let by_id: BTreeMap<_, _> = parsed.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
+        let [mut members, mut parents]: [BTreeMap<_, Vec<_>>; 2] = Default::default();
+        // Only zones list the members in the status.
+        for (parent, spec) in services.iter().filter_map(|it| Some((it, it.spec::<MeshMultiZoneService>()?))) {
+            let (parent, wanted) = (Kri::from_resource(parent).to_string(), &spec.selector.mesh_service.match_labels);
+            let is_member = |it: &Destination| {
+                it.kri.kind == MESH_SERVICE
+                    && wanted.iter().flatten().all(|(key, value)| it.labels.get(key) == Some(value))
+            };
+            for (id, _) in by_id.iter().filter(|(_, service)| is_member(service)) {
+                members.entry(parent.clone()).or_default().push(id.clone());
+                parents.entry(id.clone()).or_default().push(parent.clone());
+            }
         }
-        Self { parents, ..directory }
+        Self { zone: zone.map(str::to_owned), services: by_id, members, parents, others, index: OnceLock::new() }
     }
 
     /// The identifiers of the services that match. The passthrough is one of them, and has neither zone nor namespace.
@@ -124,11 +133,7 @@ impl MeshDirectory {
 
     /// The MeshServices of a multizone service.
     pub(super) fn list_members(&self, service: &str) -> impl Iterator<Item = String> + use<'_> {
-        let members = match self.services.get(service).map(|it| &it.details) {
-            Some(Details::MultiZone(members)) => &members[..],
-            _ => &[],
-        };
-        members.iter().map(Kri::to_string)
+        self.members.get(service).into_iter().flatten().cloned()
     }
 
     /// The service may be deleted, or still unknown to the global control plane.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Kri, Timestamp};
 use traffic::{
-    CallTally, CalledPort, FailureCause, PortSnapshot, RecordedFailure, SeriesSubject, Timeline, bucket_length_s,
+    CallTally, FailureCause, PortSnapshot, RecordedFailure, ReportedPort, SeriesSubject, Timeline, bucket_length_s,
     window_start,
 };
 
@@ -56,7 +56,7 @@ pub(super) struct PortFacts {
 pub struct TrafficFacts<'a> {
     pub(super) directory: &'a MeshDirectory,
     pub(super) clock: TrafficClock,
-    pub(super) ports: BTreeMap<Arc<CalledPort>, PortFacts>,
+    pub(super) ports: BTreeMap<Arc<ReportedPort>, PortFacts>,
 }
 
 impl<'a> TrafficFacts<'a> {
@@ -81,14 +81,14 @@ impl<'a> TrafficFacts<'a> {
     }
 
     /// The ports of a service.
-    pub(super) fn ports_of(&self, service: &str) -> impl Iterator<Item = (&CalledPort, &PortFacts)> + use<'_> {
-        let first = CalledPort { service: service.to_owned(), section: "".into(), mesh: "".into() };
-        let later = self.ports.range::<CalledPort, _>(&first..).map(|(port, facts)| (&**port, facts));
+    pub(super) fn ports_of(&self, service: &str) -> impl Iterator<Item = (&ReportedPort, &PortFacts)> + use<'_> {
+        let first = ReportedPort { service: service.to_owned(), section: "".into(), mesh: "".into() };
+        let later = self.ports.range::<ReportedPort, _>(&first..).map(|(port, facts)| (&**port, facts));
         later.take_while(move |(port, _)| port.service == first.service)
     }
 
     /// The ports at which the calls to this one arrive: itself, and those of its members.
-    pub(super) fn list_serving(&self, port: &CalledPort) -> Vec<(&CalledPort, &PortFacts)> {
+    pub(super) fn list_serving(&self, port: &ReportedPort) -> Vec<(&ReportedPort, &PortFacts)> {
         let services = self.directory.list_members(&port.service).chain([port.service.clone()]);
         services
             .flat_map(|service| self.ports_of(&service))
@@ -101,7 +101,7 @@ impl<'a> TrafficFacts<'a> {
     /// The proxy of a server can refuse a TCP connection after the caller has counted it as open. So connections that ended
     /// without an answer count as failed, as far as the servers reported failures at that time.
     fn attribute_refusals(&mut self) {
-        let collect_received = |port: &Arc<CalledPort>| {
+        let collect_received = |port: &Arc<ReportedPort>| {
             let series = self.list_serving(port).into_iter().flat_map(|(_, facts)| &facts.series);
             let buckets = series.filter(|it| it.subject == SeriesSubject::Received).flat_map(|it| &it.timeline.0);
             Timeline::regroup(buckets.filter(|it| it.tally.requests == 0 && !it.tally.failures.is_empty()), |it| it)

@@ -11,7 +11,7 @@ use model::registry::MESH_EXTERNAL_SERVICE;
 use traffic::FailureCause::{
     ConnectionReset, NoConnection, NoInstance, NoResponse, ProxyError, Timeout, Tls, WrongProtocol,
 };
-use traffic::{CURRENT_S, CallTally, CalledPort, Episode, PASSTHROUGH, SeriesSubject, Symptom, TrafficThresholds};
+use traffic::{CURRENT_S, CallTally, Episode, PASSTHROUGH, ReportedPort, SeriesSubject, Symptom, TrafficThresholds};
 
 use super::directory::CalledEndpoint;
 use super::facts::{PortFacts, TrafficFacts, ZoneSeries};
@@ -30,7 +30,7 @@ const RETRIED_SHARE: f64 = 0.8;
 #[derive(Clone, Debug)]
 pub struct CallProblem<'a> {
     pub code: CheckCode,
-    pub port: &'a CalledPort,
+    pub port: &'a ReportedPort,
     /// The sum of the episodes of `series`.
     pub(super) episode: Episode,
     /// The series that have the symptom: of callers, or else of endpoints.
@@ -118,12 +118,12 @@ impl TrafficFacts<'_> {
 
 struct Search<'a> {
     facts: &'a TrafficFacts<'a>,
-    symptoms: BTreeMap<&'a CalledPort, Symptoms<'a>>,
+    symptoms: BTreeMap<&'a ReportedPort, Symptoms<'a>>,
 }
 
 impl<'a> Search<'a> {
     /// Single proxies and the total count only if no workload shows the same.
-    fn find_at_callers(&self, port: &'a CalledPort) -> Vec<CallProblem<'a>> {
+    fn find_at_callers(&self, port: &'a ReportedPort) -> Vec<CallProblem<'a>> {
         let levels: [fn(&SeriesSubject) -> bool; 3] = [
             |it| matches!(it, SeriesSubject::Caller(..)),
             |it| matches!(it, SeriesSubject::FailingCaller(..)),
@@ -149,7 +149,7 @@ impl<'a> Search<'a> {
             && !(bad.is_empty() || good.is_empty() || bad.iter().any(|(endpoint, _)| self.is_in_use(port, endpoint)))
     }
 
-    fn judge_caller(&self, port: &CalledPort, (series, episode): &(&ZoneSeries, Episode)) -> CheckCode {
+    fn judge_caller(&self, port: &ReportedPort, (series, episode): &(&ZoneSeries, Episode)) -> CheckCode {
         let (is_outside, recent) = (port.service == PASSTHROUGH, &episode.recent);
         // Only a whole workload has a past. Outside the mesh, its calls that worked may have gone to other addresses.
         let has_broken = matches!(series.subject, SeriesSubject::Caller(..))
@@ -168,7 +168,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn find_at_endpoints(&self, port: &'a CalledPort, reported: &[Symptom]) -> Vec<CallProblem<'a>> {
+    fn find_at_endpoints(&self, port: &'a ReportedPort, reported: &[Symptom]) -> Vec<CallProblem<'a>> {
         let mut worst = BTreeMap::new();
         for found @ (series, episode) in &self.symptoms[port] {
             let Some(endpoint) = self.identify(port, series).filter(|it| self.is_in_use(port, it)) else { continue };
@@ -184,7 +184,7 @@ impl<'a> Search<'a> {
     }
 
     /// The last calls of an instance that has stopped are no problem any more.
-    fn is_in_use(&self, port: &CalledPort, endpoint: &CalledEndpoint) -> bool {
+    fn is_in_use(&self, port: &ReportedPort, endpoint: &CalledEndpoint) -> bool {
         match endpoint.role {
             EndpointRole::Instance | EndpointRole::ZoneEgress => self.facts.directory.is_ready(endpoint) == Some(true),
             EndpointRole::ZoneIngress => true,
@@ -192,7 +192,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn judge_endpoint(&self, port: &CalledPort, series: &ZoneSeries, episode: &Episode) -> CheckCode {
+    fn judge_endpoint(&self, port: &ReportedPort, series: &ZoneSeries, episode: &Episode) -> CheckCode {
         let is_own_report = matches!(series.subject, SeriesSubject::Instance(_));
         let is_retried =
             || self.count_retries(port) >= RETRIED_SHARE * episode.recent.failed(|cause| !cause.is_denial());
@@ -205,7 +205,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn count_retries(&self, port: &CalledPort) -> f64 {
+    fn count_retries(&self, port: &ReportedPort) -> f64 {
         let related = self.facts.directory.with_parents(&port.service);
         let series = related.flat_map(|service| self.facts.ports_of(service)).flat_map(|(_, facts)| &facts.series);
         series.filter(|it| it.subject == SeriesSubject::Sent).map(|it| self.sum_current(it).retries as f64).sum()
@@ -215,14 +215,14 @@ impl<'a> Search<'a> {
         series.timeline.sum_since(self.facts.clock.start_of(CURRENT_S))
     }
 
-    fn identify(&self, port: &CalledPort, series: &ZoneSeries) -> Option<CalledEndpoint> {
+    fn identify(&self, port: &ReportedPort, series: &ZoneSeries) -> Option<CalledEndpoint> {
         self.facts.directory.identify(&port.service, &series.zone, &series.subject)
     }
 
     /// One problem for each code and symptom.
     fn group<'b>(
         &self,
-        port: &'a CalledPort,
+        port: &'a ReportedPort,
         found: impl Iterator<Item = (CheckCode, &'b (&'a ZoneSeries, Episode))>,
     ) -> Vec<CallProblem<'a>>
     where
@@ -250,7 +250,7 @@ impl<'a> Search<'a> {
     }
 
     /// Endpoints with too few calls to tell are left out.
-    fn locate(&self, port: &CalledPort, symptom: Symptom) -> BTreeMap<CalledEndpoint, bool> {
+    fn locate(&self, port: &ReportedPort, symptom: Symptom) -> BTreeMap<CalledEndpoint, bool> {
         let is_alike = |other| match symptom {
             // An instance does not see the timeout of its caller, only that the caller leaves.
             Symptom::Failing(Timeout | NoResponse) => {

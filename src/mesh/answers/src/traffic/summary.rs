@@ -8,7 +8,7 @@ use api_types::{
     TrafficEdge, TrafficPoint, TrafficRates,
 };
 use traffic::{
-    CallTally, CalledPort, CallingWorkload, FailureCause, PASSTHROUGH, PENDING_INTERVAL_S, RETENTION_S, SeriesSubject,
+    CallTally, CallingWorkload, FailureCause, PASSTHROUGH, PENDING_INTERVAL_S, RETENTION_S, ReportedPort, SeriesSubject,
 };
 
 use super::facts::{TrafficFacts, ZoneSeries};
@@ -80,7 +80,7 @@ impl TrafficFacts<'_> {
     }
 
     /// Each series of a caller, with the port that it called and the port that got the calls.
-    fn iter_callers(&self) -> impl Iterator<Item = (&ZoneSeries, &CallingWorkload, [&CalledPort; 2])> {
+    fn iter_callers(&self) -> impl Iterator<Item = (&ZoneSeries, &CallingWorkload, [&ReportedPort; 2])> {
         let all = self.ports.iter().flat_map(|(port, facts)| facts.series.iter().map(move |series| (&**port, series)));
         all.filter_map(|(port, series)| {
             let SeriesSubject::Caller(workload, routed_from) = &series.subject else { return None };
@@ -91,7 +91,7 @@ impl TrafficFacts<'_> {
     fn list_edges(
         &self,
         window_s: u32,
-        is_meant: impl Fn(&CallingWorkload, [&CalledPort; 2]) -> bool,
+        is_meant: impl Fn(&CallingWorkload, [&ReportedPort; 2]) -> bool,
     ) -> Vec<TrafficEdge> {
         let mut found = BTreeMap::<_, (BTreeSet<_>, CallTally)>::new();
         for (series, workload, ports) in self.iter_callers().filter(|(_, workload, ports)| is_meant(workload, *ports)) {
@@ -114,7 +114,7 @@ impl TrafficFacts<'_> {
     }
 
     /// The calls of a workload to a port, wherever routes led them.
-    pub fn sum_calls(&self, zone: &str, caller: &str, called: &CalledPort, window_s: u32) -> TrafficRates {
+    pub fn sum_calls(&self, zone: &str, caller: &str, called: &ReportedPort, window_s: u32) -> TrafficRates {
         let own =
             self.iter_callers().filter(|(it, by, [port, _])| *it.zone == *zone && by.name == caller && *port == called);
         let buckets = own.flat_map(|(series, ..)| series.timeline.since(self.clock.start_of(window_s)));

@@ -1,3 +1,5 @@
+//! Reported calls, and what is said about them.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -52,7 +54,7 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             let peers = vec![PeerCalls { address: String::new(), tally: halves[usize::from(NOW - now < 30)].clone() }];
             let (table, port) = (
                 tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
-                CalledPort { service, section: "80".into(), mesh: "m".into() },
+                ReportedPort { service, section: "80".into(), mesh: "m".into() },
             );
             table.record(
                 now,
@@ -155,7 +157,40 @@ fn problems_name_their_place() {
             ],
         ),
     ]);
-    expect_test::expect![[""]].assert_eq(&found);
+    expect_test::expect![[r#"
+        one of many instances
+          ApplicationErrors | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
+        the same with retries
+          RetriesHideFailures | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
+        an instance that is gone
+        one of many callers
+          ProxyOverloaded | 100% of the calls from proxy web-2 to orders:80 fail (120 of the last 120): a proxy rejects calls, because it is short of memory
+        a slow instance
+          CallsSlow | calls to orders:80 at instance orders-2 are slow: p90 is 506ms instead of 6ms | Where: only at instance orders-2 (1 of 2)
+        a zone reports the instance and the workload of another
+          RefusedByProxy | 100% of the calls from web@west to orders:80 fail (120 of the last 120): a proxy refuses the request itself
+          TlsHandshakeFailed | 100% of the calls to stock:80 fail (120 of the last 120): the TLS handshake fails
+        denials
+          CallsNewlyDenied | 100% of the calls from web to orders:80 fail (120 of the last 120): the server denies them
+          CallsDenied | 100% of the calls from batch to orders:80 fail (240 of the last 240): the server denies them
+        a silent TCP server
+          ConnectionsUnanswered | most calls from web to orders:80 now end without a byte from the server
+        a client that only writes
+          CallsDenied | 100% of the calls to orders:80 at instance orders-1 fail (120 of the last 120): the server denies them
+        404
+          ClientErrors | most calls from web to orders:80 now get a client error from the application
+        tolerated
+          FailuresTolerated | 100% of the calls from web to polls:80 fail (240 of the last 240): clients wait for a response, or give up without one
+        a scanner
+          ClientsRefused | 100% of the calls to orders:80 at instance orders-1 fail (240 of the last 240): the TLS handshake fails | Where: at instance orders-1
+        TCP, refused after the handshake
+          ApplicationDown | 100% of the calls from web to orders:80 fail (240 of the last 240): the proxy of the instance cannot connect to its application | Where: at instance orders-1
+        streams without a first message
+          CallsWaiting | calls from web to orders:80 have been waiting for a response for over 10s
+        outside
+          CallsNewlyDenied | 100% of the calls from web to addresses that are no service fail (120 of the last 120): the MeshScope or MeshPassthrough of the caller does not allow the destination
+          PassthroughFailing | 40% of the calls from crawler to addresses that are no service fail (96 of the last 240): the destination is unreachable
+    "#]].assert_eq(&found);
 }
 
 #[test]

@@ -52,6 +52,8 @@ pub(super) const fn to_code(cause: FailureCause) -> CheckCode {
 /// A call whose explanation may name the policy behind a problem.
 #[derive(Debug)]
 pub struct ProblemRequest {
+    /// Whether a policy is the usual reason for such a problem.
+    pub is_likely: bool,
     pub from: String,
     pub to: String,
     pub request: SampleRequest,
@@ -74,7 +76,9 @@ impl TrafficFacts<'_> {
         let symptom = problem.episode.symptom;
         if matches!(
             symptom,
-            Symptom::Failing(ApplicationError | ApplicationDown | ProxyOverloaded) | Symptom::Unreachable
+            Symptom::Failing(ApplicationError | ApplicationDown | ProxyOverloaded | ProxyError | WrongProtocol)
+                | Symptom::Unreachable
+                | Symptom::ClientErrors
         ) {
             return None;
         }
@@ -89,6 +93,10 @@ impl TrafficFacts<'_> {
         let sample = self.find_sample(problem);
         let request = sample.and_then(|it| SampleRequest::new(&it.method, &it.path, []).ok());
         Some(ProblemRequest {
+            is_likely: !matches!(
+                symptom,
+                Symptom::Failing(NoConnection | NoResponse | ConnectionReset | Tls) | Symptom::Waiting
+            ),
             from: self.directory.qualify(from, &series.zone),
             to: if port.service == PASSTHROUGH {
                 sample?.address.clone()

@@ -9,7 +9,7 @@ use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
 use status::{Gathered, StatusService};
 use store::State;
-use traffic::{CalledPort, MeshCoverage, PASSTHROUGH, PortSnapshot, SeriesFilter, TrafficGap, TrafficQuery};
+use traffic::{MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery};
 
 use crate::inspector::Inspector;
 
@@ -102,7 +102,7 @@ impl TrafficCollector<'_> {
     }
 }
 
-fn is_in_mesh(port: &CalledPort, mesh: &str) -> bool {
+fn is_in_mesh(port: &ReportedPort, mesh: &str) -> bool {
     *port.mesh == *mesh
         && (port.service == PASSTHROUGH || Kri::parse(&port.service).is_some_and(|it| *it.mesh == *mesh))
 }

@@ -11,6 +11,7 @@ use history::HistoryFilter;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::{Timestamp, registry};
 use store::State;
+use tokio::time::{Instant, timeout_at};
 
 use crate::history_questions::HistoryQuestion;
 use crate::inspector::Inspector;
@@ -32,19 +33,20 @@ impl Inspector {
         if problems.is_empty() {
             return Vec::new();
         }
-        let (deadline, mut asked) = (tokio::time::Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
-        for problem in &mut problems {
-            let Some(ProblemRequest { from, to, request }) = facts.suggest_request(problem) else { continue };
+        let mut requests = Vec::from_iter(problems.iter_mut().filter_map(|it| Some((facts.suggest_request(it)?, it))));
+        requests.sort_by_key(|(request, _)| !request.is_likely);
+        let (deadline, mut asked) = (Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
+        for (ProblemRequest { from, to, request, .. }, problem) in requests.into_iter().take(EXPLAINED_MAX) {
             asked.push(async move {
-                if tokio::time::Instant::now() < deadline
-                    && let Ok(Ok(explanation)) =
-                        tokio::time::timeout_at(deadline, self.explain_request(state, mesh, &from, to, request)).await
+                // No timeout interrupts an explanation that this process computes.
+                if Instant::now() < deadline
+                    && let Ok(Ok(found)) =
+                        timeout_at(deadline, self.explain_request(state, mesh, &from, to, request)).await
                 {
-                    facts.add_explanation(problem, &explanation);
+                    facts.add_explanation(problem, &found);
                 }
             });
         }
-        asked.truncate(EXPLAINED_MAX);
         let (changes, _) = futures::join!(self.list_changes(state, mesh), join_all(asked));
         facts.tolerate(&self.tolerated_services, &mut problems);
         problems.iter().map(|problem| (problem.code, facts.describe_problem(problem, &changes))).collect()

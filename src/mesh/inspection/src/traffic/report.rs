@@ -9,7 +9,7 @@ use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
 use model::Kri;
 use model::registry::DATAPLANE;
 use store::State;
-use traffic::{CURRENT_S, CalledPort, RETENTION_S, SeriesFilter};
+use traffic::{CURRENT_S, RETENTION_S, ReportedPort, SeriesFilter};
 
 use super::collect::TrafficCollector;
 use crate::inspector::Inspector;
@@ -135,7 +135,7 @@ impl Inspector {
         let RequestExplanation { from, to, routes, .. } = explanation;
         let to_port = |kri: &str| {
             let kri = Kri::parse(kri)?;
-            Some(CalledPort { service: kri.with_section("").to_string(), section: kri.section, mesh: mesh.into() })
+            Some(ReportedPort { service: kri.with_section("").to_string(), section: kri.section, mesh: mesh.into() })
         };
         let called = to_port(&to.kri)?;
         let backends = routes.iter().flat_map(|route| &route.backends).filter_map(|it| to_port(&it.service.kri));

@@ -70,6 +70,8 @@ fn classify_mark(mark: &str, is_forbidden: bool) -> FailureCause {
     match mark.split_once(' ').unwrap_or((mark, "")) {
         ("unsent", _) => ApplicationDown,
         ("reset", _) => ConnectionReset,
+        // Envoy sets this flag only after it has sent the response.
+        (_, "local_rate_limited") => RateLimit,
         (flags, details) => {
             classify_flags(flags, details, CallSide::Egress).unwrap_or(if is_forbidden { Denied } else { ProxyError })
         }

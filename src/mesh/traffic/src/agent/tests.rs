@@ -50,7 +50,7 @@ fn each_end_of_a_request_has_its_cause() {
         (0, "0;NR;route_not_found;404", Some(NoRoute)),
         (0, "0;UH;no_healthy_upstream;503", Some(NoInstance)),
         (0, "0;UO;RESET{overflow};503", Some(CircuitBreaker)),
-        (0, "7;-;via_upstream;429;-;3;1;GET;proxy,RL", Some(RateLimit)),
+        (0, "7;-;via_upstream;429;-;3;1;GET;proxy,- local_rate_limited", Some(RateLimit)),
         (0, "7;-;via_upstream;418;-;3;1;GET;proxy,DI,FI", Some(InjectedFault)),
         (0, "0;DPE;http1.codec_error;400", Some(WrongProtocol)),
         (0, "0;OM;overload;503", Some(ProxyOverloaded)),

@@ -1,3 +1,5 @@
+//! Timelines and their symptoms.
+
 use super::*;
 
 const NOW: u32 = 1_800_000_004;

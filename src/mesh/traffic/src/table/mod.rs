@@ -1,8 +1,6 @@
 //! The calls of the last hour, in the memory of a replica.
 
 pub(crate) mod query;
-pub(crate) mod series;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;
-pub(crate) mod timeline;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::series::{CalledPort, RecordedFailure, SeriesSubject};
 use super::storage::{PortSeries, TrafficGap, TrafficTable, lock};
-use super::timeline::{RETENTION_S, STEPS_S, Timeline, window_start};
+use crate::series::{RecordedFailure, ReportedPort, SeriesSubject};
 use crate::symptoms::{CURRENT_S, TrafficThresholds};
+use crate::timeline::{RETENTION_S, STEPS_S, Timeline, window_start};
 
 /// When an answer has about this many bytes, it gets only totals and series with current failures; at twice as many, only totals.
 const ANSWER_BYTES: usize = 5 << 20;
@@ -62,7 +62,7 @@ pub struct TrafficSnapshot {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PortSnapshot {
-    pub port: Arc<CalledPort>,
+    pub port: Arc<ReportedPort>,
     pub series: Vec<(SeriesSubject, Timeline)>,
     pub failures: Vec<RecordedFailure>,
     pub is_suspect: bool,
@@ -128,7 +128,7 @@ impl Reader<'_> {
         u32::try_from(i64::from(time) + skew - skew % i64::from(STEPS_S[0])).unwrap_or_default()
     }
 
-    fn read_port(&mut self, port: Arc<CalledPort>, stored: &PortSeries) -> PortSnapshot {
+    fn read_port(&mut self, port: Arc<ReportedPort>, stored: &PortSeries) -> PortSnapshot {
         let (query, now, current) = (self.query, self.now, window_start(self.now, CURRENT_S));
         let window_s = match query.series {
             SeriesFilter::Sums { window_s, .. } => Some(window_s),
@@ -137,8 +137,12 @@ impl Reader<'_> {
         };
         let (has_port, start) = (query.has_service(&port.service), window_start(now, window_s.unwrap_or(RETENTION_S)));
         let mut snapshot = PortSnapshot { port, series: Vec::new(), failures: Vec::new(), is_suspect: false };
-        for (subject, timeline) in &stored.series {
-            if !query.has_series(has_port, subject) || timeline.last_report() < start {
+        // Whether the TCP connections of a caller were refused is known only to the servers.
+        let has_any = stored.series.keys().any(|subject| query.has_series(has_port, subject));
+        for (subject, timeline) in stored.series.iter().filter(|_| has_any) {
+            if !(query.has_series(has_port, subject) || *subject == SeriesSubject::Received)
+                || timeline.last_report() < start
+            {
                 continue;
             }
             if !subject.is_total() && self.bytes > ANSWER_BYTES << usize::from(timeline.last_failure >= current) {

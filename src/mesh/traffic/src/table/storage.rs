@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use super::series::{CalledPort, CallingWorkload, RecordedFailure, SeriesSubject};
-use super::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
 use crate::report::{ReportRequest, TargetCalls};
+use crate::series::{CallingWorkload, RecordedFailure, ReportedPort, SeriesSubject};
 use crate::tally::CallTally;
+use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
 
 /// The samples of a port. The newest one of each caller and cause goes last.
 const FAILURES_MAX: usize = 40;
@@ -48,7 +48,7 @@ pub struct ReportingProxy {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallRole {
     /// It made them; to this other port, if a route has led them here.
-    Caller(Option<Arc<CalledPort>>),
+    Caller(Option<Arc<ReportedPort>>),
     /// It received them.
     Server,
 }
@@ -60,7 +60,7 @@ pub struct TrafficTable {
     pub(super) id: u32,
     series_max: usize,
     series: AtomicUsize,
-    ports: Mutex<BTreeMap<Arc<CalledPort>, Arc<Mutex<PortSeries>>>>,
+    ports: Mutex<BTreeMap<Arc<ReportedPort>, Arc<Mutex<PortSeries>>>>,
     pub(super) meshes: Mutex<BTreeMap<Arc<str>, MeshState>>,
 }
 
@@ -132,7 +132,7 @@ impl TrafficTable {
     }
 
     /// Adds calls to a port. The caller has checked that the port exists, and that the proxy has this role.
-    pub fn record(&self, now: u32, proxy: &ReportingProxy, port: CalledPort, role: CallRole, calls: &TargetCalls) {
+    pub fn record(&self, now: u32, proxy: &ReportingProxy, port: ReportedPort, role: CallRole, calls: &TargetCalls) {
         let mesh = Arc::clone(&port.mesh);
         let stored = Arc::clone(lock(&self.ports).entry(Arc::new(port)).or_default());
         let mut stored = lock(&stored);
@@ -177,7 +177,7 @@ impl TrafficTable {
         }
     }
 
-    pub(super) fn list_ports(&self) -> Vec<(Arc<CalledPort>, Arc<Mutex<PortSeries>>)> {
+    pub(super) fn list_ports(&self) -> Vec<(Arc<ReportedPort>, Arc<Mutex<PortSeries>>)> {
         lock(&self.ports).iter().map(|(port, series)| (Arc::clone(port), Arc::clone(series))).collect()
     }
 

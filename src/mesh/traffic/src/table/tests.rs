@@ -1,3 +1,5 @@
+//! Reports go into a table, and come out as answers.
+
 use std::sync::Arc;
 
 use proptest::prelude::*;
@@ -13,7 +15,7 @@ fn record(table: &TrafficTable, now: u32, caller: &str, requests: u64, failed: u
     let samples = Vec::from_iter((failed > 0).then(FailureSample::default));
     let calls =
         TargetCalls { peers: vec![PeerCalls { address: String::new(), tally }], samples, ..TargetCalls::default() };
-    let port = CalledPort { service: "orders".to_owned(), section: "80".into(), mesh: "m".into() };
+    let port = ReportedPort { service: "orders".to_owned(), section: "80".into(), mesh: "m".into() };
     table.record(now, &ReportingProxy { name: caller.into(), workload }, port, CallRole::Caller(None), &calls);
 }
 

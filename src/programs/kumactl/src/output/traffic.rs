@@ -15,9 +15,9 @@ pub(crate) fn format_rate(rate: f64) -> String {
     }
 }
 
-/// Rounded down, so that only calls without a failure have 100%. Empty without calls.
+/// Rounded down, so that only calls without a failure have 100%.
 pub(crate) fn format_success(traffic: &TrafficRates) -> String {
-    traffic.success_percent.map(|percent| format!("{}%", (percent * 10.0).floor() / 10.0)).unwrap_or_default()
+    traffic.success_percent.map_or_else(|| "-".to_owned(), |percent| format!("{}%", (percent * 10.0).floor() / 10.0))
 }
 
 pub(crate) fn format_latency(millis: u32) -> String {

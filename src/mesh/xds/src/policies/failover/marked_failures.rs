@@ -6,7 +6,10 @@
 use traffic::PROXY_FAILURE_HEADER as FAILURE_HEADER;
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
-use crate::envoy::accesslog::{AccessLogFilter, NotHealthCheckFilter, ResponseFlagFilter};
+use crate::envoy::accesslog::{
+    AccessLogFilter, ComparisonFilter, NotHealthCheckFilter, ResponseFlagFilter, StatusCodeFilter,
+};
+use crate::envoy::core::RuntimeUInt32;
 use crate::envoy::hcm::ResponseMapper;
 use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::route::RetryPolicy;
@@ -22,6 +25,8 @@ use crate::resource_set::{FilterStage, ListenerResource, Origin, ResourceSet, ad
 const UNSENT: &str = "unsent";
 /// The connection to the application broke before the response.
 const RESET: &str = "reset";
+/// Any other failure.
+const WITH_DETAILS: &str = "proxy,%RESPONSE_FLAGS% %RESPONSE_CODE_DETAILS%";
 /// Envoy retries no response with this header, whatever its status.
 const FINAL_HEADER: &str = "x-envoy-ratelimited";
 
@@ -35,10 +40,10 @@ pub(crate) fn mark(names_causes: bool, set: &mut ResourceSet) {
             _ => continue,
         };
         if names_causes && listener.origin == Origin::Egress {
-            connect_failure.headers_to_add.push(added_header(FAILURE_HEADER, "proxy,UF %RESPONSE_CODE_DETAILS%"));
+            connect_failure.headers_to_add.push(added_header(FAILURE_HEADER, WITH_DETAILS));
         }
         let mut mappers = vec![connect_failure, add_header_on(&["UC", "UR"], FAILURE_HEADER, RESET)];
-        mappers.extend(names_causes.then(mark_all_others));
+        mappers.extend(names_causes.then(mark_all_others).into_iter().flatten());
         for hcm in listener.hcms_mut() {
             hcm.local_reply_config.get_or_insert_default().mappers.extend(mappers.clone());
         }
@@ -87,11 +92,19 @@ fn add_header_on(flags: &[&str], name: &str, value: &str) -> ResponseMapper {
     ResponseMapper { filter, headers_to_add: vec![added_header(name, value)], ..Default::default() }
 }
 
-/// It has no details: those of a denial would tell the caller the name of a policy.
-fn mark_all_others() -> ResponseMapper {
-    let filter_specifier = Some(FilterSpecifier::NotHealthCheckFilter(NotHealthCheckFilter {}));
-    let headers_to_add = vec![added_header(FAILURE_HEADER, "proxy,%RESPONSE_FLAGS%")];
-    ResponseMapper { filter: Some(AccessLogFilter { filter_specifier }), headers_to_add, ..Default::default() }
+/// A denial has no details, which would tell the caller the name of a policy.
+fn mark_all_others() -> [ResponseMapper; 2] {
+    let value = Some(RuntimeUInt32 { default_value: 403, runtime_key: "kuma.denied_status".to_owned() });
+    let is_denial = StatusCodeFilter { comparison: Some(ComparisonFilter { value, ..Default::default() }) };
+    let marks = [
+        (FilterSpecifier::StatusCodeFilter(is_denial), "proxy,%RESPONSE_FLAGS%"),
+        (FilterSpecifier::NotHealthCheckFilter(NotHealthCheckFilter {}), WITH_DETAILS),
+    ];
+    marks.map(|(condition, value)| ResponseMapper {
+        filter: Some(AccessLogFilter { filter_specifier: Some(condition) }),
+        headers_to_add: vec![added_header(FAILURE_HEADER, value)],
+        ..Default::default()
+    })
 }
 
 /// Matches the calls with one of these response flags.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use traffic::{
-    CallRole, CallSide, CalledPort, CallingWorkload, RETENTION_S, ReportingProxy, SeriesFilter, TrafficQuery,
+    CallRole, CallSide, CallingWorkload, RETENTION_S, ReportedPort, ReportingProxy, SeriesFilter, TrafficQuery,
     TrafficTable,
 };
 
@@ -59,7 +59,7 @@ fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()> {
                     CallSide::Inbound => (own.clone(), CallRole::Server),
                     _ => (calls.port.clone(), CallRole::Caller(None)),
                 };
-                table.record(now, &proxy, CalledPort { service, section: "".into(), mesh: MESH.into() }, role, calls);
+                table.record(now, &proxy, ReportedPort { service, section: "".into(), mesh: MESH.into() }, role, calls);
             }
         }
     }

@@ -11,7 +11,7 @@ pub const PASSTHROUGH: &str = "passthrough";
 
 /// A port of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct CalledPort {
+pub struct ReportedPort {
     /// The identifier of the service, or [`PASSTHROUGH`].
     pub service: String,
     /// Its name or number.
@@ -37,7 +37,7 @@ pub enum SeriesSubject {
     /// All, as instances or zone egresses saw them.
     Received,
     /// Those of one workload. If a route led them here, also the port that it called.
-    Caller(Arc<CallingWorkload>, Option<Arc<CalledPort>>),
+    Caller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
     /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
     FailingCaller(Arc<CallingWorkload>, Arc<str>),
     /// Those that callers or zone egresses sent to one `IP:port`.

@@ -10,7 +10,7 @@ use crate::tally::CallTally;
 /// How long calls are kept.
 pub const RETENTION_S: u32 = 3600;
 /// The lengths of buckets, from the newest to the oldest.
-pub(super) const STEPS_S: [u32; 3] = [5, 60, 300];
+pub(crate) const STEPS_S: [u32; 3] = [5, 60, 300];
 /// The ages from which buckets have the second and the third length.
 const AGES_S: [u32; 2] = [60, 600];
 /// No honest timeline has more, even if the clocks of replicas differ.
@@ -114,16 +114,16 @@ impl<'de> Deserialize<'de> for Timeline {
 
 /// A timeline in about 30 bytes for each bucket.
 #[derive(Debug, Default)]
-pub(super) struct StoredTimeline {
+pub(crate) struct StoredTimeline {
     closed: Vec<u8>,
     open: TimeBucket,
     /// When a call last failed.
-    pub(super) last_failure: u32,
+    pub(crate) last_failure: u32,
 }
 
 impl StoredTimeline {
     /// Buckets get longer as they age, but not longer than `step_max_s`.
-    pub(super) fn add(&mut self, now: u32, tally: &CallTally, step_max_s: u32) {
+    pub(crate) fn add(&mut self, now: u32, tally: &CallTally, step_max_s: u32) {
         let start = round_down(now, STEPS_S[0]);
         if start > self.open.start {
             if round_down(start, STEPS_S[1]) > self.open.start {
@@ -144,13 +144,13 @@ impl StoredTimeline {
         self.last_failure = failure.unwrap_or(self.last_failure);
     }
 
-    pub(super) fn read(&self, now: u32) -> Timeline {
+    pub(crate) fn read(&self, now: u32) -> Timeline {
         let all = decode(&self.closed).map_while(Result::ok).chain([self.open.clone()]);
         Timeline(all.filter(|bucket| bucket.start > 0 && bucket.start >= window_start(now, RETENTION_S)).collect())
     }
 
     /// The start of its newest bucket.
-    pub(super) fn last_report(&self) -> u32 {
+    pub(crate) fn last_report(&self) -> u32 {
         self.open.start
     }
 }
