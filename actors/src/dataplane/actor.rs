@@ -167,6 +167,7 @@ impl DataplaneActor {
 
     /// Ends the stream with a reason.
     fn end(&mut self, status: Status, ctx: &mut Context<Self>) {
+        self.call_reports.iter_mut().for_each(CallReports::expect_end);
         let status = short_status(status);
         info!(proxy = %self.slot.id, %status, "stream ends");
         // A proxy that does not read responses sees the end of the stream without the reason.
@@ -369,6 +370,8 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
             Ok(request) => self.receive(request, ctx),
             Err(status) => {
                 self.slot.departure.is_closed_by_peer = is_end_of_file(&status);
+                // The stream broke, so this end is not expected.
+                self.call_reports = None;
                 self.end(status, ctx);
             }
         }

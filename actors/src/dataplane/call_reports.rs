@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use bytes::BufMut;
 use model::kinds::dataplane::ListenerType;
-use model::registry::MESH_EXTERNAL_SERVICE;
-use model::{Kri, Timestamp};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
+use model::{Key, Kri, Timestamp};
 use prost::Message;
 use traffic::{
-    CallReport, CallRole, CallSide, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest, ReportedPort,
-    ReportingProxy, TrafficGap, TrafficTable,
+    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest,
+    ReportedPort, ReportingProxy, TrafficGap, TrafficTable,
 };
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
@@ -36,7 +36,10 @@ fn to_table_time(since_start: Duration) -> u32 {
 pub(crate) async fn expire_traffic(shared: Arc<SharedContext>) {
     let mut ticks = tokio::time::interval(EXPIRY_INTERVAL);
     while shared.draining.run_until_cancelled(ticks.tick()).await.is_some() {
-        shared.traffic.expire(read_traffic_clock());
+        let state = shared.store.snapshot();
+        shared
+            .traffic
+            .expire(read_traffic_clock(), |mesh, name| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name)));
         metrics::gauge!("traffic_series").set(shared.traffic.series() as f64);
     }
 }
@@ -49,6 +52,8 @@ pub(super) struct CallReports {
     is_standby: bool,
     is_supported: bool,
     requested: Option<ReportRequest>,
+    /// When it last reported, unless the end of its stream is expected.
+    last_report: Option<u32>,
 }
 
 impl CallReports {
@@ -60,7 +65,14 @@ impl CallReports {
         if shared.store.snapshot().get(&id.dataplane()).is_some_and(|it| it.meta.creation_time < START.1) {
             table.add_gap(to_table_time(Duration::ZERO), &id.mesh, TrafficGap::Restart);
         }
-        Self { table, id, is_standby: slot.is_standby, is_supported: metadata.reports_calls(), requested: None }
+        Self {
+            table,
+            id,
+            is_standby: slot.is_standby,
+            is_supported: metadata.reports_calls(),
+            requested: None,
+            last_report: None,
+        }
     }
 
     /// Asks the proxy for reports, unless that was done.
@@ -81,10 +93,17 @@ impl CallReports {
         }
     }
 
+    /// The control plane ends the stream, as when a machine leaves. So the proxy is not lost.
+    pub(super) fn expect_end(&mut self) {
+        self.last_report = None;
+    }
+
     /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
-    pub(super) fn record(&self, view: &MeshView, own: &DataplaneEntry, mut report: CallReport) {
+    pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, mut report: CallReport) {
         let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
+        // The Dataplane of a machine disappears with its proxy. That of a Pod stays, and shows that it is offline.
+        self.last_report = (!report.is_stopping && !view.settings().kubernetes).then_some(now);
         if report.has_gap {
             self.table.add_gap(now, mesh, TrafficGap::Disconnected);
         }
@@ -135,15 +154,19 @@ impl CallReports {
 impl Drop for CallReports {
     fn drop(&mut self) {
         if !self.is_standby {
-            self.table.disconnect(&self.id.mesh, &self.id.name);
+            let (ProxyId { mesh, name }, now) = (&self.id, read_traffic_clock());
+            self.table.disconnect(mesh, name);
+            if self.last_report.is_some_and(|time| now - time <= CURRENT_S) {
+                self.table.add_lost(now, mesh, name);
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::registry::{DATAPLANE, MESH_SERVICE};
-    use model::{Key, Kind, Meta, Resource};
+    use model::registry::MESH_SERVICE;
+    use model::{Kind, Meta, Resource};
     use serde_json::{Value, json};
     use traffic::{PeerCalls, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
 
@@ -171,7 +194,8 @@ mod tests {
         );
         let record = |side: CallSide, port: &str| {
             let (table, id) = (Arc::new(TrafficTable::new(0, 9)), ProxyId::parse("m.web").unwrap());
-            let reports = CallReports { table, id, is_standby: false, is_supported: true, requested: None };
+            let mut reports =
+                CallReports { table, id, is_standby: false, is_supported: true, requested: None, last_report: None };
             let peers = vec![PeerCalls { address: "10.0.0.2:80".to_owned(), ..PeerCalls::default() }];
             let targets =
                 vec![TargetCalls { side: side.into(), port: port.to_owned(), peers, ..TargetCalls::default() }];

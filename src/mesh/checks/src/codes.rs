@@ -40,7 +40,7 @@ codes! {
         "check the certificate and the trusted CAs of both sides, their clocks, and MeshTLS or the `tls` of the MeshExternalService";
     CALLS_NEWLY_DENIED = Error "CallsNewlyDenied":
         "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
-        "restore the permission with `kumactl rollback`; if this is intended, stop the caller, or name it in a `deny` rule",
+        "restore the permission with `kumactl rollback KIND NAME`; if this is intended, stop the caller, or name it in a `deny` rule",
         "tasks/permissions.md";
     NO_ROUTE = Error "NoRoute":
         "no route matches the request, or its backend does not exist",
@@ -49,8 +49,8 @@ codes! {
         "the service has no instance to call",
         "start its instances, or correct its selector; for another zone, check the zone ingress, and for an external service the zone egress";
     HEALTH_CHECK_FAILED = Error "HealthCheckFailed":
-        "the instances fail their health check",
-        "check that the application runs and answers its probe, and the path and expected status of the MeshHealthCheck";
+        "the instances are down, or fail their health check",
+        "check that the application runs and answers its probe; if a MeshHealthCheck is named, check its path and expected status";
     CIRCUIT_BREAKER_OPEN = Error "CircuitBreakerOpen":
         "a circuit breaker rejects calls above its limit",
         "raise the `connectionLimits` of the MeshCircuitBreaker, or find out why calls pile up";
@@ -115,6 +115,9 @@ codes! {
 codes! {
     /// The other codes.
     OTHERS:
+    PROXY_LOST = Warning "ProxyLost":
+        "a proxy with calls has crashed or lost its network, so all calls of its application may fail unseen",
+        "check its machine, and start `kuma-dp`; if it was replaced, this warning ends after 15 minutes";
     TRAFFIC_UNKNOWN = Warning "TrafficUnknown":
         "it is not known whether all calls work",
         "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it ten seconds after a restart",

@@ -28,7 +28,7 @@ pub use cause::FailureCause;
 pub use report::{CallReport, CallSide, FailureSample, PeerCalls, ReportEnvelope, ReportRequest, TargetCalls};
 pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
-pub use table::query::{MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
+pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
 pub use table::storage::{CallRole, ReportingProxy, TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};
 pub use timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};

@@ -48,6 +48,9 @@ pub struct CallReport {
     /// Whether calls were discarded, because the proxy had no control plane.
     #[prost(bool, tag = "3")]
     pub has_gap: bool,
+    /// Whether the proxy was told to stop. So the end of its stream is no failure.
+    #[prost(bool, tag = "4")]
+    pub is_stopping: bool,
 }
 
 /// What a proxy is in a call.

@@ -285,7 +285,7 @@ impl Proxy {
         let waits_for_dns = self.dns.is_some() && self.has_transparent_proxy;
         let readiness = Arc::new(Readiness::new(waits_for_dns, admin_address.as_ref())?);
         let mut components = Components::default();
-        let (reporter, call_log) = CallReporter::start()?;
+        let (reporter, call_log) = CallReporter::start(readiness.terminating.clone())?;
         self.start(&mut components, admin_address.as_ref(), &readiness, call_log)?;
         let admin = admin_address.map(|address| AdminClient::new(&address, ADMIN_TIMEOUT)).transpose()?;
         let (name, mesh) = (self.name.clone(), self.mesh.clone());

@@ -33,7 +33,8 @@ async fn faults_of_resources_and_proxies_have_codes() -> Result<()> {
     let kumactl = Kumactl::for_control_plane(&world.sandbox, control_plane).await?;
     until_codes(control_plane, &[]).await?;
     let report: Value = serde_json::from_str(&kumactl.ok(&["check", "-o", "json"], "").await?)?;
-    assert_eq!(report, json!({"findings": [], "complete": true, "connectedProxies": 2}));
+    let traffic = report.get("traffic").expect("the traffic is known");
+    assert_eq!(report, json!({"findings": [], "complete": true, "connectedProxies": 2, "traffic": traffic}));
 
     let backend = json!({"type": "Prometheus", "prometheus": {"tls": {"mode": "ProvidedTLS"}}});
     let bank = json!({"match": {"type": "HostnameGenerator", "port": 80, "protocol": "http"}, "endpoints": [{"address": "192.0.2.1", "port": 80}]});

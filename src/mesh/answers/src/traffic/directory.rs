@@ -106,6 +106,8 @@ impl MeshDirectory {
     /// # Errors
     /// If there is none. The message has the nearest name.
     pub fn find_services(&self, name: &str) -> Result<BTreeSet<String>, ExplainError> {
+        // Messages name a service with its port.
+        let name = name.rsplit_once(':').filter(|(rest, _)| !rest.contains(':')).map_or(name, |(rest, _)| rest);
         let found =
             self.services.iter().filter(|(id, it)| *id == name || service_names(it).iter().any(|own| own == name));
         let mut found: BTreeSet<_> = found.flat_map(|(id, _)| self.list_members(id).chain([id.clone()])).collect();

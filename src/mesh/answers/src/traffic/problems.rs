@@ -82,7 +82,9 @@ impl TrafficFacts<'_> {
         for port in search.symptoms.keys() {
             problems.extend(search.find_at_endpoints(port, &reported.remove(port).unwrap_or_default()));
         }
-        chains::order(self.directory, problems)
+        let mut problems = chains::order(self.directory, problems);
+        problems.retain(|problem| problem.has_effects || !search.is_departure(problem));
+        problems
     }
 
     /// Turns the errors of the services with these names into warnings. A name may belong to another mesh.
@@ -138,7 +140,6 @@ impl<'a> Search<'a> {
             let found = self.group(port, found.map(|found| (self.judge_caller(port, found), found)));
             problems.extend(found);
         }
-        problems.retain(|problem| !self.is_departure(problem));
         problems
     }
 
@@ -263,10 +264,15 @@ impl<'a> Search<'a> {
         for (port, facts) in self.facts.list_serving(port) {
             for series in &facts.series {
                 let Some(endpoint) = self.identify(port, series) else { continue };
-                let has_symptom =
-                    self.symptoms[port].iter().any(|(own, it)| std::ptr::eq(*own, series) && is_alike(it.symptom));
+                let has_symptom = if symptom == Symptom::Failing(NoInstance) {
+                    self.facts.directory.is_ready(&endpoint) == Some(false)
+                } else {
+                    self.symptoms[port].iter().any(|(own, it)| std::ptr::eq(*own, series) && is_alike(it.symptom))
+                };
+                let can_work = symptom != Symptom::Failing(NoInstance);
                 let newest = series.timeline.since(self.facts.clock.start_of(CURRENT_S)).last().map(|it| &it.tally);
-                if has_symptom || newest.is_some_and(|it| it.calls() + it.streaming as f64 > 2.0 * it.failed(|_| true))
+                if has_symptom
+                    || can_work && newest.is_some_and(|it| it.calls() + it.streaming as f64 > 2.0 * it.failed(|_| true))
                 {
                     *endpoints.entry(endpoint).or_default() |= has_symptom;
                 }

@@ -114,9 +114,6 @@ fn stays(name: &'static str, tally: CallTally) -> Flow {
 #[test]
 fn problems_name_their_place() {
     let many = |failed, retries| CallTally { retries, ..calls(2000, Some((ApplicationError, failed)), 5) };
-    let tcp = |tally| CallTally { connections: 20, requests: 0, latencies: Vec::new(), ..tally };
-    let (silent, not_found) =
-        (|| tcp(CallTally { unanswered: 20, ..good() }), || CallTally { client_errors: 20, ..good() });
     let one_of_two = |caller| vec![caller, stays("orders-1", good()), breaks("orders-2", ApplicationError)];
     let found = diagnose_all([
         ("one of many instances", one_of_two(("web-1>orders", [many(0, 0), many(20, 0)]))),
@@ -132,6 +129,29 @@ fn problems_name_their_place() {
                 breaks("forger-1>stock@west", Tls),
             ],
         ),
+    ]);
+    expect_test::expect![[r#"
+        one of many instances
+          ApplicationErrors | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
+        the same with retries
+          RetriesHideFailures | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
+        an instance that is gone
+        one of many callers
+          ProxyOverloaded | 100% of the calls from proxy web-2 to orders:80 fail (120 of the last 120): a proxy rejects calls, because it is short of memory
+        a slow instance
+          CallsSlow | calls to orders:80 at instance orders-2 are slow: p90 is 506ms instead of 6ms | Where: only at instance orders-2 (1 of 2)
+        a zone reports the instance and the workload of another
+          RefusedByProxy | 100% of the calls from web@west to orders:80 fail (120 of the last 120): a proxy refuses the request itself
+          TlsHandshakeFailed | 100% of the calls to stock:80 fail (120 of the last 120): the TLS handshake fails
+    "#]].assert_eq(&found);
+}
+
+#[test]
+fn what_may_be_normal_is_at_most_a_warning() {
+    let tcp = |tally| CallTally { connections: 20, requests: 0, latencies: Vec::new(), ..tally };
+    let (silent, not_found) =
+        (|| tcp(CallTally { unanswered: 20, ..good() }), || CallTally { client_errors: 20, ..good() });
+    let found = diagnose_all([
         ("denials", vec![stays("batch-1>orders", bad(Denied)), breaks("web-1>orders", Denied)]),
         ("a silent TCP server", vec![("web-1>orders", [tcp(good()), silent()])]),
         (
@@ -158,18 +178,6 @@ fn problems_name_their_place() {
         ),
     ]);
     expect_test::expect![[r#"
-        one of many instances
-          ApplicationErrors | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
-        the same with retries
-          RetriesHideFailures | 100% of the calls to orders:80 at instance orders-2 fail (120 of the last 120): the application answers with errors | Where: only at instance orders-2 (1 of 2)
-        an instance that is gone
-        one of many callers
-          ProxyOverloaded | 100% of the calls from proxy web-2 to orders:80 fail (120 of the last 120): a proxy rejects calls, because it is short of memory
-        a slow instance
-          CallsSlow | calls to orders:80 at instance orders-2 are slow: p90 is 506ms instead of 6ms | Where: only at instance orders-2 (1 of 2)
-        a zone reports the instance and the workload of another
-          RefusedByProxy | 100% of the calls from web@west to orders:80 fail (120 of the last 120): a proxy refuses the request itself
-          TlsHandshakeFailed | 100% of the calls to stock:80 fail (120 of the last 120): the TLS handshake fails
         denials
           CallsNewlyDenied | 100% of the calls from web to orders:80 fail (120 of the last 120): the server denies them
           CallsDenied | 100% of the calls from batch to orders:80 fail (240 of the last 240): the server denies them
@@ -203,7 +211,24 @@ fn the_deepest_service_of_a_chain_comes_first() {
         ("no chain", vec![breaks("edge-1>web", RateLimit), web()]),
         ("a circle", vec![web(), breaks("orders-1>web", ApplicationError)]),
     ]);
-    expect_test::expect![[""]].assert_eq(&found);
+    expect_test::expect![[r#"
+        a chain
+          NoInstance | 100% of the calls from orders to stock:80 fail (120 of the last 120): the service has no instance to call
+          DependencyFailing | 100% of the calls from web to orders:80 fail (120 of the last 120): the application answers with errors | Cause: it depends on stock
+          DependencyFailing | 100% of the calls from edge to web:80 fail (120 of the last 120): the application answers with errors | Cause: it depends on stock
+        a slow end
+          DependencySlow | calls from orders to stock:80 are slow: p90 is 3021ms instead of 6ms
+          DependencyFailing | 100% of the calls from web to orders:80 fail (120 of the last 120): a timeout expires before the response is complete | Cause: it depends on stock
+        a denied end
+          CallsNewlyDenied | 100% of the calls from orders to stock:80 fail (120 of the last 120): the server denies them
+          DependencyFailing | 100% of the calls from web to orders:80 fail (120 of the last 120): the application answers with errors | Cause: it depends on stock
+        no chain
+          ApplicationErrors | 100% of the calls from web to orders:80 fail (120 of the last 120): the application answers with errors
+          RateLimited | 100% of the calls from edge to web:80 fail (120 of the last 120): a rate limit rejects calls
+        a circle
+          ApplicationErrors | 100% of the calls from web to orders:80 fail (120 of the last 120): the application answers with errors
+          ApplicationErrors | 100% of the calls from orders to web:80 fail (120 of the last 120): the application answers with errors
+    "#]].assert_eq(&found);
 }
 
 #[test]

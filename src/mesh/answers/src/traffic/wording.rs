@@ -6,7 +6,11 @@ use api_types::{
     AccessReason, EffectiveValue, EndpointRole, RecentChange, RequestExplanation, RequestVerdict, TrafficProblem,
 };
 use checks::{CheckCode, codes};
-use model::registry::{MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_RATE_LIMIT};
+use model::Kind;
+use model::registry::{
+    MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_RATE_LIMIT, MESH_TIMEOUT,
+    MESH_TRAFFIC_PERMISSION,
+};
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
 
@@ -148,7 +152,11 @@ impl TrafficFacts<'_> {
         details.extend(problem.policies.iter().cloned());
 
         let instances = self.list_new_instances(&problem.port.service);
-        let changes = changes.iter().chain(&instances).map(|it| (since.as_second() - it.time.as_second(), it));
+        let changes = changes
+            .iter()
+            .filter(|it| can_cause(&it.resource.kind, problem.episode.symptom))
+            .chain(&instances)
+            .map(|it| (since.as_second() - it.time.as_second(), it));
         let mut changes: Vec<_> =
             changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
         let is_named = |it: &RecentChange| {
@@ -253,6 +261,19 @@ impl TrafficFacts<'_> {
             others => format!("Where: only at {names} ({} of {})", bad.len(), bad.len() + others),
         })
     }
+}
+
+/// Whether a change of this kind of resource can have the symptom. Some policies fail calls only in their own way.
+fn can_cause(kind: &str, symptom: Symptom) -> bool {
+    let causes: [(Kind, &[FailureCause]); 5] = [
+        (MESH_TRAFFIC_PERMISSION, &[Denied, Blocked, Tls]),
+        (MESH_TIMEOUT, &[Timeout, NoConnection, NoResponse, ConnectionReset]),
+        (MESH_CIRCUIT_BREAKER, &[CircuitBreaker, NoInstance]),
+        (MESH_RATE_LIMIT, &[RateLimit]),
+        (MESH_FAULT_INJECTION, &[InjectedFault, Timeout, NoResponse]),
+    ];
+    let Symptom::Failing(cause) = symptom else { return true };
+    causes.iter().all(|(policy, causes)| policy.name != kind || causes.contains(&cause))
 }
 
 /// Whether a value can cause the symptom. `detail` is that of a sample.

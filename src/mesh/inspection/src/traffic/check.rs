@@ -7,7 +7,7 @@ use api_types::{CheckItem, TrafficProblem};
 use checks::{CheckReport, CheckedTraffic, codes};
 use model::registry::{self, MESH};
 use store::State;
-use traffic::{CURRENT_S, CallTally, SeriesFilter, SeriesSubject};
+use traffic::{CURRENT_S, CallTally, LostProxy, SeriesFilter, SeriesSubject};
 
 use crate::inspector::Inspector;
 
@@ -46,6 +46,14 @@ impl Inspector {
             {
                 report.add(code, to_item(mesh, problem));
             }
+        }
+        for (zone, LostProxy { mesh, name, time }) in &collector.lost {
+            let message = format!(
+                "proxy {mesh}/{name} had calls, and disconnected {}s ago without being stopped",
+                collector.clock.now.saturating_sub(*time)
+            );
+            let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
+            report.add(codes::PROXY_LOST, CheckItem { since: Some(collector.clock.to_timestamp(*time)), ..item });
         }
         for note in collector.describe_gaps(CATCH_UP_S, collector.count_proxies(state, None)) {
             report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));

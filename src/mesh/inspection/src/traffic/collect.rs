@@ -9,7 +9,9 @@ use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
 use status::{Gathered, StatusService};
 use store::State;
-use traffic::{MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery};
+use traffic::{
+    LostProxy, MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
+};
 
 use crate::inspector::Inspector;
 
@@ -20,13 +22,22 @@ pub(super) struct TrafficCollector<'a> {
     coverage: Option<MeshCoverage>,
     /// When each gap last occurred in each zone.
     gaps: BTreeMap<(Arc<str>, TrafficGap), u32>,
+    /// With their zones.
+    pub(super) lost: Vec<(Arc<str>, LostProxy)>,
     pub(super) unreachable: Vec<UnreachablePeer>,
 }
 
 impl Inspector {
     pub(super) fn start_collecting(&self) -> TrafficCollector<'_> {
         let clock = TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() };
-        TrafficCollector { status: &self.status, clock, coverage: None, gaps: BTreeMap::new(), unreachable: Vec::new() }
+        TrafficCollector {
+            status: &self.status,
+            clock,
+            coverage: None,
+            gaps: BTreeMap::new(),
+            lost: Vec::new(),
+            unreachable: Vec::new(),
+        }
     }
 
     pub(super) fn read_directory(&self, state: &State, mesh: &str) -> MeshDirectory {
@@ -54,6 +65,7 @@ impl TrafficCollector<'_> {
         for (zone, mut snapshot) in answers {
             snapshot.ports.retain(|it| is_in_mesh(&it.port, selection.map_or(&it.port.mesh, |(mesh, _)| mesh)));
             let zone = Arc::<str>::from(zone);
+            self.lost.extend(snapshot.lost.into_iter().map(|proxy| (Arc::clone(&zone), proxy)));
             coverage.add(&snapshot.coverage);
             self.gaps.extend(snapshot.gaps.into_iter().map(|(gap, time)| ((Arc::clone(&zone), gap), time)));
             ports.extend(snapshot.ports.into_iter().map(|port| (Arc::clone(&zone), port)));

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::UnreachablePeer;
+use model::Key;
+use model::registry::DATAPLANE;
 use serde::{Deserialize, Serialize};
 use traffic::{SeriesFilter, TrafficQuery, TrafficSnapshot};
 
@@ -54,7 +56,10 @@ impl StatusService {
         }
         let question = ReplicaTrafficQuestion(query.clone());
         let (own, others) = futures::join!(self.read_own_traffic(query), self.ask_replicas(&question));
-        (TrafficSnapshot::merge(others.answers.into_values().chain([own]).collect()), others.unreachable)
+        let mut all = TrafficSnapshot::merge(others.answers.into_values().chain([own]).collect());
+        let state = self.store.snapshot();
+        all.lost.retain(|proxy| !state.is_proxy_online(&Key::new(DATAPLANE, &proxy.mesh, &proxy.name)));
+        (all, others.unreachable)
     }
 
     pub(crate) async fn read_own_traffic(&self, query: TrafficQuery) -> TrafficSnapshot {

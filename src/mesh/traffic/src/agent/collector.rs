@@ -84,9 +84,9 @@ impl CallCollector {
             let path = line.path.split(['?', '#', ';']).next().unwrap_or_default();
             let [address, method, path] = [host, line.method, path].map(str::to_owned);
             let status = line.result.filter(|_| line.event == Event::RequestEnded).unwrap_or_default() as u32;
-            samples.push(
-                FailureSample { cause: cause.into(), address, method, path, status, detail: describe(line) }.sanitize(),
-            );
+            // Envoy describes a denied TCP connection as an invalid certificate.
+            let detail = if cause == FailureCause::Denied { String::new() } else { describe(line) };
+            samples.push(FailureSample { cause: cause.into(), address, method, path, status, detail }.sanitize());
         }
     }
 

@@ -52,10 +52,20 @@ pub struct TrafficSnapshot {
     pub coverage: MeshCoverage,
     /// When each gap last occurred.
     pub gaps: BTreeMap<TrafficGap, u32>,
+    /// Only for [`SeriesFilter::Suspects`].
+    pub lost: Vec<LostProxy>,
     /// The table that has answered.
     table: u32,
     /// Tables with earlier calls of its proxies, and until when.
     previous_tables: Vec<(u32, u32)>,
+}
+
+/// A proxy whose stream broke while it had calls.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LostProxy {
+    pub mesh: Arc<str>,
+    pub name: Arc<str>,
+    pub time: u32,
 }
 
 /// The selected series of a port.
@@ -183,11 +193,17 @@ impl TrafficTable {
         let ports = ports.filter(|port| !port.series.is_empty()).collect();
         let mut snapshot = TrafficSnapshot { ports, table: self.id, ..TrafficSnapshot::default() };
         snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));
-        for (_, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
+        for (mesh_name, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
             let examples: Vec<_> =
                 mesh.proxies.iter().filter(|(_, reports)| !**reports).map(|(name, _)| Arc::clone(name)).collect();
             let unsupported = examples.len();
             snapshot.coverage.add(&MeshCoverage { reporting: mesh.proxies.len() - unsupported, unsupported, examples });
+            let lost = mesh.lost.iter().filter(|_| matches!(query.series, SeriesFilter::Suspects(_)));
+            snapshot.lost.extend(lost.map(|(name, time)| LostProxy {
+                mesh: Arc::clone(mesh_name),
+                name: Arc::clone(name),
+                time: reader.shift(*time),
+            }));
             mesh.gaps.iter().for_each(|(gap, time)| snapshot.add_gap(*gap, reader.shift(*time)));
             snapshot.previous_tables.extend(mesh.previous_tables.iter().map(|(id, time)| (*id, reader.shift(*time))));
         }
@@ -202,8 +218,9 @@ impl TrafficSnapshot {
         let (mut all, mut ports) = (Self::default(), BTreeMap::<_, (BTreeMap<_, Timeline>, Vec<_>, bool)>::new());
         for replica in replicas {
             all.coverage.add(&replica.coverage);
-            let lost = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
-            lost.map(|(_, time)| (TrafficGap::Restart, time))
+            all.lost.extend(replica.lost);
+            let gone = replica.previous_tables.into_iter().filter(|(id, _)| !tables.contains(id));
+            gone.map(|(_, time)| (TrafficGap::Restart, time))
                 .chain(replica.gaps)
                 .for_each(|(gap, time)| all.add_gap(gap, time));
             for part in replica.ports {

@@ -16,6 +16,8 @@ use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
 const FAILURES_MAX: usize = 40;
 /// How long a series of [`SeriesSubject::FailingCaller`] outlives its last failure.
 const FAILING_CALLER_S: u32 = 60;
+/// A lost proxy may have been replaced, so it is named only for this long.
+const LOST_PROXY_S: u32 = 900;
 /// The interval of reports is one second, and grows so that a replica gets about this many in a second.
 const REPORTS_PER_SECOND: usize = 200;
 const INTERVALS_S: [u32; 3] = [1, 5, 10];
@@ -74,6 +76,8 @@ pub(super) struct PortSeries {
 pub(super) struct MeshState {
     /// The connected proxies, and whether they report.
     pub(super) proxies: BTreeMap<Arc<str>, bool>,
+    /// The proxies whose streams broke while they had calls, and when.
+    pub(super) lost: BTreeMap<Arc<str>, u32>,
     /// When each gap last occurred.
     pub(super) gaps: BTreeMap<TrafficGap, u32>,
     /// The tables that proxies came from, and when.
@@ -92,11 +96,16 @@ impl TrafficTable {
 
     /// Notes that a proxy has connected, and whether it reports.
     pub fn connect(&self, mesh: &Arc<str>, name: &Arc<str>, reports: bool) {
-        self.edit_mesh(mesh, |mesh| mesh.proxies.insert(Arc::clone(name), reports));
+        self.edit_mesh(mesh, |mesh| (mesh.lost.remove(name), mesh.proxies.insert(Arc::clone(name), reports)));
     }
 
     pub fn disconnect(&self, mesh: &Arc<str>, name: &str) {
         self.edit_mesh(mesh, |mesh| mesh.proxies.remove(name));
+    }
+
+    /// Notes that a busy proxy has disconnected without being stopped.
+    pub fn add_lost(&self, now: u32, mesh: &Arc<str>, name: &Arc<str>) {
+        self.edit_mesh(mesh, |mesh| mesh.lost.insert(Arc::clone(name), now));
     }
 
     pub fn add_gap(&self, now: u32, mesh: &Arc<str>, gap: TrafficGap) {
@@ -181,8 +190,9 @@ impl TrafficTable {
         lock(&self.ports).iter().map(|(port, series)| (Arc::clone(port), Arc::clone(series))).collect()
     }
 
-    /// Frees what is older than an hour. Call it about once a minute.
-    pub fn expire(&self, now: u32) {
+    /// Frees what is older than an hour. Call it about once a minute. `is_online` tells by mesh and name whether a proxy is
+    /// connected to any replica.
+    pub fn expire(&self, now: u32, is_online: impl Fn(&str, &str) -> bool) {
         let oldest = window_start(now, RETENTION_S);
         for (_, port) in self.list_ports() {
             let PortSeries { series, failures } = &mut *lock(&port);
@@ -195,10 +205,11 @@ impl TrafficTable {
             failures.retain(|failure| failure.time >= oldest);
         }
         lock(&self.ports).retain(|_, port| Arc::get_mut(port).is_none_or(|port| !lock(port).series.is_empty()));
-        lock(&self.meshes).retain(|_, MeshState { proxies, gaps, previous_tables }| {
+        lock(&self.meshes).retain(|mesh, MeshState { proxies, lost, gaps, previous_tables }| {
+            lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
             gaps.retain(|_, time| *time >= oldest);
             previous_tables.retain(|_, time| *time >= oldest);
-            proxies.len() + gaps.len() + previous_tables.len() > 0
+            proxies.len() + lost.len() + gaps.len() + previous_tables.len() > 0
         });
     }
 }

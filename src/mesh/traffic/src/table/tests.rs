@@ -61,7 +61,7 @@ fn memory_is_bounded_and_a_full_table_says_so() {
     assert_eq!((failures.len(), &*failures[0].proxy), (40, "batch"), "a noisy caller displaces no other");
     assert_eq!(answer.gaps, [(TrafficGap::TableFull, end)].into());
 
-    table.expire(end + 2 * RETENTION_S);
+    table.expire(end + 2 * RETENTION_S, |_, _| false);
     assert_eq!((table.series(), table.list_ports().len(), ask(&table, [end; 2], DETAILS).gaps.len()), (0, 0, 0));
 }
 

@@ -45,7 +45,7 @@ pub(crate) enum ServiceWait {
 pub(crate) struct Readiness {
     /// The start, or when Envoy was last found not to be ready.
     waiting_since: watch::Sender<Instant>,
-    terminating: AtomicBool,
+    pub(crate) terminating: CancellationToken,
     /// True until the first DNS configuration arrived, when there is a DNS server.
     waits_for_dns: AtomicBool,
     service_wait: watch::Sender<ServiceWait>,
@@ -69,7 +69,7 @@ impl Readiness {
         };
         Ok(Self {
             waiting_since: watch::Sender::new(Instant::now()),
-            terminating: AtomicBool::new(false),
+            terminating: CancellationToken::new(),
             waits_for_dns: AtomicBool::new(dns_enabled),
             service_wait: watch::Sender::new(ServiceWait::Over),
             envoy,
@@ -87,7 +87,7 @@ impl Readiness {
 
     /// From now on the proxy is not ready any more.
     pub(crate) fn terminate(&self) {
-        self.terminating.store(true, Ordering::Release);
+        self.terminating.cancel();
     }
 
     /// The DNS server has its configuration.
@@ -132,7 +132,7 @@ impl Readiness {
             if let (None, Some(admin)) = (&self.envoy, admin) {
                 is_ready &= admin.get("/ready").await.is_ok_and(|answer| answer.status().is_success());
             }
-            if self.terminating.load(Ordering::Acquire) {
+            if self.terminating.is_cancelled() {
                 return;
             }
             let outage = self.describe_outage();
@@ -161,7 +161,7 @@ impl Readiness {
 
     async fn state(&self) -> ReadyAnswer {
         let not_ready = |why: &str| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned());
-        if self.terminating.load(Ordering::Acquire) {
+        if self.terminating.is_cancelled() {
             return not_ready("TERMINATING");
         }
         let answer = match &self.envoy {

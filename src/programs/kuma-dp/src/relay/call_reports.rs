@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 use traffic::{CallCollector, CallReport, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
@@ -32,6 +33,8 @@ pub(crate) struct CallReporter {
     /// The table that got the last report.
     last_table: Option<u32>,
     due: Instant,
+    stopping: CancellationToken,
+    has_reported_stop: bool,
 }
 
 impl CallReporter {
@@ -47,12 +50,22 @@ impl CallReporter {
 
     /// Returns the standard input for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
     /// logs in memory.
-    pub(crate) fn start() -> Result<(Self, PipeWriter)> {
+    pub(crate) fn start(stopping: CancellationToken) -> Result<(Self, PipeWriter)> {
         let (reader, writer) = std::io::pipe().context("could not create the pipe for the calls of Envoy")?;
         let unreported = Arc::new(watch::Sender::default());
         let shared = Arc::clone(&unreported);
         std::thread::Builder::new().name("call-log".to_owned()).spawn(move || read_lines(reader, &shared))?;
-        Ok((Self { unreported, request: None, last_table: None, due: Instant::now() }, writer))
+        Ok((
+            Self {
+                unreported,
+                request: None,
+                last_table: None,
+                due: Instant::now(),
+                stopping,
+                has_reported_stop: false,
+            },
+            writer,
+        ))
     }
 
     pub(super) fn end_stream(&mut self) {
@@ -70,17 +83,26 @@ impl CallReporter {
     pub(super) async fn next_report(&mut self) -> Bytes {
         let Some(ReportRequest { interval_s, table }) = self.request else { return std::future::pending().await };
         let previous_table = self.last_table.filter(|last| *last != table);
-        sleep_until(self.due).await;
-        drop(self.unreported.subscribe().wait_for(|it| it.since.is_some() || previous_table.is_some()).await);
+        let calls_are_due = async {
+            sleep_until(self.due).await;
+            drop(self.unreported.subscribe().wait_for(|it| it.since.is_some() || previous_table.is_some()).await);
+        };
+        tokio::select! {
+            () = calls_are_due => {}
+            () = self.stopping.cancelled(), if !self.has_reported_stop => self.has_reported_stop = true,
+        }
         let Unreported { calls, since } = self.unreported.send_replace(Unreported::default());
         let has_gap = since.is_some_and(|since| since.elapsed() > AGE_MAX);
         // A little early, so that the next report follows a write of Envoy at once.
         self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
         self.last_table = Some(table);
         let targets = if has_gap { Vec::new() } else { calls.finish() };
-        ReportEnvelope { report: Some(CallReport { targets, previous_table, has_gap }), request: None }
-            .encode_to_vec()
-            .into()
+        ReportEnvelope {
+            report: Some(CallReport { targets, previous_table, has_gap, is_stopping: self.has_reported_stop }),
+            request: None,
+        }
+        .encode_to_vec()
+        .into()
     }
 }
 
@@ -110,7 +132,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn reports_need_a_request_and_calls_and_say_what_is_missing() {
-        let (mut reporter, mut envoy) = CallReporter::start().unwrap();
+        let (mut reporter, mut envoy) = CallReporter::start(CancellationToken::new()).unwrap();
         let request = |table| ReportEnvelope { report: None, request: Some(ReportRequest { interval_s: 0, table }) };
         let next = async |reporter: &mut CallReporter| {
             ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap()
@@ -134,7 +156,9 @@ mod tests {
         reporter.take_request(&request(8).encode_to_vec());
         assert_eq!(
             next(&mut reporter).await,
-            CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true }
+            CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true, is_stopping: false }
         );
+        reporter.stopping.cancel();
+        assert!(next(&mut reporter).await.is_stopping);
     }
 }

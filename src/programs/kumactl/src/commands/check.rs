@@ -101,12 +101,11 @@ fn describe_traffic(
     if calls == 0.0 {
         return "no calls in the last minute".to_owned();
     }
-    let failed = if failures > 0.0 {
-        format!("{}% failed", format_rate(100.0 * failures / calls))
-    } else {
-        "none failed".to_owned()
-    };
-    format!("no service fails now (last minute: {} calls/s, {failed})", format_rate(calls))
+    let seen = format!("{} calls/s in the last minute", format_rate(calls));
+    if failures == 0.0 {
+        return format!("{seen}, and none failed");
+    }
+    format!("{seen}; {}% failed, but those failures are few or over", format_rate(100.0 * failures / calls))
 }
 
 async fn read(client: &Client, facts: &Facts) -> Result<Report> {

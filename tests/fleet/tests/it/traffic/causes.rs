@@ -152,7 +152,7 @@ fn check_names_each_cause_within_thirty_seconds() {
 }
 
 #[test]
-fn background_errors_and_a_rolling_deployment_are_no_problem() {
+fn background_errors_and_a_rolling_deployment_are_no_problem_but_a_crash_is() {
     let Some(fleet) = Fleet::new() else { return };
     let (cp, switch) = (fleet.control_plane("cp", 1, ""), Switch::default());
     cp.apply(&[identity("identity"), allow_all()]);
@@ -183,4 +183,7 @@ fn background_errors_and_a_rolling_deployment_are_no_problem() {
     }
     let failures = || cp.api("/check")["traffic"]["failuresPerSecond"].as_f64();
     passes_until("ten calls have failed", &|| failures() > Some(10.0 / 60.0));
+
+    client.kill("dp");
+    await_findings(&cp, vec!["ProxyLost + proxy default/client had calls".to_owned()]);
 }
