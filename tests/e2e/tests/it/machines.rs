@@ -13,7 +13,8 @@ fn check_envoy_is_detached(agent: &Process) -> Result<()> {
         if let [id, _, _, parent, _, session, ..] = status.split(' ').collect::<Vec<_>>()[..]
             && parent == agent
         {
-            ensure!(session == id && process.join("fd/0").read_link()?.as_os_str() == "/dev/null", "{status}");
+            let [input, of_agent] = [id, parent].map(|process| std::fs::read_link(format!("/proc/{process}/fd/0")));
+            ensure!(session == id && input? != of_agent?, "{status}");
             return Ok(());
         }
     }

@@ -31,10 +31,13 @@ pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
     plan.raise_file_limit()?;
     let mesh = Mesh::new(profile, plan.services, plan.proxies, plan.permitted)?;
     plan.check()?;
+    let mut figures = Figures::default();
+    if plan.only.contains(&Scenario::Calls) {
+        tokio::task::block_in_place(|| calls::measure_full_table(mesh, &mut figures))?;
+    }
     let mut target = Target::start(plan.program.as_deref(), mesh).await?;
     eprintln!("the control plane is process {}", target.pid);
     let mut fleet = Fleet::new(&target).await?;
-    let mut figures = Figures::default();
     let is_wanted = |scenario: &Scenario| *scenario == Scenario::Connect || plan.only.contains(scenario);
     for scenario in Scenario::value_variants().iter().copied().filter(is_wanted) {
         let result = run_scenario(&mut target, &mut fleet, plan, scenario).await;

@@ -1,9 +1,11 @@
 //! Measures what two sidecars add to a call: latency, and CPU time. Compares them with a direct call, and with two Envoys that
 //! only forward plain HTTP. Needs root, and prints the table of `docs/concepts/sidecar.md`.
 //!
-//! With `--before DIRECTORY SERVICES...`, it compares the programs beside it with those of an earlier version instead.
+//! With `--before DIRECTORY`, it compares the programs beside it with those of an earlier version instead: their time for a
+//! request, or with numbers of services, what these cost.
 
 mod measure;
+mod requests;
 mod versions;
 
 use std::net::SocketAddr;
@@ -13,19 +15,20 @@ use fleet::resources::orders_in;
 use fleet::{Fleet, FleetMachine, until};
 use serde_json::json;
 
-use crate::measure::{SERVER, read_envoy_cpu_time, send_requests};
+use crate::measure::{SERVER, read_cpu_time, send_requests};
 
 const ROUNDS: usize = 3;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     match &std::env::args().skip(1).collect::<Vec<_>>()[..] {
         [] => compare_paths(),
-        [flag, directory, sizes @ ..] if flag == "--before" && !sizes.is_empty() => {
+        [flag, directory] if flag == "--before" => requests::compare(&std::fs::canonicalize(directory)?),
+        [flag, directory, sizes @ ..] if flag == "--before" => {
             for services in sizes {
                 versions::compare(&std::fs::canonicalize(directory)?, services.parse()?);
             }
         }
-        _ => return Err("usage: sidecar-cost [--before DIRECTORY SERVICES...]".into()),
+        _ => return Err("usage: sidecar-cost [--before DIRECTORY [SERVICES...]]".into()),
     }
     Ok(())
 }
@@ -48,10 +51,10 @@ fn compare_paths() {
     let mut results = paths.map(|_| (Vec::new(), Duration::ZERO));
     for _ in 0..ROUNDS {
         for ((_, address), (latencies, cpu)) in paths.iter().zip(&mut results) {
-            let before = read_envoy_cpu_time(&client) + read_envoy_cpu_time(&server);
+            let before = read_cpu_time(&client, "envoy") + read_cpu_time(&server, "envoy");
             let address = *address;
             latencies.extend(client.block_on(async move { send_requests(address) }));
-            *cpu += read_envoy_cpu_time(&client) + read_envoy_cpu_time(&server) - before;
+            *cpu += read_cpu_time(&client, "envoy") + read_cpu_time(&server, "envoy") - before;
         }
     }
     // During direct calls the Envoys are idle.

@@ -31,9 +31,10 @@ pub(crate) fn send_requests(address: SocketAddr) -> Vec<Duration> {
     latencies
 }
 
-/// The time that all threads of the machine's Envoys have run.
-pub(crate) fn read_envoy_cpu_time(machine: &FleetMachine) -> Duration {
-    let script =
-        "for pid in $(pgrep --ns $$ --nslist net -x envoy); do cut -d' ' -f1 /proc/$pid/task/*/schedstat; done";
+/// The time that all threads of a program on the machine have run.
+pub(crate) fn read_cpu_time(machine: &FleetMachine, program: &str) -> Duration {
+    let script = &format!(
+        "for pid in $(pgrep --ns $$ --nslist net -x {program}); do cut -d' ' -f1 /proc/$pid/task/*/schedstat; done"
+    );
     machine.sh(script).lines().map(|nanos| Duration::from_nanos(nanos.parse().expect("Linux writes a number"))).sum()
 }

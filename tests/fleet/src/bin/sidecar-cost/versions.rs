@@ -8,15 +8,14 @@ use fleet::resources::{allow_all, identity, inbound};
 use fleet::{Fleet, FleetMachine, until};
 use serde_json::{Value, json};
 
-use crate::measure::{SERVER, read_envoy_cpu_time, send_requests};
+use crate::measure::{SERVER, read_cpu_time};
 
 const ROUNDS: usize = 5;
 const UPLOAD_MIB: u32 = 500;
-const FIGURES: [&str; 5] = [
+const FIGURES: [&str; 4] = [
     "heap, MiB",
     "CPU time until ready, ms",
     "configuration received, KiB",
-    "CPU time of both proxies for a request, µs",
     "CPU time of both proxies for a MiB over TCP, µs",
 ];
 
@@ -38,14 +37,14 @@ pub(crate) fn compare(before: &Path, services: usize) {
 }
 
 /// A client with an outbound for each service. The first two lead to the server.
-struct MeasuredMesh {
-    _fleet: Fleet,
-    client: Rc<FleetMachine>,
-    server: Rc<FleetMachine>,
+pub(crate) struct MeasuredMesh {
+    pub(crate) fleet: Fleet,
+    pub(crate) client: Rc<FleetMachine>,
+    pub(crate) server: Rc<FleetMachine>,
 }
 
 impl MeasuredMesh {
-    fn start(programs: Option<&Path>, services: usize) -> Self {
+    pub(crate) fn start(programs: Option<&Path>, services: usize) -> Self {
         let Some(fleet) = Fleet::new() else { std::process::exit(1) };
         if let Some(directory) = programs {
             for name in ["cp", SERVER, "client"] {
@@ -72,7 +71,7 @@ impl MeasuredMesh {
         let client = fleet.client("cp", "client", &backends);
         until("both outbounds work", || client.call(20001).is_ok() && client.call(20002).is_ok());
         client.stop("dp");
-        Self { _fleet: fleet, client, server }
+        Self { fleet, client, server }
     }
 
     /// Starts the proxy of the client, and returns the [`FIGURES`].
@@ -81,16 +80,14 @@ impl MeasuredMesh {
         client.sh("rm -rf work");
         client.start_again("dp");
         until("the proxy is ready", || client.is_ready());
-        let until_ready = read_envoy_cpu_time(client);
+        let until_ready = read_cpu_time(client, "envoy");
         let memory: Value = serde_json::from_str(&client.admin("/memory")).expect("Envoy writes JSON");
         let received = client.admin("/stats?filter=ads.*upstream_cx_rx_bytes_total");
         let [heap, received] = [memory["allocated"].as_str(), received.split_whitespace().last()]
             .map(|bytes| bytes.and_then(|bytes| bytes.parse::<f64>().ok()).expect("Envoy reports the number"));
 
-        let read_both = || read_envoy_cpu_time(client) + read_envoy_cpu_time(server);
+        let read_both = || read_cpu_time(client, "envoy") + read_cpu_time(server, "envoy");
         let start = read_both();
-        let requests = client.block_on(async { send_requests(([127, 0, 0, 1], 20001).into()) }).len();
-        let after_requests = read_both();
         // Permissions are checked on what the client sends, so an upload costs more than a download.
         client.sh(&format!("truncate -s 1M block; curl -sSf -H expect: -T block '127.0.0.1:20002/[1-{UPLOAD_MIB}]'"));
         let after_upload = read_both();
@@ -100,8 +97,7 @@ impl MeasuredMesh {
             heap / f64::from(1 << 20),
             until_ready.as_secs_f64() * 1e3,
             received / 1024.0,
-            micros(start, after_requests) / requests as f64,
-            micros(after_requests, after_upload) / f64::from(UPLOAD_MIB),
+            micros(start, after_upload) / f64::from(UPLOAD_MIB),
         ]
     }
 }

@@ -39,17 +39,18 @@ pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Resu
         ensure!(answer.pointer(rate).and_then(|it| it.as_f64()) > Some(0.0), "{path}: {:.2000}", answer.to_string());
     }
     fleet.board.is_busy.send_replace(false);
-    tokio::task::block_in_place(|| measure_full_table(target.mesh, &mut figures))?;
     Ok(figures)
 }
 
-/// Fills a table in this process with the same reports, by a simulated clock: one for each bucket of an hour.
-fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()> {
+/// Fills a table in this process with the same reports, by a simulated clock: one for each bucket of an hour. It must run
+/// first, or the table reuses memory that the process has freed.
+pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()> {
     // Just before a minute ends, there are the most short buckets.
     const NOW: u32 = 1_800_000_295;
     let reports: Vec<_> = (0..mesh.pods).map(|pod| build_report(mesh, pod)).collect();
     let (before, table) = (Usage::read(std::process::id())?, TrafficTable::new(0, usize::MAX));
-    for now in (NOW - RETENTION_S..NOW - 120).step_by(60).chain((NOW - 120..=NOW).step_by(5)) {
+    let steps = [(NOW - RETENTION_S..NOW - 900, 300), (NOW - 900..NOW - 120, 60), (NOW - 120..NOW + 1, 10)];
+    for now in steps.into_iter().flat_map(|(times, step)| times.step_by(step)) {
         for (pod, report) in reports.iter().enumerate() {
             let own = outbound(mesh.service(pod));
             let workload = Arc::new(CallingWorkload { name: workload(mesh.service(pod)), services: vec![own.clone()] });
