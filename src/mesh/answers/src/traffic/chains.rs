@@ -52,8 +52,8 @@ fn find_causes(directory: &MeshDirectory, problems: &[CallProblem<'_>]) -> Vec<V
         }
     }
     let causes_of = |effect: &CallProblem<'_>| {
-        let services = directory.list_members(&effect.port.service).chain([effect.port.service.clone()]);
-        let calls = services.filter_map(|service| by_caller.get(&*service)).flatten().copied();
+        let services = directory.with_members(&effect.port.service);
+        let calls = services.filter_map(|service| by_caller.get(service)).flatten().copied();
         calls.filter(|index| can_cause(&problems[*index], effect)).collect()
     };
     problems.iter().map(causes_of).collect()

@@ -110,7 +110,7 @@ impl MeshDirectory {
         let name = name.rsplit_once(':').filter(|(rest, _)| !rest.contains(':')).map_or(name, |(rest, _)| rest);
         let found =
             self.services.iter().filter(|(id, it)| *id == name || service_names(it).iter().any(|own| own == name));
-        let mut found: BTreeSet<_> = found.flat_map(|(id, _)| self.list_members(id).chain([id.clone()])).collect();
+        let mut found: BTreeSet<_> = found.flat_map(|(id, _)| self.with_members(id)).map(str::to_owned).collect();
         found.extend((name == PASSTHROUGH).then(|| name.to_owned()));
         if found.is_empty() {
             return Err(not_found("service", name, self.services.values().flat_map(service_names)));
@@ -120,7 +120,11 @@ impl MeshDirectory {
 
     /// These services, their members, and the multizone services that select them. All of those count some of their calls.
     pub fn add_related(&self, services: &BTreeSet<String>) -> BTreeSet<String> {
-        services.iter().flat_map(|id| self.with_parents(id).cloned().chain(self.list_members(id))).collect()
+        services
+            .iter()
+            .flat_map(|id| self.with_parents(id).map(String::as_str).chain(self.with_members(id)))
+            .map(str::to_owned)
+            .collect()
     }
 
     /// A service, and the multizone services that select it.
@@ -133,9 +137,9 @@ impl MeshDirectory {
         Some(&self.services.get(member)?.port(section)?.section)
     }
 
-    /// The MeshServices of a multizone service.
-    pub(super) fn list_members(&self, service: &str) -> impl Iterator<Item = String> + use<'_> {
-        self.members.get(service).into_iter().flatten().cloned()
+    /// The MeshServices that a multizone service selects, then the service itself.
+    pub(super) fn with_members<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a str> {
+        self.members.get(service).into_iter().flatten().map(String::as_str).chain([service])
     }
 
     /// The service may be deleted, or still unknown to the global control plane.
@@ -185,8 +189,7 @@ impl MeshDirectory {
     /// The name of the newest instance of a service at an address. A machine can claim any address.
     fn find_at(&self, service: &str, zone: &str, address: &str) -> Option<&str> {
         let names = self.index().addresses.get(&(zone.to_owned(), address.to_owned()))?.iter();
-        let services: Vec<_> =
-            self.list_members(service).chain([service.to_owned()]).filter_map(|id| self.services.get(&id)).collect();
+        let services: Vec<_> = self.with_members(service).filter_map(|id| self.services.get(id)).collect();
         let serves = |name: &str, dataplane: &Resource| {
             services.iter().any(|service| match &service.details {
                 Details::External(_) => {

@@ -89,9 +89,9 @@ impl<'a> TrafficFacts<'a> {
 
     /// The ports at which the calls to this one arrive: itself, and those of its members.
     pub(super) fn list_serving(&self, port: &ReportedPort) -> Vec<(&ReportedPort, &PortFacts)> {
-        let services = self.directory.list_members(&port.service).chain([port.service.clone()]);
-        services
-            .flat_map(|service| self.ports_of(&service))
+        self.directory
+            .with_members(&port.service)
+            .flat_map(|service| self.ports_of(service))
             .filter(|(it, _)| {
                 *it.section == *self.directory.find_section(&it.service, &port.section).unwrap_or(&port.section)
             })

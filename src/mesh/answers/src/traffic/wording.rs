@@ -7,6 +7,7 @@ use api_types::{
 };
 use checks::{CheckCode, codes};
 use model::Kind;
+use model::defaults::NO_LIMIT;
 use model::registry::{
     MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_RATE_LIMIT, MESH_TIMEOUT,
     MESH_TRAFFIC_PERMISSION,
@@ -290,7 +291,7 @@ fn is_limit(symptom: Symptom, detail: &str, EffectiveValue { kind, field, value,
         Symptom::Failing(InjectedFault) => injects("abort"),
         Symptom::Failing(RateLimit) => kind == MESH_RATE_LIMIT.name && !field.contains("onRateLimit"),
         Symptom::Failing(CircuitBreaker) => {
-            let is_lifted = value.as_i64() >= Some(i32::MAX.into());
+            let is_lifted = value.as_i64() >= Some(NO_LIMIT.into());
             kind == MESH_CIRCUIT_BREAKER.name
                 && field.starts_with("connectionLimits")
                 && !field.ends_with("Retries")

@@ -1,9 +1,10 @@
 //! The rates for `top`, the web interface, explanations and previews.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use answers::explain::{ExplainError, find_dataplane};
+use answers::preview::CallRates;
 use answers::traffic::{TrafficFacts, TrafficFilter};
 use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
 use model::Kri;
@@ -165,19 +166,15 @@ impl Inspector {
 
     /// Calls per second in this zone, by the workload of the caller and the identifier of the service that it calls. A pair
     /// without calls is left out. `None` if calls are missing.
-    pub(crate) async fn collect_call_rates(
-        &self,
-        mesh: &str,
-        services: BTreeSet<String>,
-    ) -> Option<BTreeMap<(String, String), f64>> {
+    pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
         let (directory, mut collector) =
             (self.read_directory(&self.status.store.snapshot(), mesh), self.start_collecting());
-        let mut rates = BTreeMap::new();
+        let mut rates = CallRates::new();
         // The current rate replaces the average, where there is one.
         for window_s in [PREVIEW_WINDOW_S, CURRENT_S / 2] {
             let ports =
                 collector.query(Some((mesh, &services)), SeriesFilter::Sums { window_s, with_callers: true }).await;
-            let mut of_window = BTreeMap::new();
+            let mut of_window = CallRates::new();
             for edge in TrafficFacts::new(&directory, collector.clock, ports).list_callers(&services, window_s) {
                 *of_window.entry((edge.caller, edge.routed_from.unwrap_or(edge.service).kri)).or_default() +=
                     edge.traffic.calls();
