@@ -26,6 +26,12 @@ const LENGTH_DELIMITED: u64 = 2;
 /// Length of the prefix of a gRPC message.
 pub(super) const PREFIX_LEN: usize = 5;
 
+/// Any other message, with the prefix of gRPC.
+pub(crate) fn encode_message(message: &impl prost::Message) -> Vec<u8> {
+    let body = message.encode_to_vec();
+    [&[0][..], &u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes(), &body].concat()
+}
+
 /// A response as one gRPC message. It yields consecutive chunks.
 pub(super) struct Encoder {
     response: DeltaResponse,

@@ -1,6 +1,6 @@
 //! The aggregated discovery service (ADS) over gRPC.
 
-mod encode;
+pub(crate) mod encode;
 pub(crate) mod request;
 pub(crate) mod request_reader;
 pub(crate) mod response_body;

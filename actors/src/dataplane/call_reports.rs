@@ -3,11 +3,9 @@
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-use bytes::BufMut;
 use model::kinds::dataplane::ListenerType;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
 use model::{Key, Kri, Timestamp};
-use prost::Message;
 use traffic::{
     CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest,
     ReportedPort, ReportingProxy, TrafficGap, TrafficTable,
@@ -16,6 +14,7 @@ use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
 use crate::admission::Admitted;
+use crate::ads::encode::encode_message;
 use crate::ads::response_body::{Outgoing, OutgoingSender};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
@@ -86,9 +85,7 @@ impl CallReports {
     pub(super) fn update_request(&mut self, out: &OutgoingSender) {
         let request = Some(self.table.request());
         if request != self.requested {
-            let (message, mut frame) = (ReportEnvelope { report: None, request }.encode_to_vec(), vec![0]);
-            frame.put_u32(message.len() as u32);
-            frame.extend(message);
+            let frame = encode_message(&ReportEnvelope { report: None, request });
             self.requested = out.try_send(Box::new(Outgoing::Encoded(frame.into()))).ok().and(request);
         }
     }
@@ -99,7 +96,7 @@ impl CallReports {
     }
 
     /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
-    pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, mut report: CallReport) {
+    pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, report: CallReport) {
         let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
         // The Dataplane of a machine disappears with its proxy. That of a Pod stays, and shows that it is offline.
@@ -111,40 +108,35 @@ impl CallReports {
         services.dedup();
         let workload = Arc::new(CallingWorkload { name: name_workload(&own.labels, own.name()), services });
         let proxy = ReportingProxy { name: Arc::clone(&self.id.name), workload };
-        let describe = |service: &Destination, port: &Port| ReportedPort {
-            service: service.kri.to_string(),
-            section: Arc::clone(&port.section),
-            mesh: Arc::clone(mesh),
-        };
-        let find = |name: &str, only_external: bool| {
-            let kri = Kri::parse(name).filter(|kri| !only_external || kri.kind == MESH_EXTERNAL_SERVICE)?;
+        let add_port =
+            |service, section| self.table.add_port(ReportedPort { service, section, mesh: Arc::clone(mesh) });
+        let add = |service: &Destination, port: &Port| add_port(service.kri.to_string(), Arc::clone(&port.section));
+        let find_in_view = |kri: Kri| {
             let service = view.destination(&kri)?;
-            Some(describe(service, service.port(&kri.section)?))
+            Some(add(service, service.port(&kri.section)?))
         };
-        for calls in &mut report.targets {
-            if calls.side() == CallSide::Inbound {
-                calls.peers.iter_mut().for_each(|peer| peer.address.clear());
-            }
-            let record = |port, role| self.table.record(now, &proxy, port, role, calls);
+        let find = |id: &str| match id {
+            "" => None,
+            _ => self.table.find_port(mesh, id).or_else(|| find_in_view(Kri::parse(id)?)),
+        };
+        for calls in &report.targets {
+            let record = |port: Arc<_>, role| self.table.record(now, &proxy, &port, role, calls);
             match calls.side() {
-                CallSide::Outbound => match (find(&calls.port, false), find(&calls.backend, false)) {
-                    (called, Some(backend)) => record(backend, CallRole::Caller(called.map(Arc::new))),
+                CallSide::Outbound => match (find(&calls.port), find(&calls.backend)) {
+                    (called, Some(backend)) => record(backend, CallRole::Caller(called.map(|it| Arc::clone(&it.port)))),
                     (Some(called), None) => record(called, CallRole::Caller(None)),
                     (None, None) => {}
                 },
-                CallSide::Passthrough => {
-                    let port =
-                        ReportedPort { service: PASSTHROUGH.to_owned(), section: "".into(), mesh: Arc::clone(mesh) };
-                    record(port, CallRole::Caller(None));
-                }
+                CallSide::Passthrough => record(add_port(PASSTHROUGH.to_owned(), "".into()), CallRole::Caller(None)),
                 CallSide::Inbound => {
                     for (service, port, _) in served.iter().filter(|(.., inbound)| calls.port.parse() == Ok(*inbound)) {
-                        record(describe(service, port), CallRole::Server);
+                        record(add(service, port), CallRole::Server);
                     }
                 }
                 CallSide::Egress => {
-                    let port = find(&calls.port, true).filter(|_| own.spec.has_listener(ListenerType::ZoneEgress));
-                    port.into_iter().for_each(|port| record(port, CallRole::Server));
+                    let is_egress = own.spec.has_listener(ListenerType::ZoneEgress);
+                    let kri = Kri::parse(&calls.port).filter(|kri| is_egress && kri.kind == MESH_EXTERNAL_SERVICE);
+                    kri.and_then(find_in_view).into_iter().for_each(|port| record(port, CallRole::Server));
                 }
             }
         }
@@ -168,7 +160,7 @@ mod tests {
     use model::registry::MESH_SERVICE;
     use model::{Kind, Meta, Resource};
     use serde_json::{Value, json};
-    use traffic::{PeerCalls, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
+    use traffic::{CallTally, SeriesFilter, TargetCalls, TrafficQuery, TrafficSnapshot};
 
     use super::*;
 
@@ -196,9 +188,8 @@ mod tests {
             let (table, id) = (Arc::new(TrafficTable::new(0, 9)), ProxyId::parse("m.web").unwrap());
             let mut reports =
                 CallReports { table, id, is_standby: false, is_supported: true, requested: None, last_report: None };
-            let peers = vec![PeerCalls { address: "10.0.0.2:80".to_owned(), ..PeerCalls::default() }];
-            let targets =
-                vec![TargetCalls { side: side.into(), port: port.to_owned(), peers, ..TargetCalls::default() }];
+            let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
+            let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];
             reports.record(&view, view.dataplane("web").unwrap(), CallReport { targets, ..CallReport::default() });
             let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
             let all = TrafficSnapshot::merge(vec![

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::BufMut;
-use prost::Message;
 use store::Atomicity;
 use tokio::sync::watch;
 use tonic::Status;
@@ -13,6 +11,7 @@ use xds::{MeshView, ProxyConfig, ProxyInputs};
 
 use super::entry::{IdentityRecord, LogEntry, ReplicatedKey, ReplicatedResource, WireEntry, fingerprint};
 use super::report::ProgressReport;
+use crate::ads::encode::encode_message;
 use crate::ads::response_body::{Outgoing, OutgoingSender};
 use crate::context::SharedContext;
 use crate::propagation::RejectedResource;
@@ -160,10 +159,6 @@ fn encode(mut entry: LogEntry, ingress: &str, former: Option<&MeshView>, view: &
         }
     }
     entry.deleted.extend(sent.into_keys().map(ReplicatedKey::from_key));
-    let failed = |error: &dyn std::fmt::Display| Status::internal(format!("could not encode an entry: {error}"));
-    let message = WireEntry { json: serde_json::to_vec(&entry).map_err(|e| failed(&e))? };
-    let mut bytes = vec![0];
-    bytes.put_u32(u32::try_from(message.encoded_len()).map_err(|e| failed(&e))?);
-    message.encode(&mut bytes).map_err(|e| failed(&e))?;
-    Ok(bytes)
+    let failed = |error| Status::internal(format!("could not encode an entry: {error}"));
+    Ok(encode_message(&WireEntry { json: serde_json::to_vec(&entry).map_err(failed)? }))
 }

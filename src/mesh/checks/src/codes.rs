@@ -120,7 +120,7 @@ codes! {
         "check its machine, and start `kuma-dp`; if it was replaced, this warning ends after 15 minutes";
     TRAFFIC_UNKNOWN = Warning "TrafficUnknown":
         "it is not known whether all calls work",
-        "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it ten seconds after a restart",
+        "do not rely on this check for those calls: upgrade or reconnect what it names, or repeat it 15 seconds after a restart",
         "reference/traffic.md#partial-answers";
     CONTROL_PLANE_UNREACHABLE = Error "ControlPlaneUnreachable":
         "`kumactl` cannot read from the control plane",

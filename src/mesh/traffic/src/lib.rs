@@ -7,7 +7,7 @@
 //! | module | what it contains |
 //! |---|---|
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
-//! | `cause`, `tally` | why a call failed, and the counts of many calls |
+//! | `cause`, `tally`, `packed` | why a call failed, the counts of many calls, and their compact form |
 //! | `report` | the messages between `kuma-dp` and a replica |
 //! | `series`, `timeline` | what is counted separately, and its counts over time |
 //! | `table` | the last hour in the memory of a replica, and the questions that it answers |
@@ -15,6 +15,7 @@
 
 mod agent;
 mod cause;
+mod packed;
 mod report;
 mod series;
 mod symptoms;
@@ -25,10 +26,13 @@ mod timeline;
 pub use agent::collector::CallCollector;
 pub use agent::line::{LOG_PATH, LogFormat, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER};
 pub use cause::FailureCause;
-pub use report::{CallReport, CallSide, FailureSample, PeerCalls, ReportEnvelope, ReportRequest, TargetCalls};
+pub use report::{
+    CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, TargetCalls,
+};
 pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
+pub use table::port::{CallRole, ReportingProxy, StoredPort};
 pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
-pub use table::storage::{CallRole, ReportingProxy, TrafficGap, TrafficTable};
+pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};
 pub use timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};

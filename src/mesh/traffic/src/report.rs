@@ -1,11 +1,17 @@
 //! The messages between `kuma-dp` and a replica. They travel on the xDS stream of the proxy, which says whose calls they are.
 
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use crate::cause::FailureCause;
+use crate::packed::{push_item, take_item};
 use crate::tally::CallTally;
 
+/// Every proxy with calls reports at least this often.
+pub const REPORT_INTERVAL_MAX_S: u32 = 15;
 /// The longest text in a sample, in bytes.
 pub(crate) const TEXT_LEN_MAX: usize = 200;
 
@@ -77,21 +83,74 @@ pub struct TargetCalls {
     /// The identifier of the port that a route chose instead; otherwise empty.
     #[prost(string, tag = "3")]
     pub backend: String,
-    #[prost(message, repeated, tag = "4")]
-    pub peers: Vec<PeerCalls>,
-    /// A few of the calls that failed.
-    #[prost(message, repeated, tag = "5")]
-    pub samples: Vec<FailureSample>,
+    /// A packed tally.
+    #[prost(bytes = "vec", tag = "6")]
+    pub(crate) total: Vec<u8>,
+    /// Two items for each endpoint: its IP address and port in network byte order, and the packed tally of the calls whose
+    /// last attempt went to it.
+    #[prost(bytes = "vec", tag = "7")]
+    pub(crate) endpoints: Vec<u8>,
+    /// An item for each of a few calls that failed. A busy replica decodes few of them.
+    #[prost(bytes = "vec", tag = "8")]
+    samples: Vec<u8>,
 }
 
-/// The calls whose last attempt went to one endpoint.
-#[derive(Clone, PartialEq, Message)]
-pub struct PeerCalls {
-    /// `IP:port`; empty if none was chosen, or the report has too many.
-    #[prost(string, tag = "1")]
-    pub address: String,
-    #[prost(message, required, tag = "2")]
-    pub tally: CallTally,
+impl TargetCalls {
+    /// `calls` has no address for those that went to no endpoint, or to one of too many.
+    pub fn new(
+        side: CallSide,
+        port: String,
+        calls: impl IntoIterator<Item = (Option<SocketAddr>, CallTally)>,
+        samples: &[FailureSample],
+    ) -> Self {
+        let (mut target, mut total) = (Self { side: side.into(), port, ..Self::default() }, CallTally::default());
+        for (address, tally) in calls {
+            total.add(&tally);
+            if let Some(address) = address {
+                push_item(&mut target.endpoints, &pack_address(address));
+                push_item(&mut target.endpoints, &tally.pack());
+            }
+        }
+        samples.iter().for_each(|sample| push_item(&mut target.samples, &sample.encode_to_vec()));
+        Self { total: total.pack(), ..target }
+    }
+
+    /// All its calls.
+    pub fn read_total(&self) -> CallTally {
+        CallTally::unpack(&self.total)
+    }
+
+    pub(crate) fn read_samples(&self) -> impl Iterator<Item = FailureSample> {
+        let mut rest = &self.samples[..];
+        std::iter::from_fn(move || FailureSample::decode(take_item(&mut rest)?).ok())
+    }
+}
+
+/// Adds up the `endpoints` of several reports.
+pub(crate) fn sum_endpoints<'a>(lists: impl Iterator<Item = &'a [u8]>) -> BTreeMap<SocketAddr, CallTally> {
+    let mut sums = BTreeMap::<_, CallTally>::new();
+    for mut list in lists {
+        while let Some(address) = take_item(&mut list).and_then(unpack_address)
+            && let Some(tally) = take_item(&mut list)
+        {
+            sums.entry(address).or_default().add_packed(tally);
+        }
+    }
+    sums
+}
+
+fn pack_address(address: SocketAddr) -> Vec<u8> {
+    let port = address.port().to_be_bytes();
+    match address.ip() {
+        IpAddr::V4(ip) => [&ip.octets()[..], &port].concat(),
+        IpAddr::V6(ip) => [&ip.octets()[..], &port].concat(),
+    }
+}
+
+fn unpack_address(packed: &[u8]) -> Option<SocketAddr> {
+    let (ip, port) = packed.split_last_chunk()?;
+    let ip = <[u8; 4]>::try_from(ip).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(ip).map(IpAddr::from));
+    Some(SocketAddr::new(ip.ok()?, u16::from_be_bytes(*port)))
 }
 
 /// A call that failed. It has no query, headers or body.

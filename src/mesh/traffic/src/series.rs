@@ -1,5 +1,6 @@
 //! What the table counts separately.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -40,8 +41,8 @@ pub enum SeriesSubject {
     Caller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
     /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
     FailingCaller(Arc<CallingWorkload>, Arc<str>),
-    /// Those that callers or zone egresses sent to one `IP:port`.
-    Endpoint(String),
+    /// Those that callers or zone egresses sent to one address.
+    Endpoint(SocketAddr),
     /// Those that one Dataplane received.
     Instance(Arc<str>),
 }

@@ -14,7 +14,7 @@ use crate::timeline::{TimeBucket, Timeline, window_start};
 /// A symptom ends at the latest when no call has had it for this long.
 pub const CURRENT_S: u32 = 60;
 /// How far back the calls of a quiet series are collected.
-const LOOK_BACK_S: u32 = 300;
+pub(crate) const LOOK_BACK_S: u32 = 300;
 /// A shorter episode is no symptom, such as the moment in which an instance stops.
 const DURATION_MIN_S: u32 = 4;
 /// By how many standard deviations a count must differ from what is expected.
@@ -22,6 +22,7 @@ const DEVIATIONS: f64 = 3.0;
 /// A series is slow if this share of its responses is.
 const SLOW_SHARE: f64 = 0.25;
 const RARE_SHARE: f64 = 0.1;
+const MAJORITY_SHARE: f64 = 0.5;
 /// The responses from which the usual latency is taken.
 const USUAL_RESPONSES_MIN: f64 = 20.0;
 
@@ -124,6 +125,19 @@ impl TrafficThresholds {
         found
     }
 
+    /// A series has a symptom only if this holds for the sum of its newest buckets, for some time within [`LOOK_BACK_S`].
+    pub(crate) fn may_have_symptom(&self, sum: &CallTally) -> bool {
+        let exceeds = |bad: f64, limit: f64| bad > limit && bad * f64::from(self.replicas) >= f64::from(self.calls_min);
+        exceeds(sum.failed(|_| true) + sum.failed_connects as f64, sum.calls() * self.failure_share())
+            || exceeds(sum.waiting as f64, 0.0)
+            || exceeds(sum.responses_after(self.slow_min_ms), sum.responses() * SLOW_SHARE)
+            || exceeds(sum.unanswered.max(sum.client_errors) as f64, sum.calls() * MAJORITY_SHARE)
+    }
+
+    fn failure_share(&self) -> f64 {
+        self.failure_percent / 100.0
+    }
+
     /// The instance in the middle by latency; of two, the faster one.
     fn find_typical(&self, instances: impl Iterator<Item = CallTally>) -> Option<CallTally> {
         let mut busy: Vec<_> = instances.filter(|tally| tally.responses() >= f64::from(self.calls_min)).collect();
@@ -149,7 +163,7 @@ impl Judge<'_> {
             all: tally.calls() + tally.streaming as f64,
         };
         let is_meant = |cause: FailureCause| cause.is_denial() == of_denials;
-        let start = self.find_evidence(self.failure_share(), |tally| count(tally, &is_meant))?;
+        let start = self.find_evidence(self.thresholds.failure_share(), |tally| count(tally, &is_meant))?;
         let cause = self.timeline.sum_since(start).main_cause(is_meant)?;
         // One cause may have followed another.
         let of_cause = self.describe(Symptom::Failing(cause), start, |tally| count(tally, &|it| it == cause));
@@ -161,7 +175,8 @@ impl Judge<'_> {
             let bad = tally.waiting as f64;
             Counts { bad, all: bad + tally.responses() + tally.streaming as f64 }
         };
-        let mut episode = self.describe(Symptom::Waiting, self.find_evidence(self.failure_share(), count)?, count)?;
+        let mut episode =
+            self.describe(Symptom::Waiting, self.find_evidence(self.thresholds.failure_share(), count)?, count)?;
         episode.since = episode.since.saturating_sub(PENDING_INTERVAL_S);
         // Long polls wait too, but get their response in the end.
         let late = self.timeline.sum_since(window_start(self.now, LOOK_BACK_S));
@@ -173,7 +188,7 @@ impl Judge<'_> {
             let bad = tally.failed_connects as f64;
             Counts { bad, all: bad + tally.calls() }
         };
-        self.describe(Symptom::Unreachable, self.find_evidence(self.failure_share(), count)?, count)
+        self.describe(Symptom::Unreachable, self.find_evidence(self.thresholds.failure_share(), count)?, count)
     }
 
     fn find_slow(&self, usual: &CallTally) -> Option<Episode> {
@@ -187,13 +202,9 @@ impl Judge<'_> {
     /// Finds calls that are normal for some applications, if they were rare and are now the majority.
     fn find_jump(&self, symptom: Symptom, read: fn(&CallTally) -> u64) -> Option<Episode> {
         let count = |tally: &CallTally| Counts { bad: read(tally) as f64, all: tally.calls() };
-        let episode = self.describe(symptom, self.find_evidence(0.5, count)?, count)?;
+        let episode = self.describe(symptom, self.find_evidence(MAJORITY_SHARE, count)?, count)?;
         let before = count(&episode.before);
         (before.bad < before.all * RARE_SHARE).then_some(episode)
-    }
-
-    fn failure_share(&self) -> f64 {
-        self.thresholds.failure_percent / 100.0
     }
 
     fn sum_oldest(&self) -> Option<CallTally> {

@@ -1,54 +1,41 @@
 //! The counts of many calls.
 
-use prost::Message;
-
 use crate::cause::FailureCause;
 
 /// The last latency class begins at about half an hour.
 const LATENCY_CLASSES: u32 = 80;
+/// Room for responses whose latencies differ by a factor of 60.
+const USUAL_CLASSES: usize = 24;
 
 /// What happened to some calls. It may come from a proxy, so no method relies on consistent values.
-#[derive(Clone, PartialEq, Eq, Message)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallTally {
     /// HTTP requests that have ended, including those that failed.
-    #[prost(uint64, tag = "1")]
     pub requests: u64,
     /// TCP connections that were opened, or failed to open.
-    #[prost(uint64, tag = "2")]
     pub connections: u64,
-    #[prost(message, repeated, tag = "3")]
     pub failures: Vec<FailureCount>,
     /// Responses of the application with the status 4xx, or a client error of gRPC. They are no failures.
-    #[prost(uint64, tag = "4")]
     pub client_errors: u64,
-    #[prost(uint64, tag = "5")]
     pub retries: u64,
     /// Attempts to connect that failed. A retry may have saved the call.
-    #[prost(uint64, tag = "6")]
     pub failed_connects: u64,
     /// Requests without a response yet. Each counts once in [`crate::PENDING_INTERVAL_S`].
-    #[prost(uint64, tag = "7")]
     pub waiting: u64,
     /// The same for responses that have begun.
-    #[prost(uint64, tag = "8")]
     pub streaming: u64,
     /// TCP connections that ended without a byte from the server. Only the server knows whether it refused them.
-    #[prost(uint64, tag = "9")]
     pub unanswered: u64,
     /// The class of the first item of `latencies`.
-    #[prost(uint32, tag = "10")]
     pub first_latency_class: u32,
     /// Responses by the time until their first byte, in four classes for each power of two milliseconds.
-    #[prost(uint64, repeated, tag = "11")]
     pub latencies: Vec<u64>,
 }
 
 /// The calls that failed for one reason.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailureCount {
-    #[prost(enumeration = "FailureCause", tag = "1")]
-    pub cause: i32,
-    #[prost(uint64, tag = "2")]
+    pub cause: FailureCause,
     pub count: u64,
 }
 
@@ -60,29 +47,43 @@ impl CallTally {
         sum
     }
 
-    /// The size of the result is bounded, whatever `other` contains.
-    pub fn add(&mut self, other: &Self) {
-        for (own, added) in [
-            (&mut self.requests, other.requests),
-            (&mut self.connections, other.connections),
-            (&mut self.client_errors, other.client_errors),
-            (&mut self.retries, other.retries),
-            (&mut self.failed_connects, other.failed_connects),
-            (&mut self.waiting, other.waiting),
-            (&mut self.streaming, other.streaming),
-            (&mut self.unanswered, other.unanswered),
-        ] {
-            *own = own.saturating_add(added);
+    /// Their order is part of the packed form.
+    pub(crate) fn counters(&self) -> [u64; 8] {
+        let Self { requests, connections, client_errors, retries, .. } = *self;
+        [
+            requests,
+            connections,
+            client_errors,
+            retries,
+            self.failed_connects,
+            self.waiting,
+            self.streaming,
+            self.unanswered,
+        ]
+    }
+
+    #[inline]
+    pub(crate) fn add_to_counter(&mut self, index: usize, count: u64) {
+        let Self {
+            requests, connections, client_errors, retries, failed_connects, waiting, streaming, unanswered, ..
+        } = self;
+        let mut all = [requests, connections, client_errors, retries, failed_connects, waiting, streaming, unanswered];
+        if let Some(own) = all.get_mut(index) {
+            **own = own.saturating_add(count);
         }
-        other.failures.iter().for_each(|failure| self.add_failures(failure.cause(), failure.count));
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        other.counters().into_iter().enumerate().for_each(|(index, count)| self.add_to_counter(index, count));
+        other.failures.iter().for_each(|failure| self.add_failures(failure.cause, failure.count));
         other.latency_classes().for_each(|(class, count)| self.add_to_class(class, count));
     }
 
     /// Marks so many of the calls as failed.
     pub fn add_failures(&mut self, cause: FailureCause, count: u64) {
-        match self.failures.iter_mut().find(|failure| failure.cause == cause as i32) {
+        match self.failures.iter_mut().find(|failure| failure.cause == cause) {
             Some(failure) => failure.count = failure.count.saturating_add(count),
-            None if count > 0 => self.failures.push(FailureCount { cause: cause as i32, count }),
+            None if count > 0 => self.failures.push(FailureCount { cause, count }),
             None => {}
         }
     }
@@ -90,11 +91,21 @@ impl CallTally {
     /// Records so many responses that began after `millis`.
     pub fn add_latencies(&mut self, millis: u64, count: u64) {
         let shift = millis.max(4).ilog2() - 2;
-        self.add_to_class((4 * shift + (millis >> shift) as u32).min(LATENCY_CLASSES - 1), count);
+        self.add_to_class(4 * shift + (millis >> shift) as u32, count);
     }
 
-    fn add_to_class(&mut self, class: u32, count: u64) {
+    #[inline]
+    pub(crate) fn add_to_class(&mut self, class: u32, count: u64) {
+        match self.latencies.get_mut(class.wrapping_sub(self.first_latency_class) as usize) {
+            Some(own) => *own = own.saturating_add(count),
+            None if count > 0 => self.add_class(class.min(LATENCY_CLASSES - 1), count),
+            None => {}
+        }
+    }
+
+    fn add_class(&mut self, class: u32, count: u64) {
         if self.latencies.is_empty() {
+            self.latencies.reserve(USUAL_CLASSES);
             self.first_latency_class = class;
         } else if class < self.first_latency_class {
             self.latencies.splice(..0, (class..self.first_latency_class).map(|_| 0));
@@ -107,8 +118,9 @@ impl CallTally {
         self.latencies[index] = self.latencies[index].saturating_add(count);
     }
 
-    fn latency_classes(&self) -> impl Iterator<Item = (u32, u64)> {
-        (self.first_latency_class..LATENCY_CLASSES).zip(self.latencies.iter().copied()).filter(|(_, count)| *count > 0)
+    pub(crate) fn latency_classes(&self) -> impl DoubleEndedIterator<Item = (u32, u64)> {
+        let used = self.latencies.iter().enumerate().filter(|(_, count)| **count > 0);
+        used.map(|(index, count)| (self.first_latency_class + index as u32, *count))
     }
 
     /// Requests and connections.
@@ -118,23 +130,23 @@ impl CallTally {
 
     /// The calls that failed with one of these causes.
     pub fn failed(&self, is_meant: impl Fn(FailureCause) -> bool) -> f64 {
-        self.failures.iter().filter(|it| is_meant(it.cause())).fold(0.0, |sum, it| sum + it.count as f64)
+        self.failures.iter().filter(|it| is_meant(it.cause)).fold(0.0, |sum, it| sum + it.count as f64)
     }
 
     /// The most frequent of these causes.
     pub fn main_cause(&self, is_meant: impl Fn(FailureCause) -> bool) -> Option<FailureCause> {
-        self.failures.iter().filter(|it| is_meant(it.cause())).max_by_key(|it| it.count).map(FailureCount::cause)
+        self.failures.iter().filter(|it| is_meant(it.cause)).max_by_key(|it| it.count).map(|it| it.cause)
     }
 
     /// The responses of servers that took at least about this long.
     pub fn responses_after(&self, millis: f64) -> f64 {
-        let slower = self.latency_classes().filter(|(class, _)| lower_bound_ms(class + 1) > millis);
+        let slower = self.latency_classes().rev().take_while(|(class, _)| lower_bound_ms(class + 1) > millis);
         slower.fold(0.0, |sum, (_, count)| sum + count as f64)
     }
 
     /// The responses of servers, with any status.
     pub fn responses(&self) -> f64 {
-        self.responses_after(0.0)
+        self.latencies.iter().fold(0, |sum, count| count.saturating_add(sum)) as f64
     }
 
     /// The milliseconds within which this share of the responses began, to about a fifth. `None` without responses.
@@ -176,14 +188,6 @@ mod tests {
             all.sort_unstable();
             let (exact, estimate) = (all[10] as f64, merged.latency_ms(0.5).unwrap());
             prop_assert!((estimate - exact).abs() <= 1.0 + exact / 4.0, "{estimate} for {exact}");
-        }
-
-        #[test]
-        fn forged_values_leave_a_sum_small(first_latency_class in prop_oneof![0..99_u32, any::<u32>()], values: Vec<u64>) {
-            let failures = values.iter().map(|count| FailureCount { cause: *count as i32, count: *count }).collect();
-            let forged = CallTally { requests: u64::MAX, first_latency_class, latencies: values, failures, ..CallTally::default() };
-            let sum = CallTally::sum([&forged, &with_latencies(&[1]), &forged]);
-            prop_assert!(sum.encoded_len() < 1200 && sum.latency_ms(0.5).is_some());
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::packed::{push_item, take_item};
 use crate::tally::CallTally;
 
 /// How long calls are kept.
@@ -15,6 +15,8 @@ pub(crate) const STEPS_S: [u32; 3] = [5, 60, 300];
 const AGES_S: [u32; 2] = [60, 600];
 /// No honest timeline has more, even if the clocks of replicas differ.
 const BUCKETS_MAX: usize = 2 * (RETENTION_S / STEPS_S[0]) as usize;
+/// A stored timeline grows by this much, which is enough for a few buckets.
+const GROWTH_BYTES: usize = 256;
 
 /// The start of a window that ends now, moved back to the start of a bucket.
 pub fn window_start(now: u32, length_s: u32) -> u32 {
@@ -32,20 +34,21 @@ fn round_down(time: u32, step: u32) -> u32 {
 }
 
 /// The calls that were reported in some seconds or minutes.
-#[derive(Clone, PartialEq, Eq, Message)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TimeBucket {
-    #[prost(fixed32, tag = "1")]
     pub start: u32,
     /// The seconds from `start` to the first report with a failure.
-    #[prost(uint32, optional, tag = "2")]
     pub first_failure_s: Option<u32>,
-    #[prost(message, required, tag = "3")]
     pub tally: CallTally,
 }
 
 impl TimeBucket {
-    fn add(&mut self, tally: &CallTally, first_failure: Option<u32>) {
-        self.tally.add(tally);
+    fn pack_into(&self, list: &mut Vec<u8>) {
+        PackedBucket { start: self.start, first_failure_s: self.first_failure_s, tally: &self.tally.pack() }
+            .push_to(list);
+    }
+
+    fn add_failure_time(&mut self, first_failure: Option<u32>) {
         let added = first_failure.map(|time| time.saturating_sub(self.start));
         self.first_failure_s = self.first_failure_s.into_iter().chain(added).min();
     }
@@ -69,7 +72,8 @@ impl Timeline {
                 all.insert(index, TimeBucket { start, ..TimeBucket::default() });
                 index
             });
-            all[index].add(&bucket.tally, bucket.first_failure());
+            all[index].tally.add(&bucket.tally);
+            all[index].add_failure_time(bucket.first_failure());
         }
         Self(all)
     }
@@ -89,26 +93,55 @@ impl Timeline {
         CallTally::sum(self.0.iter().take_while(|bucket| bucket.start < start).map(|bucket| &bucket.tally))
     }
 
-    fn encode(&self) -> Vec<u8> {
-        self.0.iter().flat_map(Message::encode_length_delimited_to_vec).collect()
+    pub(crate) fn pack(&self) -> Vec<u8> {
+        let mut list = Vec::new();
+        self.0.iter().for_each(|bucket| bucket.pack_into(&mut list));
+        list
     }
 }
 
-fn decode(mut bytes: &[u8]) -> impl Iterator<Item = Result<TimeBucket, prost::DecodeError>> {
-    std::iter::from_fn(move || (!bytes.is_empty()).then(|| TimeBucket::decode_length_delimited(&mut bytes)))
+/// A bucket in a list of bytes.
+#[derive(Clone, Copy)]
+struct PackedBucket<'a> {
+    start: u32,
+    first_failure_s: Option<u32>,
+    tally: &'a [u8],
+}
+
+impl<'a> PackedBucket<'a> {
+    const NO_FAILURE: u16 = u16::MAX;
+
+    fn iter(mut list: &'a [u8]) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            let start = u32::from_le_bytes(list.split_off(..4)?.try_into().ok()?);
+            let failure = u16::from_le_bytes(list.split_off(..2)?.try_into().ok()?);
+            let first_failure_s = (failure != Self::NO_FAILURE).then_some(failure.into());
+            Some(Self { start, first_failure_s, tally: take_item(&mut list)? })
+        })
+    }
+
+    fn push_to(self, list: &mut Vec<u8>) {
+        list.extend(self.start.to_le_bytes());
+        list.extend(self.first_failure_s.and_then(|it| it.try_into().ok()).unwrap_or(Self::NO_FAILURE).to_le_bytes());
+        push_item(list, self.tally);
+    }
+
+    fn unpack(self) -> TimeBucket {
+        TimeBucket { start: self.start, first_failure_s: self.first_failure_s, tally: CallTally::unpack(self.tally) }
+    }
 }
 
 impl Serialize for Timeline {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&STANDARD.encode(self.encode()))
+        serializer.serialize_str(&STANDARD.encode(self.pack()))
     }
 }
 
 impl<'de> Deserialize<'de> for Timeline {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)?;
-        let buckets: Result<Vec<_>, _> = decode(&bytes).take(BUCKETS_MAX).collect();
-        Ok(Self::regroup(&buckets.map_err(serde::de::Error::custom)?, |start| start))
+        let buckets = Vec::from_iter(PackedBucket::iter(&bytes).take(BUCKETS_MAX).map(PackedBucket::unpack));
+        Ok(Self::regroup(&buckets, |start| start))
     }
 }
 
@@ -126,27 +159,65 @@ impl StoredTimeline {
     pub(crate) fn add(&mut self, now: u32, tally: &CallTally, step_max_s: u32) {
         let start = round_down(now, STEPS_S[0]);
         if start > self.open.start {
-            if round_down(start, STEPS_S[1]) > self.open.start {
-                let [minutes, longest] = [1, 2].map(|at| round_down(now.saturating_sub(AGES_S[at - 1]), STEPS_S[at]));
-                let step = |time| STEPS_S[usize::from(time < minutes) + usize::from(time < longest)].min(step_max_s);
-                self.closed = Timeline::regroup(&self.read(now).0, |time| round_down(time, step(time))).encode();
-                self.closed.shrink_to_fit();
-            } else {
-                let encoded = self.open.encode_length_delimited_to_vec();
-                self.closed.reserve_exact(encoded.len());
-                self.closed.extend(encoded);
+            let previous = std::mem::replace(&mut self.open, TimeBucket { start, ..TimeBucket::default() });
+            if previous.start > 0 {
+                if self.closed.capacity() - self.closed.len() < GROWTH_BYTES / 2 {
+                    self.closed.reserve_exact(GROWTH_BYTES);
+                }
+                previous.pack_into(&mut self.closed);
             }
-            self.open.clear();
-            self.open.start = start;
+            if round_down(start, STEPS_S[1]) > previous.start {
+                self.merge_aged(now, step_max_s);
+            }
         }
         let failure = (!tally.failures.is_empty()).then_some(now);
-        self.open.add(tally, failure);
+        self.open.tally.add(tally);
+        self.open.add_failure_time(failure);
         self.last_failure = failure.unwrap_or(self.last_failure);
     }
 
-    pub(crate) fn read(&self, now: u32) -> Timeline {
-        let all = decode(&self.closed).map_while(Result::ok).chain([self.open.clone()]);
-        Timeline(all.filter(|bucket| bucket.start > 0 && bucket.start >= window_start(now, RETENTION_S)).collect())
+    fn merge_aged(&mut self, now: u32, step_max_s: u32) {
+        let [minutes, longest] = [1, 2].map(|at| round_down(now.saturating_sub(AGES_S[at - 1]), STEPS_S[at]));
+        let step = |time| STEPS_S[usize::from(time < minutes) + usize::from(time < longest)].min(step_max_s);
+        let start_of = |bucket: &PackedBucket<'_>| round_down(bucket.start, step(bucket.start));
+        let mut merged = Vec::with_capacity(self.closed.len());
+        let kept = Vec::from_iter(self.iter_closed(window_start(now, RETENTION_S)));
+        for group in kept.chunk_by(|a, b| start_of(a) == start_of(b)) {
+            let mut sum = TimeBucket { start: start_of(&group[0]), ..TimeBucket::default() };
+            if let [unchanged] = group
+                && unchanged.start == sum.start
+            {
+                unchanged.push_to(&mut merged);
+                continue;
+            }
+            for bucket in group {
+                sum.tally.add_packed(bucket.tally);
+                sum.add_failure_time(bucket.first_failure_s.map(|seconds| bucket.start + seconds));
+            }
+            sum.pack_into(&mut merged);
+        }
+        // Its capacity is needed again within a minute.
+        self.closed.clone_from(&merged);
+    }
+
+    fn iter_closed(&self, start: u32) -> impl Iterator<Item = PackedBucket<'_>> {
+        PackedBucket::iter(&self.closed).filter(move |bucket| bucket.start >= start)
+    }
+
+    /// The buckets that start at this time or later.
+    pub(crate) fn read_since(&self, start: u32) -> Timeline {
+        let open = (self.open.start >= start).then(|| self.open.clone());
+        Timeline(self.iter_closed(start).map(PackedBucket::unpack).chain(open).collect())
+    }
+
+    /// Whether the newest bucket meets a condition, or the sum of the newest two, and so on back to `start`.
+    pub(crate) fn has_recent_sum(&self, start: u32, condition: impl Fn(&CallTally) -> bool) -> bool {
+        let (mut sum, mut older) = (self.open.tally.clone(), Vec::from_iter(self.iter_closed(start)));
+        while !condition(&sum) {
+            let Some(bucket) = older.pop() else { return false };
+            sum.add_packed(bucket.tally);
+        }
+        true
     }
 
     /// The start of its newest bucket.

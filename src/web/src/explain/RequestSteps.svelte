@@ -9,7 +9,7 @@
   import { count } from "../text/format";
   import Prose from "../text/Prose.svelte";
   import Problems from "../traffic/Problems.svelte";
-  import { latency, outcome, severity, symptoms, trafficTone } from "../traffic/rates";
+  import { SEVERITY, latency, outcome, severity, symptoms, trafficTone } from "../traffic/rates";
   import Caveats from "./Caveats.svelte";
   import PolicyLink from "./PolicyLink.svelte";
   import ValueTable from "./ValueTable.svelte";
@@ -31,7 +31,7 @@
     if (tone !== "ok") return [tone, result];
     if (observed) {
       const { traffic, problems } = observed;
-      const alarm = severity(traffic) > 1 || problems.some((it) => it.severity === "error") ? "bad" : "warn";
+      const alarm = severity(traffic) === SEVERITY.failing || problems.some((it) => it.severity === "error") ? "bad" : "warn";
       if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
       if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
       if (problems.length) return [alarm, `${result}, but calls have problems`];

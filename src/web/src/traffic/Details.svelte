@@ -1,15 +1,15 @@
-<!-- @component The lines of a traffic problem, which have the form `Label: text`. -->
+<!-- @component The details of a traffic problem. -->
 <script lang="ts">
+  import type { Schema } from "../api/client";
   import Prose from "../text/Prose.svelte";
 
-  let { lines }: { lines: string[] } = $props();
+  let { lines }: { lines: Schema<"ProblemDetail">[] } = $props();
 </script>
 
 <dl class="facts">
-  {#each lines as line}
-    {const [, label = "Note", text] = $derived(/^(.+?): (.*)$/s.exec(line) ?? [])}
+  {#each lines as { label, text }}
     <dt>{label}</dt>
-    <dd><Prose text={text ?? line} /></dd>
+    <dd><Prose {text} /></dd>
   {/each}
 </dl>
 

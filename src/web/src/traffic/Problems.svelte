@@ -28,7 +28,7 @@
             <span class="muted">Began <Time at={since} /></span>
           </div>
           <p><Prose text={message} /></p>
-          <Details lines={[...details, `What to do: ${remedy}`]} />
+          <Details lines={[...details, { label: "What to do", text: remedy }]} />
         </li>
       {/each}
     </ul>

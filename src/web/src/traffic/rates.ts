@@ -6,12 +6,12 @@ import { count } from "../text/format";
 
 type Rates = Schema<"TrafficRates">;
 /** The rates that can be added up. */
-export type Totals = Pick<Rates, "requests" | "connections" | "errors" | "denied" | "clientErrors" | "waiting">;
+export type Totals = Pick<Rates, "requests" | "connections" | "errors" | "denied" | "errorThreshold" | "clientErrors" | "waiting">;
 
 /** Current rates are averages over this time. */
 export const WINDOW_SECONDS = 30;
-/** Failures are highlighted if they exceed `share` by `calls` in a window. Among thousands of callers, fewer occur by chance. */
-const NOTABLE = { share: 0.05, calls: 4 };
+/** Failures are highlighted if a window has this many above the threshold. Among thousands of callers, fewer occur by chance. */
+const NOTABLE_CALLS = 4;
 
 export const calls = ({ requests, connections }: Totals) => (requests ?? 0) + (connections ?? 0);
 export const failures = ({ errors, denied }: Totals) => errors + denied;
@@ -23,18 +23,21 @@ export function sum(all: Totals[]): Totals {
     connections: add("connections"),
     errors: add("errors"),
     denied: add("denied"),
+    errorThreshold: add("errorThreshold"),
     clientErrors: add("clientErrors"),
     waiting: add("waiting"),
   };
 }
 
-/** 2 if notably many calls fail, 1 if they are denied, which may be intended, and otherwise 0. */
+/** Whether notably many calls fail, or are denied, which may be intended. A larger number is worse. */
+export const SEVERITY = { none: 0, denied: 1, failing: 2 };
+
 export function severity(traffic: Totals): number {
-  const limit = calls(traffic) * NOTABLE.share + NOTABLE.calls / WINDOW_SECONDS;
-  return traffic.errors >= limit ? 2 : traffic.denied >= limit ? 1 : 0;
+  const limit = traffic.errorThreshold + NOTABLE_CALLS / WINDOW_SECONDS;
+  return traffic.errors >= limit ? SEVERITY.failing : traffic.denied >= limit ? SEVERITY.denied : SEVERITY.none;
 }
 
-export const severityTone = (level: number): Tone => (level > 1 ? "bad" : level ? "warn" : "neutral");
+export const severityTone = (level: number): Tone => (level === SEVERITY.failing ? "bad" : level ? "warn" : "neutral");
 
 /** Green only if there are calls, and they succeed. */
 export function trafficTone(traffic: Totals): Tone {

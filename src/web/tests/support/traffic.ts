@@ -12,6 +12,7 @@ function rates(requests: number, failing: number): Schema<"TrafficRates"> {
     requests,
     errors,
     denied: 0,
+    errorThreshold: requests / 20,
     clientErrors: 0,
     retries: 0,
     failedConnects: 0,

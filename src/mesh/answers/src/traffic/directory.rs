@@ -75,11 +75,8 @@ impl MeshDirectory {
         let [mut members, mut parents]: [BTreeMap<_, Vec<_>>; 2] = Default::default();
         // Only zones list the members in the status.
         for (parent, spec) in services.iter().filter_map(|it| Some((it, it.spec::<MeshMultiZoneService>()?))) {
-            let (parent, wanted) = (Kri::from_resource(parent).to_string(), &spec.selector.mesh_service.match_labels);
-            let is_member = |it: &Destination| {
-                it.kri.kind == MESH_SERVICE
-                    && wanted.iter().flatten().all(|(key, value)| it.labels.get(key) == Some(value))
-            };
+            let (parent, wanted) = (Kri::from_resource(parent).to_string(), &spec.selector.mesh_service);
+            let is_member = |it: &Destination| it.kri.kind == MESH_SERVICE && wanted.matches(&it.labels);
             for (id, _) in by_id.iter().filter(|(_, service)| is_member(service)) {
                 members.entry(parent.clone()).or_default().push(id.clone());
                 parents.entry(id.clone()).or_default().push(parent.clone());
@@ -168,7 +165,7 @@ impl MeshDirectory {
     pub(super) fn identify(&self, service: &str, zone: &str, subject: &SeriesSubject) -> Option<CalledEndpoint> {
         let name = match subject {
             SeriesSubject::Instance(name) => &**name,
-            SeriesSubject::Endpoint(address) => address,
+            SeriesSubject::Endpoint(address) => &address.to_string(),
             _ => return None,
         };
         let endpoint = |role, zone: &str, name| Some(CalledEndpoint { role, zone: zone.to_owned(), name });

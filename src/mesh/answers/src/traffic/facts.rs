@@ -7,14 +7,11 @@ use std::time::Duration;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
 use model::{Kri, Timestamp};
 use traffic::{
-    CallTally, FailureCause, PortSnapshot, RecordedFailure, ReportedPort, SeriesSubject, Timeline, bucket_length_s,
-    window_start,
+    CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort, SeriesSubject,
+    Timeline, TrafficThresholds, bucket_length_s, window_start,
 };
 
 use super::directory::MeshDirectory;
-
-/// How far apart the two ends of a connection may report it.
-const REPORT_SKEW_S: u32 = 10;
 
 /// The present, by the clock of the table and by the system clock.
 #[derive(Clone, Copy, Debug)]
@@ -55,13 +52,19 @@ pub(super) struct PortFacts {
 #[derive(Debug)]
 pub struct TrafficFacts<'a> {
     pub(super) directory: &'a MeshDirectory,
+    pub(super) thresholds: TrafficThresholds,
     pub(super) clock: TrafficClock,
     pub(super) ports: BTreeMap<Arc<ReportedPort>, PortFacts>,
 }
 
 impl<'a> TrafficFacts<'a> {
     /// `reported` has each port at most once for each zone.
-    pub fn new(directory: &'a MeshDirectory, clock: TrafficClock, reported: Vec<(Arc<str>, PortSnapshot)>) -> Self {
+    pub fn new(
+        directory: &'a MeshDirectory,
+        thresholds: TrafficThresholds,
+        clock: TrafficClock,
+        reported: Vec<(Arc<str>, PortSnapshot)>,
+    ) -> Self {
         let mut ports = BTreeMap::<_, PortFacts>::new();
         for (zone, mut snapshot) in reported {
             if directory.zone.is_none() {
@@ -75,7 +78,7 @@ impl<'a> TrafficFacts<'a> {
             failures.extend(snapshot.failures.into_iter().map(sanitize));
             failures.sort_by_key(|(_, failure)| failure.time);
         }
-        let mut facts = Self { directory, clock, ports };
+        let mut facts = Self { directory, thresholds, clock, ports };
         facts.attribute_refusals();
         facts
     }
@@ -120,8 +123,10 @@ fn blame_refusals(timeline: &mut Timeline, refused: &Timeline, now: u32) {
     let is_meant = |cause| cause != FailureCause::Tls;
     let (mut blamed, mut others) = (Vec::new(), CallTally::default());
     for bucket in &mut timeline.0 {
-        let end = bucket.start.saturating_add(bucket_length_s(now, bucket.start) + REPORT_SKEW_S);
-        let near = refused.since(bucket.start.saturating_sub(REPORT_SKEW_S)).iter().take_while(|it| it.start < end);
+        // The two ends of a connection report it at different times.
+        let end = bucket.start.saturating_add(bucket_length_s(now, bucket.start) + REPORT_INTERVAL_MAX_S);
+        let near =
+            refused.since(bucket.start.saturating_sub(REPORT_INTERVAL_MAX_S)).iter().take_while(|it| it.start < end);
         let near = CallTally::sum(near.map(|it| &it.tally));
         match near.main_cause(is_meant) {
             Some(cause) => blamed.push((&mut bucket.tally, cause, near.failed(is_meant) as u64)),

@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::EndpointRole;
+use api_types::{EndpointRole, ProblemDetail};
 use checks::{CheckCode, CheckSeverity, codes};
 use model::registry::MESH_EXTERNAL_SERVICE;
 use traffic::FailureCause::{
     ConnectionReset, NoConnection, NoInstance, NoResponse, ProxyError, Timeout, Tls, WrongProtocol,
 };
-use traffic::{CURRENT_S, CallTally, Episode, PASSTHROUGH, ReportedPort, SeriesSubject, Symptom, TrafficThresholds};
+use traffic::{CURRENT_S, CallTally, Episode, PASSTHROUGH, ReportedPort, SeriesSubject, Symptom};
 
 use super::directory::CalledEndpoint;
 use super::facts::{PortFacts, TrafficFacts, ZoneSeries};
@@ -42,7 +42,11 @@ pub struct CallProblem<'a> {
     /// Whether it makes other services fail.
     pub(super) has_effects: bool,
     /// What the configuration says about it.
-    pub(super) policies: Vec<String>,
+    pub(super) policies: Vec<ProblemDetail>,
+    /// The kinds of the policies behind it.
+    pub(super) policy_kinds: BTreeSet<String>,
+    /// How many of its callers a `deny` names.
+    pub(super) intended_denials: usize,
 }
 
 impl CallProblem<'_> {
@@ -69,8 +73,8 @@ fn has_worked(episode: &Episode) -> bool {
 
 impl TrafficFacts<'_> {
     /// The problems of all ports: errors first, and of those the causes of others.
-    pub fn find_problems(&self, thresholds: &TrafficThresholds) -> Vec<CallProblem<'_>> {
-        let symptoms = self.ports.iter().map(|(port, facts)| (&**port, self.find_symptoms(thresholds, facts)));
+    pub fn find_problems(&self) -> Vec<CallProblem<'_>> {
+        let symptoms = self.ports.iter().map(|(port, facts)| (&**port, self.find_symptoms(facts)));
         let search = Search { facts: self, symptoms: symptoms.collect() };
         let mut problems: Vec<_> = search.symptoms.keys().flat_map(|port| search.find_at_callers(port)).collect();
         let mut reported = BTreeMap::<_, Vec<_>>::new();
@@ -96,9 +100,9 @@ impl TrafficFacts<'_> {
     }
 
     /// For each series its denials, and the worst of its other symptoms.
-    fn find_symptoms<'a>(&self, thresholds: &TrafficThresholds, facts: &'a PortFacts) -> Symptoms<'a> {
+    fn find_symptoms<'a>(&self, facts: &'a PortFacts) -> Symptoms<'a> {
         let series: Vec<_> = facts.series.iter().map(|it| (&it.subject, &it.timeline)).collect();
-        let mut found = thresholds.find_symptoms(&series, self.clock.now);
+        let mut found = self.thresholds.find_symptoms(&series, self.clock.now);
         found.sort_by_key(|(index, episode)| (*index, is_denial(episode.symptom), episode.symptom));
         found.dedup_by(|(index, lesser), (same, worst)| {
             let is_silence = matches!(
@@ -245,6 +249,8 @@ impl<'a> Search<'a> {
                 root: None,
                 has_effects: false,
                 policies: Vec::new(),
+                policy_kinds: BTreeSet::new(),
+                intended_denials: 0,
             });
         }
         problems.into_values().collect()

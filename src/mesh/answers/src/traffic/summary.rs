@@ -43,7 +43,7 @@ impl TrafficFacts<'_> {
         }
         let point = |(start, tally)| TrafficPoint {
             time: self.clock.to_timestamp(start),
-            traffic: divide(&tally, self.clock.now.saturating_sub(start).min(MINUTE_S)),
+            traffic: self.divide(&tally, self.clock.now.saturating_sub(start).min(MINUTE_S)),
         };
         minutes.into_iter().map(point).collect()
     }
@@ -61,8 +61,8 @@ impl TrafficFacts<'_> {
                 return CallTally { waiting: sent.waiting.max(received.waiting), ..sent };
             }
             for failure in &sent.failures {
-                let known = received.failed(|cause| cause == failure.cause()) as u64;
-                received.add_failures(failure.cause(), failure.count.saturating_sub(known));
+                let known = received.failed(|cause| cause == failure.cause) as u64;
+                received.add_failures(failure.cause, failure.count.saturating_sub(known));
             }
             CallTally { retries: sent.retries, failed_connects: sent.failed_connects, ..received }
         };
@@ -126,12 +126,11 @@ impl TrafficFacts<'_> {
         let mut found = BTreeMap::<_, [CallTally; 2]>::new();
         for (port, facts) in services.iter().flat_map(|service| self.ports_of(service)) {
             for ZoneSeries { zone, subject, timeline } in &facts.series {
-                let tally = timeline.sum_since(self.clock.start_of(window_s));
-                if let Some(endpoint) =
-                    self.directory.identify(&port.service, zone, subject).filter(|_| tally != CallTally::default())
-                {
-                    found.entry(endpoint).or_default()[usize::from(matches!(subject, SeriesSubject::Instance(_)))]
-                        .add(&tally);
+                let Some(endpoint) = self.directory.identify(&port.service, zone, subject) else { continue };
+                for bucket in timeline.since(self.clock.start_of(window_s)) {
+                    found.entry(endpoint.clone()).or_default()
+                        [usize::from(matches!(subject, SeriesSubject::Instance(_)))]
+                    .add(&bucket.tally);
                 }
             }
         }
@@ -162,7 +161,7 @@ impl TrafficFacts<'_> {
                 let sample = failure.sample.clone();
                 let place = match failure.caller {
                     None if sample.address.is_empty() => Some(SeriesSubject::Instance(failure.proxy.clone())),
-                    _ => (!sample.address.is_empty()).then(|| SeriesSubject::Endpoint(sample.address.clone())),
+                    _ => sample.address.parse().ok().map(SeriesSubject::Endpoint),
                 };
                 let instance = place.and_then(|place| self.directory.identify(&port.service, zone, &place));
                 FailedCall {
@@ -209,34 +208,36 @@ impl TrafficFacts<'_> {
     }
 
     fn to_rates(&self, tally: &CallTally, window_s: u32) -> TrafficRates {
-        divide(tally, self.clock.now - self.clock.start_of(window_s))
+        self.divide(tally, self.clock.now - self.clock.start_of(window_s))
     }
-}
 
-fn divide(tally: &CallTally, seconds: u32) -> TrafficRates {
-    let seconds = f64::from(seconds.max(1));
-    let rate = |count: u64| count as f64 / seconds;
-    let causes = tally.failures.iter().map(|it| CauseRate {
-        cause: it.cause(),
-        label: it.cause().label().to_owned(),
-        rate: rate(it.count),
-    });
-    let mut causes: Vec<_> = causes.collect();
-    causes.sort_by(|a, b| b.rate.total_cmp(&a.rate));
-    let [p50_ms, p95_ms, p99_ms] = [0.5, 0.95, 0.99].map(|share| tally.latency_ms(share).unwrap_or_default() as u32);
-    TrafficRates {
-        requests: (tally.requests > 0).then(|| rate(tally.requests)),
-        connections: (tally.connections > 0).then(|| rate(tally.connections)),
-        errors: tally.failed(|cause| !cause.is_denial()) / seconds,
-        denied: tally.failed(FailureCause::is_denial) / seconds,
-        client_errors: rate(tally.client_errors),
-        retries: rate(tally.retries),
-        failed_connects: rate(tally.failed_connects),
-        waiting: rate(tally.waiting) * f64::from(PENDING_INTERVAL_S),
-        success_percent: (tally.calls() > 0.0)
-            .then(|| (100.0 - 100.0 * tally.failed(|_| true) / tally.calls()).max(0.0)),
-        causes,
-        latency: (tally.responses() > 0.0).then_some(LatencyPercentiles { p50_ms, p95_ms, p99_ms }),
+    fn divide(&self, tally: &CallTally, seconds: u32) -> TrafficRates {
+        let seconds = f64::from(seconds.max(1));
+        let rate = |count: u64| count as f64 / seconds;
+        let causes = tally.failures.iter().map(|it| CauseRate {
+            cause: it.cause,
+            label: it.cause.label().to_owned(),
+            rate: rate(it.count),
+        });
+        let mut causes: Vec<_> = causes.collect();
+        causes.sort_by(|a, b| b.rate.total_cmp(&a.rate));
+        let [p50_ms, p95_ms, p99_ms] =
+            [0.5, 0.95, 0.99].map(|share| tally.latency_ms(share).unwrap_or_default() as u32);
+        TrafficRates {
+            requests: (tally.requests > 0).then(|| rate(tally.requests)),
+            connections: (tally.connections > 0).then(|| rate(tally.connections)),
+            errors: tally.failed(|cause| !cause.is_denial()) / seconds,
+            denied: tally.failed(FailureCause::is_denial) / seconds,
+            error_threshold: tally.calls() * self.thresholds.failure_percent / 100.0 / seconds,
+            client_errors: rate(tally.client_errors),
+            retries: rate(tally.retries),
+            failed_connects: rate(tally.failed_connects),
+            waiting: rate(tally.waiting) * f64::from(PENDING_INTERVAL_S),
+            success_percent: (tally.calls() > 0.0)
+                .then(|| (100.0 - 100.0 * tally.failed(|_| true) / tally.calls()).max(0.0)),
+            causes,
+            latency: (tally.responses() > 0.0).then_some(LatencyPercentiles { p50_ms, p95_ms, p99_ms }),
+        }
     }
 }
 

@@ -51,7 +51,7 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
                 services: vec![service(own, if own == "forger" { "east" } else { zone })],
             });
             let service = if to == PASSTHROUGH { to.to_owned() } else { service(to, "east") };
-            let peers = vec![PeerCalls { address: String::new(), tally: halves[usize::from(NOW - now < 30)].clone() }];
+            let calls = [(None, halves[usize::from(NOW - now < 30)].clone())];
             let (table, port) = (
                 tables.entry(zone).or_insert_with(|| TrafficTable::new(0, 99)),
                 ReportedPort { service, section: "80".into(), mesh: "m".into() },
@@ -59,9 +59,9 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             table.record(
                 now,
                 &ReportingProxy { name: proxy.into(), workload },
-                port,
+                &table.add_port(port),
                 role,
-                &TargetCalls { peers, ..TargetCalls::default() },
+                &TargetCalls::new(CallSide::Outbound, String::new(), calls, &[]),
             );
         }
     }
@@ -83,24 +83,25 @@ fn selecting(app: &str) -> Arc<Resource> {
     resource(&json!({"type": "MeshService", "name": app, "labels": {"kuma.io/zone": "east"}, "spec": spec}))
 }
 
-/// The problems at a global control plane.
-fn diagnose(flows: &[Flow]) -> String {
-    let instances = [instance("orders-1", "10.0.0.1"), instance("orders-2", "10.0.0.2")];
-    let polls = selecting("polls");
-    let directory = MeshDirectory::new(None, instances.iter().chain([&polls]));
+/// Asks a global control plane.
+fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
+    let resources = [instance("orders-1", "10.0.0.1"), instance("orders-2", "10.0.0.2"), selecting("polls")];
+    let directory = MeshDirectory::new(None, resources.iter());
     let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
-    let facts = TrafficFacts::new(&directory, clock, report(flows));
-    let mut problems = facts.find_problems(&TrafficThresholds::default());
+    question(&TrafficFacts::new(&directory, TrafficThresholds::default(), clock, report(flows)))
+}
+
+fn diagnose(facts: &TrafficFacts<'_>) -> String {
+    let mut problems = facts.find_problems();
     facts.tolerate(&["polls".to_owned()], &mut problems);
-    let lines = problems
-        .iter()
-        .map(|it| facts.describe_problem(it, &[]))
-        .map(|it| [vec![it.code, it.message], it.details].concat().join(" | "));
+    let lines = problems.iter().map(|it| facts.describe_problem(it, &[])).map(|it| {
+        [vec![it.code, it.message], it.details.iter().map(ToString::to_string).collect()].concat().join(" | ")
+    });
     lines.map(|line| format!("  {}\n", line.replace("@east", ""))).collect()
 }
 
 fn diagnose_all<const N: usize>(cases: [(&str, Vec<Flow>); N]) -> String {
-    cases.iter().map(|(what, flows)| format!("{what}\n{}", diagnose(flows))).collect()
+    cases.iter().map(|(what, flows)| format!("{what}\n{}", ask(flows, diagnose))).collect()
 }
 
 fn breaks(name: &'static str, cause: FailureCause) -> Flow {
@@ -120,6 +121,10 @@ fn problems_name_their_place() {
         ("the same with retries", one_of_two(("web-1>orders", [many(0, 0), many(0, 20)]))),
         ("an instance that is gone", vec![stays("web-1>orders", good()), breaks("orders-3", ApplicationDown)]),
         ("one of many callers", vec![stays("web-1>orders", many(0, 0)), breaks("web-2>orders", ProxyOverloaded)]),
+        (
+            "an instance hangs, and the timeout of its caller expires",
+            vec![breaks("web-1>orders", Timeout), stays("orders-1", good()), breaks("orders-2", NoResponse)],
+        ),
         ("a slow instance", vec![stays("orders-1", good()), stays("orders-2", calls(20, None, 500))]),
         (
             "a zone reports the instance and the workload of another",
@@ -138,6 +143,8 @@ fn problems_name_their_place() {
         an instance that is gone
         one of many callers
           ProxyOverloaded | 100% of the calls from proxy web-2 to orders:80 fail (120 of the last 120): a proxy rejects calls, because it is short of memory
+        an instance hangs, and the timeout of its caller expires
+          CallTimeout | 100% of the calls from web to orders:80 fail (120 of the last 120): a timeout expires before the response is complete | Where: only at instance orders-2 (1 of 2)
         a slow instance
           CallsSlow | calls to orders:80 at instance orders-2 are slow: p90 is 506ms instead of 6ms | Where: only at instance orders-2 (1 of 2)
         a zone reports the instance and the workload of another
@@ -234,7 +241,14 @@ fn the_deepest_service_of_a_chain_comes_first() {
 #[test]
 fn a_machine_cannot_claim_the_address_of_an_instance() {
     let resources = [selecting("orders"), instance("orders-1", "10.0.0.1"), instance("thief-1", "10.0.0.1")];
-    let address = SeriesSubject::Endpoint("10.0.0.1:80".to_owned());
+    let address = SeriesSubject::Endpoint("10.0.0.1:80".parse().unwrap());
     let found = MeshDirectory::new(None, resources.iter()).identify(&service("orders", "east"), "east", &address);
     assert_eq!(found.unwrap().name, "orders-1");
+}
+
+#[test]
+fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
+    let flows = [stays("orders-1", CallTally { retries: 20, ..good() })];
+    let rows = ask(&flows, |facts| facts.list_instances(&[service("orders", "east")].into(), 30));
+    assert!(rows[0].traffic.calls() > 0.0 && rows[0].traffic.retries == 0.0, "{rows:?}");
 }

@@ -3,20 +3,21 @@
 use std::collections::BTreeSet;
 
 use api_types::{
-    AccessReason, EffectiveValue, EndpointRole, RecentChange, RequestExplanation, RequestVerdict, TrafficProblem,
+    AccessReason, EffectiveValue, EndpointRole, ProblemDetail, RecentChange, RequestExplanation, RequestVerdict,
+    TrafficProblem,
 };
 use checks::{CheckCode, codes};
 use model::Kind;
 use model::defaults::NO_LIMIT;
 use model::registry::{
-    MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_RATE_LIMIT, MESH_TIMEOUT,
-    MESH_TRAFFIC_PERMISSION,
+    MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_PASSTHROUGH, MESH_RATE_LIMIT,
+    MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION,
 };
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
 
 use super::directory::CalledEndpoint;
-use super::facts::TrafficFacts;
+use super::facts::{TrafficFacts, ZoneSeries};
 use super::problems::{CallProblem, is_denial};
 use crate::explain::SampleRequest;
 
@@ -76,8 +77,9 @@ impl TrafficFacts<'_> {
         Some(&failure.sample)
     }
 
-    /// `None` if no policy can be the reason, or no caller is known.
-    pub fn suggest_request(&self, problem: &CallProblem<'_>) -> Option<ProblemRequest> {
+    /// One request; for new denials one of each caller, because each may be intended. None if no policy can be the reason, or no
+    /// caller is known.
+    pub fn suggest_requests(&self, problem: &CallProblem<'_>) -> Vec<ProblemRequest> {
         let symptom = problem.episode.symptom;
         if matches!(
             symptom,
@@ -85,11 +87,15 @@ impl TrafficFacts<'_> {
                 | Symptom::Unreachable
                 | Symptom::ClientErrors
         ) {
-            return None;
+            return Vec::new();
         }
-        let others = self.ports.get(problem.port)?.series.iter().filter(|_| !is_denial(symptom));
-        let (series, workload) =
-            problem.series.iter().copied().chain(others).find_map(|it| Some((it, it.subject.workload()?)))?;
+        let others = self.ports[problem.port].series.iter().filter(|_| !is_denial(symptom));
+        let requests = problem.series.iter().copied().chain(others).filter_map(|it| self.build_request(problem, it));
+        requests.take(if problem.code == codes::CALLS_NEWLY_DENIED { usize::MAX } else { 1 }).collect()
+    }
+
+    fn build_request(&self, problem: &CallProblem<'_>, series: &ZoneSeries) -> Option<ProblemRequest> {
+        let (symptom, workload) = (problem.episode.symptom, series.subject.workload()?);
         let (from, port) = match &series.subject {
             SeriesSubject::Caller(_, Some(called)) => (&*workload.name, &**called),
             SeriesSubject::FailingCaller(_, proxy) => (&**proxy, problem.port),
@@ -112,7 +118,7 @@ impl TrafficFacts<'_> {
         })
     }
 
-    /// Adds what the explanation of [`Self::suggest_request`] says. That can change the code.
+    /// Adds what the explanation of one of [`Self::suggest_requests`] says. That can change the code.
     pub fn add_explanation(&self, problem: &mut CallProblem<'_>, explanation: &RequestExplanation) {
         let backends = || explanation.routes.iter().flat_map(|route| &route.backends);
         let groups = || backends().flat_map(|backend| &backend.endpoints);
@@ -128,7 +134,8 @@ impl TrafficFacts<'_> {
             }
         }
         let is_explicit = groups().filter_map(|it| it.access.as_ref()).any(|it| it.reason == AccessReason::Denied);
-        if is_denial(symptom) && is_explicit && problem.series.len() == 1 && !problem.has_effects {
+        problem.intended_denials += usize::from(is_denial(symptom) && is_explicit);
+        if problem.intended_denials == problem.series.len() && !problem.has_effects {
             problem.code = codes::CALLS_DENIED;
         } else if symptom == Symptom::Unanswered && explanation.verdict == RequestVerdict::Denied && !is_explicit {
             problem.code = codes::CALLS_NEWLY_DENIED;
@@ -137,8 +144,11 @@ impl TrafficFacts<'_> {
         let of_routes = explanation.routes.iter().filter(|it| it.verdict.is_some_and(fails)).map(|it| &it.message);
         let of_groups = groups().filter(|it| fails(it.verdict) && !it.standby).map(|it| &it.message);
         let of_scope = explanation.scope.address.is_none().then_some(&explanation.scope.message);
-        let reasons = of_routes.chain(of_groups).chain(of_scope).map(|message| format!("Configuration: {message}"));
-        let lines: BTreeSet<_> = limits.into_iter().filter_map(describe_limit).chain(reasons).collect();
+        let reasons =
+            of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new("Configuration", message));
+        problem.policy_kinds.extend(limits.iter().filter(|it| it.policy.is_some()).map(|it| it.kind.clone()));
+        let lines: BTreeSet<_> =
+            limits.into_iter().filter_map(describe_limit).chain(reasons).chain(problem.policies.drain(..)).collect();
         problem.policies = lines.into_iter().take(LISTED_MAX).collect();
     }
 
@@ -146,10 +156,12 @@ impl TrafficFacts<'_> {
     pub fn describe_problem(&self, problem: &CallProblem<'_>, changes: &[RecentChange]) -> TrafficProblem {
         let (service, since) =
             (self.directory.describe(&problem.port.service), self.clock.to_timestamp(problem.episode.since));
-        let cause =
-            problem.root.map(|root| format!("Cause: it depends on {}", self.directory.describe(root).display_name));
+        let cause = problem.root.map(|root| format!("it depends on {}", self.directory.describe(root).display_name));
         let example = self.find_sample(problem).and_then(|sample| describe_sample(sample, service.kri == PASSTHROUGH));
-        let mut details: Vec<_> = [cause, self.describe_place(problem), example].into_iter().flatten().collect();
+        let mut details: Vec<_> = [("Cause", cause), ("Where", self.describe_place(problem)), ("Example", example)]
+            .into_iter()
+            .filter_map(|(label, text)| Some(ProblemDetail::new(label, text?)))
+            .collect();
         details.extend(problem.policies.iter().cloned());
 
         let instances = self.list_new_instances(&problem.port.service);
@@ -161,14 +173,15 @@ impl TrafficFacts<'_> {
         let mut changes: Vec<_> =
             changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
         let is_named = |it: &RecentChange| {
-            problem.policies.iter().any(|line| line.split(' ').any(|word| word == it.resource.kind))
+            problem.policy_kinds.contains(&it.resource.kind)
+                || list_deciding_kinds(problem.episode.symptom).iter().any(|kind| kind.name == it.resource.kind)
         };
         changes.sort_by_key(|(_, change)| std::cmp::Reverse((is_named(change), change.time)));
         let count = if changes.first().is_some_and(|(_, change)| is_named(change)) { 1 } else { 2 };
         details.extend(changes.iter().take(count).map(|(before_s, change)| {
             let revision = change.revision.map(|revision| format!(" (revision {revision})")).unwrap_or_default();
             let when = if *before_s > 1 { format!("{before_s}s earlier") } else { "at that time".to_owned() };
-            format!("Change: {} {when}{revision}", change.description)
+            ProblemDetail::new("Change", format!("{} {when}{revision}", change.description))
         }));
         TrafficProblem {
             code: problem.code.name.to_owned(),
@@ -256,11 +269,21 @@ impl TrafficFacts<'_> {
         let is_whole_zone =
             !zone.is_empty() && bad.iter().all(|it| it.zone == *zone) && good.iter().all(|it| it.zone != *zone);
         Some(match good.len() {
-            0 if bad.len() > 1 => format!("Where: everywhere, at {names}"),
-            0 => format!("Where: at {names}"),
-            _ if is_whole_zone => format!("Where: only in zone {zone}, at {names}"),
-            others => format!("Where: only at {names} ({} of {})", bad.len(), bad.len() + others),
+            0 if bad.len() > 1 => format!("everywhere, at {names}"),
+            0 => format!("at {names}"),
+            _ if is_whole_zone => format!("only in zone {zone}, at {names}"),
+            others => format!("only at {names} ({} of {})", bad.len(), bad.len() + others),
         })
+    }
+}
+
+/// The policies that decide whether a call has the symptom, also by their absence.
+fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
+    match symptom {
+        Symptom::Failing(Denied) => vec![MESH_TRAFFIC_PERMISSION],
+        Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
+        Symptom::Failing(NoRoute) => vec![MESH_HTTP_ROUTE, MESH_TCP_ROUTE],
+        _ => Vec::new(),
     }
 }
 
@@ -306,9 +329,11 @@ fn is_limit(symptom: Symptom, detail: &str, EffectiveValue { kind, field, value,
     }
 }
 
-fn describe_limit(EffectiveValue { field, value, policy, .. }: &EffectiveValue) -> Option<String> {
+fn describe_limit(EffectiveValue { field, value, policy, .. }: &EffectiveValue) -> Option<ProblemDetail> {
     let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    policy.as_ref().map(|policy| format!("Policy: {} {} sets {field} to {value:.100}", policy.kind, policy.name))
+    policy.as_ref().map(|policy| {
+        ProblemDetail::new("Policy", format!("{} {} sets {field} to {value:.100}", policy.kind, policy.name))
+    })
 }
 
 fn describe_sample(
@@ -322,7 +347,7 @@ fn describe_sample(
         (!detail.is_empty()).then(|| detail.clone()),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    (!parts.is_empty()).then(|| format!("Example: {}", parts.join(", ")))
+    (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// The first few of some names; `None` without any.

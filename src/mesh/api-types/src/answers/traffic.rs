@@ -151,6 +151,8 @@ pub struct TrafficRates {
     pub errors: f64,
     /// Calls that a MeshTrafficPermission, MeshScope or MeshPassthrough does not allow.
     pub denied: f64,
+    /// Up to this rate, failures are background errors: `traffic.failurePercent` of the calls.
+    pub error_threshold: f64,
     /// Responses of the application with the status 4xx. They count as successful.
     pub client_errors: f64,
     /// Attempts that the proxies of callers repeated.
@@ -204,12 +206,32 @@ pub struct TrafficProblem {
     pub service: TrafficService,
     /// Which calls, and why.
     pub message: String,
-    /// Lines of the form `Label: text`: where it happens, an example, the policy, and what changed before.
-    pub details: Vec<String>,
+    /// Where it happens, an example, the policy, and what changed before.
+    pub details: Vec<ProblemDetail>,
     pub remedy: String,
     /// When it began, in RFC 3339; at most an hour ago.
     #[schemars(with = "String")]
     pub since: Timestamp,
+}
+
+/// One fact about a problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct ProblemDetail {
+    /// A word such as `Where`, `Example`, `Policy` or `Change`.
+    pub label: String,
+    pub text: String,
+}
+
+impl ProblemDetail {
+    pub fn new(label: &str, text: impl Into<String>) -> Self {
+        Self { label: label.to_owned(), text: text.into() }
+    }
+}
+
+impl std::fmt::Display for ProblemDetail {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}: {}", self.label, self.text)
+    }
 }
 
 /// A call that failed. Texts that do not apply, or are unknown, are empty.

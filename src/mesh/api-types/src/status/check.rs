@@ -22,9 +22,9 @@ pub struct CheckItem {
     pub origins: Vec<NamedResource>,
     /// The problem, for people.
     pub message: String,
-    /// For calls that fail or are slow, lines of the form `Label: text`: where, an example, the policy, and what changed before.
+    /// For calls that fail or are slow: where, an example, the policy, and what changed before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub details: Vec<String>,
+    pub details: Vec<crate::ProblemDetail>,
     /// When it began, in RFC 3339; absent if that is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]

@@ -2,19 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use answers::traffic::TrafficFacts;
 use api_types::{CheckItem, TrafficProblem};
 use checks::{CheckReport, CheckedTraffic, codes};
 use model::registry::{self, MESH};
 use store::State;
-use traffic::{CURRENT_S, CallTally, LostProxy, SeriesFilter, SeriesSubject};
+use traffic::{CURRENT_S, CallTally, LostProxy, REPORT_INTERVAL_MAX_S, SeriesFilter, SeriesSubject};
 
 use crate::inspector::Inspector;
 
 /// So many services fit into one answer.
 const SERVICES_PER_QUERY: usize = 50;
-/// This long after a gap, every proxy with calls has reported again.
-const CATCH_UP_S: u32 = 10;
 
 impl Inspector {
     /// The findings about the calls in all meshes, each with at most `items_max` items.
@@ -40,10 +37,8 @@ impl Inspector {
                     collector.query(Some((mesh, &chunk)), SeriesFilter::Details { with_outgoing: false }).await,
                 );
             }
-            let facts = TrafficFacts::new(&directory, collector.clock, ports);
-            for (code, problem) in
-                self.diagnose(state, mesh, &facts, facts.find_problems(&self.traffic_thresholds)).await
-            {
+            let facts = collector.combine(&directory, ports);
+            for (code, problem) in self.diagnose(state, mesh, &facts, facts.find_problems(), None).await {
                 report.add(code, to_item(mesh, problem));
             }
         }
@@ -55,7 +50,7 @@ impl Inspector {
             let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
             report.add(codes::PROXY_LOST, CheckItem { since: Some(collector.clock.to_timestamp(*time)), ..item });
         }
-        for note in collector.describe_gaps(CATCH_UP_S, collector.count_proxies(state, None)) {
+        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, collector.count_proxies(state, None)) {
             report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));
         }
         report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use answers::traffic::{MeshDirectory, TrafficClock};
+use answers::traffic::{MeshDirectory, TrafficClock, TrafficFacts};
 use api_types::{ProxyCoverage, UnreachablePeer};
 use model::registry::DATAPLANE;
 use model::{Kri, Timestamp};
@@ -11,12 +11,14 @@ use status::{Gathered, StatusService};
 use store::State;
 use traffic::{
     LostProxy, MeshCoverage, PASSTHROUGH, PortSnapshot, ReportedPort, SeriesFilter, TrafficGap, TrafficQuery,
+    TrafficThresholds,
 };
 
 use crate::inspector::Inspector;
 
 pub(super) struct TrafficCollector<'a> {
     status: &'a StatusService,
+    thresholds: TrafficThresholds,
     pub(super) clock: TrafficClock,
     /// The proxies that the first query has covered.
     coverage: Option<MeshCoverage>,
@@ -29,10 +31,10 @@ pub(super) struct TrafficCollector<'a> {
 
 impl Inspector {
     pub(super) fn start_collecting(&self) -> TrafficCollector<'_> {
-        let clock = TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() };
         TrafficCollector {
             status: &self.status,
-            clock,
+            thresholds: self.traffic_thresholds,
+            clock: read_clock(),
             coverage: None,
             gaps: BTreeMap::new(),
             lost: Vec::new(),
@@ -55,7 +57,7 @@ impl TrafficCollector<'_> {
         selection: Option<(&str, &BTreeSet<String>)>,
         series: SeriesFilter,
     ) -> Vec<(Arc<str>, PortSnapshot)> {
-        self.clock = TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() };
+        self.clock = read_clock();
         let (mesh, services) = selection.map(|(mesh, services)| (mesh.to_owned(), services.clone())).unzip();
         let query = TrafficQuery { mesh, services, series, now: self.clock.now };
         let Gathered { answers, mut unreachable } = self.status.collect_traffic(query).await;
@@ -72,6 +74,15 @@ impl TrafficCollector<'_> {
         }
         self.coverage.get_or_insert(coverage);
         ports
+    }
+
+    /// Combines the answers to queries.
+    pub(super) fn combine<'a>(
+        &self,
+        directory: &'a MeshDirectory,
+        ports: Vec<(Arc<str>, PortSnapshot)>,
+    ) -> TrafficFacts<'a> {
+        TrafficFacts::new(directory, self.thresholds, self.clock, ports)
     }
 
     /// The proxies of a mesh, or of all.
@@ -112,6 +123,10 @@ impl TrafficCollector<'_> {
         }
         notes
     }
+}
+
+fn read_clock() -> TrafficClock {
+    TrafficClock { now: status::read_traffic_clock(), system: Timestamp::now() }
 }
 
 fn is_in_mesh(port: &ReportedPort, mesh: &str) -> bool {

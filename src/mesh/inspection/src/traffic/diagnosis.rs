@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use answers::traffic::{CallProblem, ProblemRequest, TrafficFacts};
 use api_types::{HistoryAction, HistoryEntry, RecentChange, TrafficProblem};
-use checks::CheckCode;
-use futures::future::join_all;
+use checks::{CheckCode, codes};
+use futures::stream::{self, StreamExt};
 use history::HistoryFilter;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
 use model::{Timestamp, registry};
@@ -17,37 +17,47 @@ use crate::history_questions::HistoryQuestion;
 use crate::inspector::Inspector;
 
 /// Each explanation generates the configuration of a proxy. Further problems, and those that take longer, name no policy.
+/// New denials have only the time limit, because they are errors unless their explanation shows a `deny`.
 const EXPLAINED_MAX: usize = 20;
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The newest writes of each control plane.
 const CHANGES_MAX: usize = 100;
 
 impl Inspector {
+    /// `changes` is the result of [`Self::list_changes`], if the caller has it.
     pub(super) async fn diagnose(
         &self,
         state: &State,
         mesh: &str,
         facts: &TrafficFacts<'_>,
         mut problems: Vec<CallProblem<'_>>,
+        changes: Option<Vec<RecentChange>>,
     ) -> Vec<(CheckCode, TrafficProblem)> {
         if problems.is_empty() {
             return Vec::new();
         }
-        let mut requests = Vec::from_iter(problems.iter_mut().filter_map(|it| Some((facts.suggest_request(it)?, it))));
-        requests.sort_by_key(|(request, _)| !request.is_likely);
-        let (deadline, mut asked) = (Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
-        for (ProblemRequest { from, to, request, .. }, problem) in requests.into_iter().take(EXPLAINED_MAX) {
-            asked.push(async move {
-                // No timeout interrupts an explanation that this process computes.
-                if Instant::now() < deadline
-                    && let Ok(Ok(found)) =
-                        timeout_at(deadline, self.explain_request(state, mesh, &from, to, request)).await
-                {
-                    facts.add_explanation(problem, &found);
-                }
-            });
+        let mut requests = Vec::new();
+        for (index, problem) in problems.iter().enumerate() {
+            requests.extend(facts.suggest_requests(problem).into_iter().enumerate().map(|it| (index, it)));
         }
-        let (changes, _) = futures::join!(self.list_changes(state, mesh), join_all(asked));
+        requests.sort_by_key(|(_, (caller, request))| (*caller > 0, !request.is_likely));
+        let (deadline, mut asked) = (Instant::now() + EXPLAIN_TIMEOUT, Vec::new());
+        for (index, (_, ProblemRequest { from, to, request, .. })) in requests {
+            if asked.len() < EXPLAINED_MAX || problems[index].code == codes::CALLS_NEWLY_DENIED {
+                asked.push(async move {
+                    // No timeout interrupts an explanation that this process computes.
+                    let explaining =
+                        (Instant::now() < deadline).then(|| self.explain_request(state, mesh, &from, to, request))?;
+                    Some((index, timeout_at(deadline, explaining).await.ok()?.ok()?))
+                });
+            }
+        }
+        let changes = async { if let Some(known) = changes { known } else { self.list_changes(state, mesh).await } };
+        let (changes, explanations) =
+            futures::join!(changes, stream::iter(asked).buffer_unordered(EXPLAINED_MAX).collect::<Vec<_>>());
+        for (index, explanation) in explanations.into_iter().flatten() {
+            facts.add_explanation(&mut problems[index], &explanation);
+        }
         facts.tolerate(&self.tolerated_services, &mut problems);
         problems.iter().map(|problem| (problem.code, facts.describe_problem(problem, &changes))).collect()
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use answers::explain::{ExplainError, find_dataplane};
 use answers::preview::CallRates;
-use answers::traffic::{TrafficFacts, TrafficFilter};
+use answers::traffic::TrafficFilter;
 use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
 use model::Kri;
 use model::registry::DATAPLANE;
@@ -48,13 +48,13 @@ impl Inspector {
         let ports = collector
             .query(Some((mesh, &selected)), SeriesFilter::Sums { window_s, with_callers: options.with_edges })
             .await;
-        let facts = TrafficFacts::new(&directory, collector.clock, ports);
+        let facts = collector.combine(&directory, ports);
         let (all, callers) = (facts.list_services(&selected, window_s), facts.list_callers(&selected, window_s));
         let (total, mut services) = (all.len(), Vec::from_iter(all.into_iter().take(page.end).skip(page.start)));
         if options.with_history {
             let shown = services.iter().map(|row| row.service.kri.clone()).collect();
             let ports = collector.query(Some((mesh, &shown)), SeriesFilter::History).await;
-            let facts = TrafficFacts::new(&directory, collector.clock, ports);
+            let facts = collector.combine(&directory, ports);
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
         }
         TrafficReport { total, services, callers, ..self.describe_limits(state, mesh, collector, options) }
@@ -75,12 +75,12 @@ impl Inspector {
         let (selected, window_s) = (directory.find_services(name)?, options.window_s);
         let related = directory.add_related(&selected);
         let ports = collector.query(Some((mesh, &related)), SeriesFilter::Details { with_outgoing: true }).await;
-        let facts = TrafficFacts::new(&directory, collector.clock, ports);
-        let problems = self.diagnose(state, mesh, &facts, facts.find_problems(&self.traffic_thresholds)).await;
-        let (mut services, mut changes) = (facts.list_services(&selected, window_s), Vec::new());
+        let facts = collector.combine(&directory, ports);
+        let changes = if options.with_history { Some(self.list_changes(state, mesh).await) } else { None };
+        let problems = self.diagnose(state, mesh, &facts, facts.find_problems(), changes.clone()).await;
+        let (mut services, mut changes) = (facts.list_services(&selected, window_s), changes.unwrap_or_default());
         if options.with_history {
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
-            changes = self.list_changes(state, mesh).await;
             changes.extend(selected.iter().flat_map(|service| facts.list_new_instances(service)));
             changes.sort_by_key(|change| std::cmp::Reverse(change.time));
             changes.dedup_by(|a, b| (a.time, &a.resource) == (b.time, &b.resource));
@@ -148,14 +148,14 @@ impl Inspector {
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
         let reported = collector.query(Some((mesh, &related)), SeriesFilter::Details { with_outgoing: true }).await;
-        let facts = TrafficFacts::new(&directory, collector.clock, reported);
-        let mut problems = facts.find_problems(&self.traffic_thresholds);
+        let facts = collector.combine(&directory, reported);
+        let mut problems = facts.find_problems();
         problems.retain(|problem| ports.contains(problem.port) && problem.affects(&from.zone, &caller));
         Some(ObservedCalls {
             window_seconds: CURRENT_S,
             traffic: facts.sum_calls(&from.zone, &caller, &called, CURRENT_S),
             problems: self
-                .diagnose(state, mesh, &facts, problems)
+                .diagnose(state, mesh, &facts, problems, None)
                 .await
                 .into_iter()
                 .map(|(_, problem)| problem)
@@ -175,7 +175,7 @@ impl Inspector {
             let ports =
                 collector.query(Some((mesh, &services)), SeriesFilter::Sums { window_s, with_callers: true }).await;
             let mut of_window = CallRates::new();
-            for edge in TrafficFacts::new(&directory, collector.clock, ports).list_callers(&services, window_s) {
+            for edge in collector.combine(&directory, ports).list_callers(&services, window_s) {
                 *of_window.entry((edge.caller, edge.routed_from.unwrap_or(edge.service).kri)).or_default() +=
                     edge.traffic.calls();
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::line::{Event, Line};
 use super::outcome::{Outcome, classify_connection, classify_request, describe};
 use crate::cause::FailureCause;
-use crate::report::{CallSide, FailureSample, PeerCalls, TargetCalls};
+use crate::report::{CallSide, FailureSample, TargetCalls};
 use crate::tally::CallTally;
 
 /// Calls to further endpoints are reported without their address.
@@ -112,8 +112,10 @@ impl CallCollector {
             let mut names = name.split(' ').skip(1);
             let port = names.next().unwrap_or_default();
             let backend = names.next().filter(|cluster| ![port, "-"].contains(cluster)).unwrap_or_default();
-            let peers = peers.into_iter().map(|(address, tally)| PeerCalls { address, tally }).collect();
-            TargetCalls { side: side.into(), port: port.to_owned(), backend: backend.to_owned(), peers, samples }
+            let calls = peers.into_iter().map(|(address, tally)| (address.parse().ok(), tally));
+            let mut target = TargetCalls::new(side, port.to_owned(), calls, &samples);
+            backend.clone_into(&mut target.backend);
+            target
         });
         targets.collect()
     }

@@ -3,13 +3,14 @@
 use proptest::prelude::*;
 
 use crate::FailureCause::*;
+use crate::report::sum_endpoints;
 use crate::{CallCollector, CallTally, TargetCalls};
 
 fn collect(lines: &[String]) -> (CallTally, Vec<TargetCalls>) {
     let mut collector = CallCollector::default();
     lines.iter().for_each(|line| collector.add_line(&line.replace(';', "\t")));
     let targets = collector.finish();
-    (CallTally::sum(targets.iter().flat_map(|it| &it.peers).map(|peer| &peer.tally)), targets)
+    (CallTally::sum(&Vec::from_iter(targets.iter().map(TargetCalls::read_total))), targets)
 }
 
 #[test]
@@ -87,10 +88,11 @@ fn a_connection_counts_once_and_a_port_scan_never() {
 
 #[test]
 fn a_report_stays_small_counts_every_call_and_has_no_query() {
-    let line = |host| format!("0 a b;{host}:80;DownstreamEnd;7;-;via_upstream;500;-;3;1;GET;-;/pay\u{1b}?card=1");
+    let line = |host| format!("0 a b;10.0.0.1:{host};DownstreamEnd;7;-;via_upstream;500;-;3;1;GET;-;/pay\u{1b}?card=1");
     let (tally, targets) = collect(&Vec::from_iter((0..5000).map(line)));
-    let [TargetCalls { port, backend, peers, samples, .. }] = &targets[..] else { panic!("{targets:?}") };
-    assert_eq!((tally.requests, peers.len(), samples.len()), (5000, 2001, 2));
+    let [calls @ TargetCalls { port, backend, endpoints, .. }] = &targets[..] else { panic!("{targets:?}") };
+    let (peers, samples) = (sum_endpoints([&endpoints[..]].into_iter()), Vec::from_iter(calls.read_samples()));
+    assert_eq!((tally.requests, peers.len(), samples.len()), (5000, 2000, 2));
     assert_eq!([port, backend, &samples[0].path], ["a", "b", "/pay_"]);
 }
 

@@ -1,5 +1,6 @@
 //! The calls of the last hour, in the memory of a replica.
 
+pub(crate) mod port;
 pub(crate) mod query;
 pub(crate) mod storage;
 #[cfg(test)]

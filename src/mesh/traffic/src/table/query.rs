@@ -1,15 +1,15 @@
 //! Reads a part of the table, and adds up the parts of several replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 
-use prost::Message;
 use serde::{Deserialize, Serialize};
 
-use super::storage::{PortSeries, TrafficGap, TrafficTable, lock};
+use super::port::PortSeries;
+use super::storage::{TrafficGap, TrafficTable, lock};
 use crate::series::{RecordedFailure, ReportedPort, SeriesSubject};
-use crate::symptoms::{CURRENT_S, TrafficThresholds};
-use crate::timeline::{RETENTION_S, STEPS_S, Timeline, window_start};
+use crate::symptoms::{CURRENT_S, LOOK_BACK_S, TrafficThresholds};
+use crate::timeline::{RETENTION_S, STEPS_S, Timeline, bucket_length_s, window_start};
 
 /// When an answer has about this many bytes, it gets only totals and series with current failures; at twice as many, only totals.
 const ANSWER_BYTES: usize = 5 << 20;
@@ -138,7 +138,7 @@ impl Reader<'_> {
         u32::try_from(i64::from(time) + skew - skew % i64::from(STEPS_S[0])).unwrap_or_default()
     }
 
-    fn read_port(&mut self, port: Arc<ReportedPort>, stored: &PortSeries) -> PortSnapshot {
+    fn read_port(&mut self, port: Arc<ReportedPort>, stored: MutexGuard<'_, PortSeries>) -> PortSnapshot {
         let (query, now, current) = (self.query, self.now, window_start(self.now, CURRENT_S));
         let window_s = match query.series {
             SeriesFilter::Sums { window_s, .. } => Some(window_s),
@@ -159,12 +159,14 @@ impl Reader<'_> {
                 self.is_truncated = true;
                 continue;
             }
-            let mut timeline = timeline.read(now);
+            // The window of the one who asks may begin one bucket earlier.
+            let margin_s = window_s.map_or(0, |_| bucket_length_s(now, start));
+            let mut timeline = timeline.read_since(start.saturating_sub(margin_s));
             timeline.0.iter_mut().for_each(|bucket| bucket.start = self.shift(bucket.start));
             if let Some(start) = window_s.map(|length| window_start(query.now, length)) {
                 timeline = Timeline::regroup(timeline.since(start), |_| start);
             }
-            self.bytes += SUBJECT_BYTES + timeline.0.iter().map(Message::encoded_len).sum::<usize>();
+            self.bytes += SUBJECT_BYTES + timeline.pack().len();
             snapshot.series.push((subject.clone(), timeline));
         }
         match query.series {
@@ -172,24 +174,34 @@ impl Reader<'_> {
                 let shifted = |it: &RecordedFailure| RecordedFailure { time: self.shift(it.time), ..it.clone() };
                 snapshot.failures = stored.failures.iter().map(shifted).collect();
             }
-            SeriesFilter::Suspects(thresholds) => {
-                let active = stored.series.iter().filter(|(_, timeline)| timeline.last_report() >= current);
-                let active: Vec<_> = active.map(|(subject, timeline)| (subject, timeline.read(now))).collect();
-                let active: Vec<_> = active.iter().map(|(subject, timeline)| (*subject, timeline)).collect();
-                snapshot.is_suspect = !thresholds.find_symptoms(&active, now).is_empty();
-            }
+            SeriesFilter::Suspects(thresholds) => snapshot.is_suspect = has_symptom(stored, &thresholds, now),
             _ => {}
         }
         snapshot
     }
 }
 
+/// Unpacks only the series that may have a symptom, and the instances that they are compared with.
+fn has_symptom(stored: MutexGuard<'_, PortSeries>, thresholds: &TrafficThresholds, now: u32) -> bool {
+    let [current, recent, oldest] = [CURRENT_S, LOOK_BACK_S, RETENTION_S].map(|length| window_start(now, length));
+    let active = stored.series.iter().filter(|(_, timeline)| timeline.last_report() >= current);
+    let (mut wanted, healthy): (Vec<_>, Vec<_>) =
+        active.partition(|(_, timeline)| timeline.has_recent_sum(recent, |sum| thresholds.may_have_symptom(sum)));
+    let is_instance = |(subject, _): &(&SeriesSubject, _)| matches!(subject, SeriesSubject::Instance(_));
+    if wanted.iter().any(is_instance) {
+        wanted.extend(healthy.into_iter().filter(is_instance));
+    }
+    let series = Vec::from_iter(wanted.into_iter().map(|(subject, it)| (subject.clone(), it.read_since(oldest))));
+    drop(stored);
+    !thresholds.find_symptoms(&Vec::from_iter(series.iter().map(|(subject, it)| (subject, it))), now).is_empty()
+}
+
 impl TrafficTable {
     /// With [`SeriesFilter::Suspects`] it reads the whole table, so call it on a blocking thread.
     pub fn query(&self, now: u32, query: &TrafficQuery) -> TrafficSnapshot {
         let mut reader = Reader { query, now, bytes: 0, is_truncated: false };
-        let ports = self.list_ports().into_iter().filter(|(port, _)| query.has_mesh(&port.mesh));
-        let ports = ports.map(|(port, stored)| reader.read_port(port, &lock(&stored)));
+        let ports = self.list_ports().into_iter().filter(|it| query.has_mesh(&it.port.mesh));
+        let ports = ports.map(|it| reader.read_port(Arc::clone(&it.port), self.lock_series(&it)));
         let ports = ports.filter(|port| !port.series.is_empty()).collect();
         let mut snapshot = TrafficSnapshot { ports, table: self.id, ..TrafficSnapshot::default() };
         snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));

@@ -8,15 +8,18 @@ use crate::*;
 
 const START: u32 = 1_800_000_000;
 
-fn record(table: &TrafficTable, now: u32, caller: &str, requests: u64, failed: u64) {
+fn record_calls(table: &TrafficTable, now: u32, caller: &str, calls: &TargetCalls) {
     let workload = Arc::new(CallingWorkload { name: caller.to_owned(), services: Vec::new() });
+    let port = table.add_port(ReportedPort { service: "orders".to_owned(), section: "80".into(), mesh: "m".into() });
+    table.record(now, &ReportingProxy { name: caller.into(), workload }, &port, CallRole::Caller(None), calls);
+}
+
+fn record(table: &TrafficTable, now: u32, caller: &str, requests: u64, failed: u64) {
     let mut tally = CallTally { requests, ..CallTally::default() };
     tally.add_failures(FailureCause::Timeout, failed);
     let samples = Vec::from_iter((failed > 0).then(FailureSample::default));
-    let calls =
-        TargetCalls { peers: vec![PeerCalls { address: String::new(), tally }], samples, ..TargetCalls::default() };
-    let port = ReportedPort { service: "orders".to_owned(), section: "80".into(), mesh: "m".into() };
-    table.record(now, &ReportingProxy { name: caller.into(), workload }, port, CallRole::Caller(None), &calls);
+    let calls = TargetCalls::new(CallSide::Outbound, String::new(), [(None, tally)], &samples);
+    record_calls(table, now, caller, &calls);
 }
 
 /// The answer as another replica reads it.
@@ -78,4 +81,50 @@ fn replicas_add_up_despite_their_clocks_and_a_lost_one_is_noticed() {
     let both = TrafficSnapshot::merge(answers);
     assert!(both.gaps.is_empty() && both.ports[0].is_suspect, "neither has five failures, but their sum has");
     assert_eq!(both.ports[0].series[0].1.sum_since(0).requests, 5);
+}
+
+#[test]
+fn batches_keep_the_time_of_their_calls_and_a_malformed_report_spoils_no_other() {
+    let (table, addresses) = (TrafficTable::new(1, 9), ["10.0.0.1:80", "[fd00::1]:443"].map(|it| it.parse().unwrap()));
+    let rows = addresses.map(|address| (Some(address), CallTally { requests: 1, ..CallTally::default() }));
+    let calls = TargetCalls::new(CallSide::Outbound, String::new(), rows, &[]);
+    let mut malformed = calls.clone();
+    malformed.endpoints.truncate(3);
+    for now in [START, START + 4, START + 20] {
+        record_calls(&table, now, "web", &malformed);
+        (0..500).for_each(|_| record_calls(&table, now, "web", &calls));
+    }
+    let series = ask(&table, [START + 30; 2], DETAILS).ports.remove(0).series;
+    for address in addresses {
+        let (_, timeline) = series.iter().find(|(subject, _)| *subject == SeriesSubject::Endpoint(address)).unwrap();
+        let counts = Vec::from_iter(timeline.0.iter().map(|it| (it.start - START, it.tally.requests)));
+        assert_eq!(counts, [(0, 1000), (20, 500)]);
+    }
+}
+
+proptest! {
+    #[test]
+    fn the_search_skips_no_series_with_a_symptom(
+        reports in prop::collection::vec((1..20_u32, 0..=20_u64), 1..12), divisor in 1..6_u64, kind in 0..6_u8, replicas in 1..4_u32,
+    ) {
+        let (table, mut now) = (TrafficTable::new(1, 9), START);
+        for (pause, bad) in [(0, 0), (5, 0)].into_iter().chain(reports) {
+            let (mut tally, bad) = (CallTally { requests: 20, ..CallTally::default() }, bad / divisor);
+            tally.add_latencies(1, 20 - bad);
+            match kind {
+                0 => tally.add_failures(FailureCause::Timeout, bad),
+                1 => tally.add_latencies(110, bad),
+                2 => tally.waiting = bad,
+                3 => tally.failed_connects = bad,
+                4 => tally.unanswered = bad,
+                _ => tally.client_errors = bad,
+            }
+            now += pause;
+            record_calls(&table, now, "web", &TargetCalls::new(CallSide::Outbound, String::new(), [(None, tally)], &[]));
+        }
+        let (thresholds, now) = (TrafficThresholds { replicas, ..TrafficThresholds::default() }, now + 5);
+        let all = ask(&table, [now; 2], DETAILS).ports.remove(0).series;
+        let found = thresholds.find_symptoms(&Vec::from_iter(all.iter().map(|(subject, it)| (subject, it))), now);
+        prop_assert_eq!(ask(&table, [now; 2], SeriesFilter::Suspects(thresholds)).ports[0].is_suspect, !found.is_empty());
+    }
 }

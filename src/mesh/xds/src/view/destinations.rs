@@ -114,9 +114,7 @@ impl Destination {
         let Details::Service { selector, .. } = &self.details else { return false };
         match selector.dataplane_ref.as_ref().filter(|reference| !reference.name.is_empty()) {
             Some(reference) => reference.name == name,
-            None => selector.dataplane_labels.as_ref().is_some_and(|wanted| {
-                wanted.match_labels.iter().flatten().all(|(key, value)| labels.get(key) == Some(value))
-            }),
+            None => selector.dataplane_labels.as_ref().is_some_and(|wanted| wanted.matches(labels)),
         }
     }
 

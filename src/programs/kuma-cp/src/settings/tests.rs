@@ -23,6 +23,7 @@ fn defaults_are_kumas_on_a_durable_store() {
     assert!(warnings.is_empty());
     assert_eq!(settings.mode, Mode::Zone { name: "default".to_owned(), global_address: None });
     assert!(matches!(settings.store, StoreSettings::Raft { .. }));
+    assert_eq!(settings.traffic_thresholds(), traffic::TrafficThresholds::default());
     let rules = &settings.access;
     let issuers = [&rules.generate_dp_token, &rules.generate_user_token, &rules.generate_zone_token];
     let readers = [&rules.view_config_dump, &rules.view_stats, &rules.view_clusters, &rules.control_plane_metadata];

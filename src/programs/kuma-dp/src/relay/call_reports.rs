@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use traffic::{CallCollector, CallReport, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
-const AGE_MAX: Duration = Duration::from_secs(20);
+const AGE_MAX: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 5);
 /// Envoy writes when it has this much, and once a second.
 const READ_BYTES: usize = 64 << 10;
 
@@ -144,7 +144,7 @@ mod tests {
         call(&reporter).await;
         assert!(!reporter.take_request(b"\x0a\x011") && reporter.next_report().now_or_never().is_none());
         assert!(reporter.take_request(&request(7).encode_to_vec()));
-        assert_eq!(next(&mut reporter).await.targets[0].peers[0].tally.connections, 1);
+        assert_eq!(next(&mut reporter).await.targets[0].read_total().connections, 1);
         assert!(
             tokio::time::timeout(AGE_MAX * 10, reporter.next_report()).await.is_err(),
             "an idle proxy sends nothing"

@@ -1,6 +1,6 @@
 //! Rates of calls, and their problems, as text.
 
-use api_types::{TrafficProblem, TrafficRates};
+use api_types::{ProblemDetail, TrafficProblem, TrafficRates};
 use checks::CheckSeverity;
 use jiff::Timestamp;
 
@@ -39,9 +39,9 @@ pub(crate) fn format_causes(traffic: &TrafficRates) -> String {
 }
 
 /// The lines below the message of a problem.
-pub(crate) fn format_details(since: Option<Timestamp>, details: &[String], now: Timestamp) -> Vec<String> {
+pub(crate) fn format_details(since: Option<Timestamp>, details: &[ProblemDetail], now: Timestamp) -> Vec<String> {
     let since = since.map(|time| format!("Since: {} ({} ago)", date(since), ago(Some(time.min(now)), now)));
-    since.into_iter().chain(details.iter().map(|line| clean(line))).map(|line| format!("  {line}")).collect()
+    since.into_iter().chain(details.iter().map(|it| clean(&it.to_string()))).map(|line| format!("  {line}")).collect()
 }
 
 /// The lines of a problem, with its remedy.

@@ -5,7 +5,7 @@
   import type { Verdict } from "../../design/tone";
   import { links } from "../../routing/links";
   import { count } from "../../text/format";
-  import { severity, severityTone, sum, trafficTone } from "../../traffic/rates";
+  import { SEVERITY, severity, severityTone, sum, trafficTone } from "../../traffic/rates";
   import { serviceLink } from "../../traffic/report";
 
   /** `otherwise` is the answer if no calls fail. */
@@ -27,7 +27,7 @@
 {#if level}
   <Answer
     tone={otherwise.tone === "bad" ? "bad" : severityTone(level)}
-    title="Calls to {count(failing.length, 'service')} {level > 1 ? 'fail' : 'are denied'}"
+    title="Calls to {count(failing.length, 'service')} {level === SEVERITY.failing ? 'fail' : 'are denied'}"
   >
     {#each failing.slice(0, NAMED) as service, index}{index ? ", " : ""}<a href={serviceLink(service)}>
         {service.displayName}

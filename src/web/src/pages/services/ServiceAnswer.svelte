@@ -6,7 +6,7 @@
   import { SERVICE_STATUS } from "../../inventory/health";
   import { links } from "../../routing/links";
   import { count } from "../../text/format";
-  import { calls, latency, percent, severity, severityTone, trafficTone, volume } from "../../traffic/rates";
+  import { SEVERITY, calls, latency, percent, severity, severityTone, trafficTone, volume } from "../../traffic/rates";
   import { fullName, shortName } from "./names";
   import { explainEdge } from "./neighbors/calls";
 
@@ -32,7 +32,7 @@
         worst && !shared
           ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
           : `to ${worst?.service.displayName ?? name}`;
-      return [isError ? "bad" : severityTone(level), `Calls ${which} ${level > 1 ? "fail" : "are denied"}`];
+      return [isError ? "bad" : severityTone(level), `Calls ${which} ${level === SEVERITY.failing ? "fail" : "are denied"}`];
     }
     if (status.tone !== "bad" && problems.length)
       return [isError ? "bad" : "warn", `The calls of ${name} have ${count(problems.length, "problem")}`];

@@ -14,7 +14,7 @@
   import { session } from "../../session/session.svelte";
   import Coverage from "../../traffic/Coverage.svelte";
   import RateCells, { RATE_COLUMNS } from "../../traffic/RateCells.svelte";
-  import { severity, severityTone } from "../../traffic/rates";
+  import { SEVERITY, severity, severityTone } from "../../traffic/rates";
   import { current, MAX_SERVICES, trafficQuery } from "../../traffic/report";
   import MeshAnswer from "./MeshAnswer.svelte";
   import { KIND_LABELS, portList, shortName } from "./names";
@@ -63,12 +63,12 @@
             <small class="muted">{service.addresses[0]}</small>
           </td>
           <td class="details">
-            {#if level}<Badge tone={severityTone(level)} label={level > 1 ? "Calls fail" : "Calls denied"} />{/if}
+            {#if level}<Badge tone={severityTone(level)} label={level === SEVERITY.failing ? "Calls fail" : "Calls denied"} />{/if}
             {#if !level || (service.status !== "Available" && service.status !== "External")}<Badge
                 {...SERVICE_STATUS[service.status]}
               />{/if}
             <small class="muted">
-              {level > 1 ? traffic?.causes.map((it) => it.label).join(", ") : service.message}
+              {level === SEVERITY.failing ? traffic?.causes.map((it) => it.label).join(", ") : service.message}
             </small>
           </td>
           {#if session.access.viewStats}<RateCells {traffic} {history} />{/if}

@@ -24,18 +24,18 @@ const OUTAGES: [(&str, Fault, &str); 19] = [
     ("tcp-firewall", Fault::None, "RetriesHideFailures + at instance orders-2"),
     ("denied", Fault::None, "CallsNewlyDenied + no MeshTrafficPermission allows"),
     ("tcp-denied", Fault::None, "CallsNewlyDenied + from client"),
-    ("intended", Fault::None, "warning + CallsDenied + denied by MeshTrafficPermission intended"),
-    ("route", Fault::None, "NoRoute + status 404"),
-    ("health", Fault::None, "HealthCheckFailed + Policy: MeshHealthCheck health"),
-    ("breaker", Fault::Hang, "CircuitBreakerOpen + MeshCircuitBreaker breaker sets connectionLimits.maxRequests to 1"),
-    ("limit", Fault::None, "RateLimited + Policy: MeshRateLimit limit"),
     (
-        "timeout",
-        Fault::Hang,
-        "CallTimeout + sets http.requestTimeout to 300ms + Change: MeshTimeout timeout was created",
+        "intended",
+        Fault::None,
+        "warning + CallsDenied + from client, client-2 + denied by MeshTrafficPermission intended",
     ),
-    ("abort", Fault::None, "FaultInjected + Policy: MeshFaultInjection abort"),
-    ("delay", Fault::None, "CallsSlow + Policy: MeshFaultInjection delay"),
+    ("route", Fault::None, "NoRoute + status 404"),
+    ("health", Fault::None, "HealthCheckFailed + MeshHealthCheck health"),
+    ("breaker", Fault::Hang, "CircuitBreakerOpen + MeshCircuitBreaker breaker sets connectionLimits.maxRequests to 1"),
+    ("limit", Fault::None, "RateLimited + MeshRateLimit limit"),
+    ("timeout", Fault::Hang, "CallTimeout + sets http.requestTimeout to 300ms + MeshTimeout timeout was created"),
+    ("abort", Fault::None, "FaultInjected + MeshFaultInjection abort"),
+    ("delay", Fault::None, "CallsSlow + MeshFaultInjection delay"),
     ("empty", Fault::None, ""),
 ];
 const FIRST_PORT: u16 = 8001;
@@ -56,8 +56,9 @@ fn at_caller(kind: &str, port: &str, mut item: Value) -> Value {
 }
 
 fn permit(port: &str, action: &str, workload: &str) -> Value {
-    let id = json!({"type": "Exact", "value": format!("spiffe://default.default.mesh.local/workload/{workload}")});
-    at_server("MeshTrafficPermission", port, json!({action: [{"spiffeID": id}]}))
+    let id = |suffix| format!("spiffe://default.default.mesh.local/workload/{workload}{suffix}");
+    let both = ["", "-2"].map(|suffix| json!({"spiffeID": {"type": "Exact", "value": id(suffix)}}));
+    at_server("MeshTrafficPermission", port, json!({action: both}))
 }
 
 fn backend(kind: &str, name: &str, port: u16) -> Value {
@@ -122,6 +123,10 @@ fn check_names_each_cause_within_thirty_seconds() {
     let client = fleet.client("cp", "client", &backends);
     until("both instances are ready", || ["orders-1", "orders-2"].iter().all(|name| fleet.machine(name).is_ready()));
     let load: Vec<_> = (20001..).take(backends.len()).map(|port| client.traffic(CallKind::Get, port)).collect();
+    fleet.token("cp", "second", "--workload client-2 --valid-for 24h");
+    let outbound = json!({"port": 20001, "backendRef": backend("MeshService", "orders", find_port("intended"))});
+    let _second =
+        fleet.proxy("cp", "second", "client-2", json!({"outbound": [outbound]}), "").traffic(CallKind::Get, 20001);
     // The usual latency comes from whole buckets.
     load[0].tally(Instant::now(), seconds(10));
     await_green(&cp);

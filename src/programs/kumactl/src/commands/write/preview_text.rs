@@ -6,6 +6,7 @@ use api_types::{
 };
 
 use crate::output::faults::{format_faults, format_resource, in_zone};
+use crate::output::traffic::format_rate;
 use crate::output::{clean, variant_name};
 
 /// The names of proxies or subjects that a line shows. Further ones are counted.
@@ -96,12 +97,14 @@ fn broken_lines(start: &str, calls: &BrokenCalls, place: &str) -> Vec<String> {
     };
     let rate = match calls.calls_per_second {
         Some(rate) if rate <= 0.0 => " (no calls in the last 5 minutes)".to_owned(),
-        Some(rate) if share.is_empty() => format!(" ({} now)", format_rate(rate)),
-        Some(rate) => format!(" (out of {} now)", format_rate(rate)),
+        Some(rate) if share.is_empty() => format!(" ({} calls/s now)", format_rate(rate)),
+        Some(rate) => format!(" (out of {} calls/s now)", format_rate(rate)),
         None => String::new(),
     };
     let format_caller = |caller: &AffectedCaller| match caller.calls_per_second {
-        Some(rate) if rate > 0.0 && calls.callers.total > 1 => format!("{} ({})", caller.name, format_rate(rate)),
+        Some(rate) if rate > 0.0 && calls.callers.total > 1 => {
+            format!("{} ({} calls/s)", caller.name, format_rate(rate))
+        }
         None if calls.calls_per_second.is_some() => format!("{} (rate unknown)", caller.name),
         _ => caller.name.clone(),
     };
@@ -114,10 +117,6 @@ fn broken_lines(start: &str, calls: &BrokenCalls, place: &str) -> Vec<String> {
     }
     lines.push(clean(&calls.message));
     titled(format!("{start} {share}calls to {}{place}{rate}:", clean(&calls.service)), lines)
-}
-
-fn format_rate(calls_per_second: f64) -> String {
-    if calls_per_second < 0.1 { "less than 0.1 calls/s".to_owned() } else { format!("{calls_per_second:.1} calls/s") }
 }
 
 /// For each cause, a title that begins with `start`, the proxies with their ports, and the cause. `place` follows the names of the proxies.

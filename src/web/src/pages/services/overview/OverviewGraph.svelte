@@ -3,7 +3,7 @@
   import { links } from "../../../routing/links";
   import { route } from "../../../routing/route.svelte";
   import { count, fit } from "../../../text/format";
-  import { calls, outcome, severityTone, volume } from "../../../traffic/rates";
+  import { SEVERITY, calls, outcome, severityTone, volume } from "../../../traffic/rates";
   import type { Box, Condensed } from "./condense";
   import { arrange, BOX } from "./layout";
   import type { Grouping } from "./topology";
@@ -33,7 +33,7 @@
     return {
       name: group || count(new Set(members.map((it) => it.group)).size, `other ${by}`),
       place: services ? count(services, `${more}service`) : count(members.length, `${more}client`),
-      state: severity ? `${count(affected)} with ${severity > 1 ? "failing" : "denied"} calls` : volume(traffic),
+      state: severity ? `${count(affected)} with ${severity === SEVERITY.failing ? "failing" : "denied"} calls` : volume(traffic),
       href: opens ? route.with({ group, name: "", offset: "" }) : undefined,
     };
   }

@@ -135,7 +135,7 @@ impl Proxy {
     }
 }
 
-/// Sends the same report again and again while the proxies are busy. They begin spread over ten seconds.
+/// Sends the same report again and again while the proxies are busy. They begin spread over the longest interval.
 async fn send_reports(
     mesh: Mesh,
     pod: usize,
@@ -145,7 +145,10 @@ async fn send_reports(
 ) -> Result<Infallible> {
     loop {
         is_busy.wait_for(|is_busy| *is_busy).await?;
-        tokio::time::sleep(Duration::from_secs(10).mul_f64(pod as f64 / mesh.pods as f64)).await;
+        tokio::time::sleep(
+            Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S.into()).mul_f64(pod as f64 / mesh.pods as f64),
+        )
+        .await;
         let report = encode([ReportEnvelope { report: Some(build_report(mesh, pod)), request: None }].into_iter())?;
         while *is_busy.borrow() {
             requests.unbounded_send(report.clone())?;

@@ -16,7 +16,7 @@ use crate::target::Target;
 use crate::usage::Usage;
 
 /// By then every proxy has sent a report, and has got its final interval.
-const WARM_UP: Duration = Duration::from_secs(12);
+const WARM_UP: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 2);
 
 pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Result<Figures> {
     let (idle, mut figures) = (target.usage()?, Figures::default());
@@ -49,7 +49,7 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
     const NOW: u32 = 1_800_000_295;
     let reports: Vec<_> = (0..mesh.pods).map(|pod| build_report(mesh, pod)).collect();
     let (before, table) = (Usage::read(std::process::id())?, TrafficTable::new(0, usize::MAX));
-    let steps = [(NOW - RETENTION_S..NOW - 900, 300), (NOW - 900..NOW - 120, 60), (NOW - 120..NOW + 1, 10)];
+    let steps = [(NOW - RETENTION_S..NOW - 900, 300), (NOW - 900..NOW - 120, 60), (NOW - 120..NOW + 1, 5)];
     for now in steps.into_iter().flat_map(|(times, step)| times.step_by(step)) {
         for (pod, report) in reports.iter().enumerate() {
             let own = outbound(mesh.service(pod));
@@ -60,7 +60,8 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
                     CallSide::Inbound => (own.clone(), CallRole::Server),
                     _ => (calls.port.clone(), CallRole::Caller(None)),
                 };
-                table.record(now, &proxy, ReportedPort { service, section: "".into(), mesh: MESH.into() }, role, calls);
+                let port = table.add_port(ReportedPort { service, section: "".into(), mesh: MESH.into() });
+                table.record(now, &proxy, &port, role, calls);
             }
         }
     }

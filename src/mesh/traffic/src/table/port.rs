@@ -1,0 +1,148 @@
+//! Adds reports to the series of one port.
+
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use super::storage::{TrafficTable, lock};
+use crate::packed::{push_item, take_item};
+use crate::report::{CallSide, TargetCalls, sum_endpoints};
+use crate::series::{CallingWorkload, RecordedFailure, ReportedPort, SeriesSubject};
+use crate::tally::CallTally;
+use crate::timeline::{RETENTION_S, STEPS_S, StoredTimeline, window_start};
+
+/// The samples of a port. The newest one of each caller and cause goes last.
+const FAILURES_MAX: usize = 40;
+/// How long a series of [`SeriesSubject::FailingCaller`] outlives its last failure.
+const FAILING_CALLER_S: u32 = 60;
+/// Of reports in which a smaller share of the calls failed, a port keeps the samples of one in a second.
+const SAMPLED_SHARE: f64 = 0.05;
+/// A larger batch is added before its second is over.
+const BATCH_BYTES: usize = 6 << 10;
+
+/// The sender of a report, from its Dataplane.
+#[derive(Clone, Debug)]
+pub struct ReportingProxy {
+    pub name: Arc<str>,
+    pub workload: Arc<CallingWorkload>,
+}
+
+/// What that proxy is in the calls to a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CallRole {
+    /// It made them; to this other port, if a route has led them here.
+    Caller(Option<Arc<ReportedPort>>),
+    /// It received them.
+    Server,
+}
+
+/// A port in a table. Each has its own lock, so that a query does not delay the reports about other ports.
+#[derive(Debug)]
+pub struct StoredPort {
+    pub port: Arc<ReportedPort>,
+    pub(super) series: Mutex<PortSeries>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PortSeries {
+    pub(super) series: HashMap<SeriesSubject, Box<StoredTimeline>>,
+    pub(super) failures: VecDeque<RecordedFailure>,
+    /// The endpoints in the reports of one second, as an item for each report. Callers name the same endpoints, so their
+    /// series are looked up once for all of them.
+    batch: Vec<u8>,
+    batch_time: u32,
+}
+
+impl TrafficTable {
+    /// Adds calls to a port. The caller has checked that the proxy has this role.
+    pub fn record(&self, now: u32, proxy: &ReportingProxy, port: &StoredPort, role: CallRole, calls: &TargetCalls) {
+        let (total, mut stored) = (calls.read_total(), lock(&port.series));
+        let failed_share = total.failed(|_| true) / total.calls().max(1.0);
+        if failed_share >= SAMPLED_SHARE || stored.failures.back().is_none_or(|newest| newest.time < now) {
+            for sample in calls.read_samples().take(FAILURES_MAX) {
+                let caller = (role != CallRole::Server).then(|| proxy.workload.name.clone());
+                let (proxy, sample) = (Arc::clone(&proxy.name), sample.sanitize());
+                stored.add_failure(RecordedFailure { time: now, proxy, caller, sample });
+            }
+        }
+        let subjects = match role {
+            CallRole::Server => {
+                [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None]
+            }
+            CallRole::Caller(routed_from) => {
+                let alone = SeriesSubject::FailingCaller(Arc::clone(&proxy.workload), Arc::clone(&proxy.name));
+                let is_failing = failed_share > 0.5 || stored.series.contains_key(&alone);
+                let workload = SeriesSubject::Caller(Arc::clone(&proxy.workload), routed_from);
+                [Some(SeriesSubject::Sent), Some(workload), is_failing.then_some(alone)]
+            }
+        };
+        subjects.into_iter().flatten().for_each(|subject| self.add_tally(now, port, &mut stored, subject, &total));
+        // An instance cannot speak for other endpoints.
+        if calls.side() != CallSide::Inbound && !calls.endpoints.is_empty() {
+            if now > stored.batch_time || stored.batch.len() > BATCH_BYTES {
+                self.add_batch(port, &mut stored);
+                stored.batch_time = now;
+            }
+            push_item(&mut stored.batch, &calls.endpoints);
+        }
+    }
+
+    /// The series of a port, with all that was recorded.
+    pub(super) fn lock_series<'a>(&self, port: &'a StoredPort) -> MutexGuard<'a, PortSeries> {
+        let mut stored = lock(&port.series);
+        self.add_batch(port, &mut stored);
+        stored
+    }
+
+    fn add_batch(&self, port: &StoredPort, stored: &mut PortSeries) {
+        let mut rest = &stored.batch[..];
+        for (address, tally) in sum_endpoints(std::iter::from_fn(|| take_item(&mut rest))) {
+            self.add_tally(stored.batch_time, port, stored, SeriesSubject::Endpoint(address), &tally);
+        }
+        stored.batch.clear();
+        stored.batch.shrink_to(2 * BATCH_BYTES);
+    }
+
+    fn add_tally(
+        &self,
+        now: u32,
+        port: &StoredPort,
+        stored: &mut PortSeries,
+        subject: SeriesSubject,
+        tally: &CallTally,
+    ) {
+        // Charts show totals by the minute.
+        let (is_total, [_, minute, longest]) = (subject.is_total(), STEPS_S);
+        let timeline = match stored.series.entry(subject) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) if self.reserve_series(now, &port.port.mesh, is_total) => new.insert(Box::default()),
+            Entry::Vacant(_) => return,
+        };
+        timeline.add(now, tally, if is_total { minute } else { longest });
+    }
+}
+
+impl PortSeries {
+    /// Returns the number of series that it has removed.
+    pub(super) fn expire(&mut self, now: u32) -> usize {
+        let (before, oldest) = (self.series.len(), window_start(now, RETENTION_S));
+        self.series.retain(|subject, timeline| match subject {
+            SeriesSubject::FailingCaller(..) => timeline.last_failure >= window_start(now, FAILING_CALLER_S),
+            _ => timeline.last_report() >= oldest,
+        });
+        self.failures.retain(|failure| failure.time >= oldest);
+        before - self.series.len()
+    }
+
+    fn add_failure(&mut self, new: RecordedFailure) {
+        if self.failures.len() >= FAILURES_MAX {
+            let has_successor = |(index, old): (usize, &RecordedFailure)| {
+                self.failures
+                    .range(index + 1..)
+                    .any(|it| it.sample.cause == old.sample.cause && it.caller == old.caller)
+            };
+            self.failures.remove(self.failures.iter().enumerate().position(has_successor).unwrap_or_default());
+        }
+        self.failures.push_back(new);
+    }
+}
