@@ -130,7 +130,8 @@ impl DataplaneActor {
             let token_hash = admitted.token.hash();
             let exclusions = admitted.slot.publisher().exclusions(&admitted.slot.id.name, token_hash);
             Self {
-                call_reports: matches!(delivery, Delivery::Direct).then(|| CallReports::open(&actor_shared, &admitted)),
+                call_reports: matches!(delivery, Delivery::Direct)
+                    .then(|| CallReports::open(&actor_shared, &admitted, is_resumed)),
                 shared: actor_shared,
                 session: Session::with_seed(Timestamp::now().as_microsecond().unsigned_abs()),
                 delivery,
@@ -188,7 +189,7 @@ impl DataplaneActor {
         }
         let former_identity = std::mem::replace(&mut self.inputs.identity, identity);
         let excluded_len = self.exclusions.excluded().len();
-        match self.exclusions.generate(&published.view, &self.inputs, &mut self.cache) {
+        match self.exclusions.generate(published.view.for_proxy(&self.slot.id.name), &self.inputs, &mut self.cache) {
             Some(config) => {
                 // Only now is it known whose calls it would report.
                 self.call_reports.iter_mut().for_each(|reports| reports.start(&self.out));
@@ -196,7 +197,7 @@ impl DataplaneActor {
                 let is_changed = crate::metrics::record_generation(&config, former, started);
                 if let Some(rebuilt) = published.rebuilt.as_ref().filter(|_| self.exclusions.is_empty()) {
                     let is_same_proxy = former_identity == self.inputs.identity;
-                    self.verify(&published, rebuilt, &config, is_same_proxy);
+                    self.verify(&published, rebuilt.for_proxy(&self.slot.id.name), &config, is_same_proxy);
                 }
                 self.propagation_timer.made(&published, started, is_changed);
                 self.offered = Some((published.number, Arc::clone(&config)));

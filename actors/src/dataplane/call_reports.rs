@@ -51,15 +51,16 @@ pub(super) struct CallReports {
     is_standby: bool,
     is_supported: bool,
     requested: Option<ReportRequest>,
-    /// When it last reported, unless the end of its stream is expected.
+    /// When it last reported, if its loss would not show otherwise.
     last_report: Option<u32>,
+    is_end_announced: bool,
 }
 
 impl CallReports {
-    pub(super) fn open(shared: &SharedContext, Admitted { slot, metadata, .. }: &Admitted) -> Self {
+    pub(super) fn open(shared: &SharedContext, Admitted { slot, metadata, .. }: &Admitted, is_resumed: bool) -> Self {
         let (table, id) = (Arc::clone(&shared.traffic), slot.id.clone());
         if !slot.is_standby {
-            table.connect(&id.mesh, &id.name, metadata.reports_calls());
+            table.connect(&id.mesh, &id.name, metadata.reports_calls(), (!is_resumed).then(read_traffic_clock));
         }
         if shared.store.snapshot().get(&id.dataplane()).is_some_and(|it| it.meta.creation_time < START.1) {
             table.add_gap(to_table_time(Duration::ZERO), &id.mesh, TrafficGap::Restart);
@@ -71,6 +72,7 @@ impl CallReports {
             is_supported: metadata.reports_calls(),
             requested: None,
             last_report: None,
+            is_end_announced: false,
         }
     }
 
@@ -92,7 +94,7 @@ impl CallReports {
 
     /// The control plane ends the stream, as when a machine leaves. So the proxy is not lost.
     pub(super) fn expect_end(&mut self) {
-        self.last_report = None;
+        self.is_end_announced = true;
     }
 
     /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
@@ -100,14 +102,22 @@ impl CallReports {
         let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
         // The Dataplane of a machine disappears with its proxy. That of a Pod stays, and shows that it is offline.
-        self.last_report = (!report.is_stopping && !view.settings().kubernetes).then_some(now);
+        self.last_report = (!view.settings().kubernetes).then_some(now);
+        self.is_end_announced |= report.is_stopping;
+        if report.targets.iter().any(|calls| matches!(calls.side(), CallSide::Outbound | CallSide::Passthrough)) {
+            self.table.add_sender(now, mesh, &self.id.name);
+        }
         if report.has_gap {
             self.table.add_gap(now, mesh, TrafficGap::Disconnected);
         }
         let mut services: Vec<_> = served.iter().map(|(service, ..)| service.kri.to_string()).collect();
         services.dedup();
         let workload = Arc::new(CallingWorkload { name: name_workload(&own.labels, own.name()), services });
-        let proxy = ReportingProxy { name: Arc::clone(&self.id.name), workload };
+        let proxy = ReportingProxy {
+            name: Arc::clone(&self.id.name),
+            workload,
+            is_staged: view.staged_for(&self.id.name).is_some(),
+        };
         let add_port =
             |service, section| self.table.add_port(ReportedPort { service, section, mesh: Arc::clone(mesh) });
         let add = |service: &Destination, port: &Port| add_port(service.kri.to_string(), Arc::clone(&port.section));
@@ -147,8 +157,8 @@ impl Drop for CallReports {
     fn drop(&mut self) {
         if !self.is_standby {
             let (ProxyId { mesh, name }, now) = (&self.id, read_traffic_clock());
-            self.table.disconnect(mesh, name);
-            if self.last_report.is_some_and(|time| now - time <= CURRENT_S) {
+            self.table.disconnect(now, mesh, name, self.is_end_announced);
+            if !self.is_end_announced && self.last_report.is_some_and(|time| now - time <= CURRENT_S) {
                 self.table.add_lost(now, mesh, name);
             }
         }
@@ -186,8 +196,15 @@ mod tests {
         );
         let record = |side: CallSide, port: &str| {
             let (table, id) = (Arc::new(TrafficTable::new(0, 9)), ProxyId::parse("m.web").unwrap());
-            let mut reports =
-                CallReports { table, id, is_standby: false, is_supported: true, requested: None, last_report: None };
+            let mut reports = CallReports {
+                table,
+                id,
+                is_standby: false,
+                is_supported: true,
+                requested: None,
+                last_report: None,
+                is_end_announced: false,
+            };
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];
             reports.record(&view, view.dataplane("web").unwrap(), CallReport { targets, ..CallReport::default() });

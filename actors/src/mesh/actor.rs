@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use actix::prelude::*;
 use futures::StreamExt;
+use model::registry::MESH_ROLLOUT;
 use model::{Change, Timestamp};
 use store::{ChangeBatch, Event, KindFilter, Revision, State};
 use tokio::sync::oneshot;
@@ -145,10 +146,14 @@ impl MeshActor {
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
         let translated = self.addresses.translated(&batch.changes);
         let (view, touched) = view::fold(view, translated.as_deref().unwrap_or(&batch.changes));
-        self.view = Some(Arc::new(view));
+        let view = self.view.insert(Arc::new(view));
         let causes = batch.changes.iter().filter(|change| !view::is_dataplane_status(change));
         let changed = causes.map(|change| &change.key).filter(|key| MeshView::holds(&self.mesh, key));
-        Some(RevisionEffect { revision: batch.revision, touched, changed: changed.cloned().collect() })
+        // A NACK is blamed on the policies of a rollout.
+        let (rollouts, mut changed): (Vec<_>, Vec<_>) = changed.cloned().partition(|key| key.kind == MESH_ROLLOUT);
+        let staged = view.staged().filter(|staged| rollouts.contains(&staged.rollout.key));
+        changed.extend(staged.into_iter().flat_map(|staged| staged.changes.iter().map(|change| change.key.clone())));
+        Some(RevisionEffect { revision: batch.revision, touched, changed: changed.into() })
     }
 
     /// The view of a whole state.

@@ -46,6 +46,9 @@ pub(crate) fn add(routes: &mut Routes) {
         .get_forwarded("/history/{revision}", Needs::PerItem, change)
         .summary("Get a write with both versions, and the writes that bring them back")
         .query::<String>("zone", "The zone in which the write was made.")
+        .query::<String>("type", "If the revision wrote several resources, the kind of the one to show.")
+        .query::<String>("mesh", "Its mesh.")
+        .query::<String>("name", "Its name.")
         .returns::<HistoryChange>();
 }
 
@@ -115,11 +118,11 @@ async fn list(call: Call) -> Answer {
 async fn change(call: Call) -> Answer {
     let revision = call.param("revision").parse().map_err(|_| Problem::bad_request("revision: expected a number"))?;
     let (state, stale) = newest_state(&call).await;
-    let zone = other_zone(&call, &state)?;
+    let (zone, filter) = (other_zone(&call, &state)?, filter(&call, 1)?);
     let found = match &zone {
-        None => call.api.inspector.history.change(&state, revision),
+        None => call.api.inspector.history.change(&state, revision, &filter),
         Some(zone) => {
-            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision }).await;
+            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision, filter }).await;
             answer.map_err(|why| Problem::unavailable(format!("zone {zone} does not answer: {why}")))?
         }
     };
@@ -137,6 +140,7 @@ async fn change(call: Call) -> Answer {
     let key = change.entry.resource.key().ok_or_else(gone)?;
     call.may_read(&key)?;
     restrict(&call, &mut change.entry);
+    change.others.retain(|other| other.key().is_some_and(|key| call.may_read(&key).is_ok()));
     if let Some(zone) = zone {
         change.entry.set_zone(&zone);
         change

@@ -12,11 +12,12 @@
 //! | `state` | what all requests share: services, queues and the limits of streams |
 //! | `openapi` | the OpenAPI document, from the descriptions of routes and the schemas of kinds |
 //! | `resources` | read, list, write and delete resources |
+//! | `writes` | several writes at once: `/preview`, `/apply`, and the steering of rollouts |
 //! | `streams` | watches of lists, and the live stream of the web interface |
 //! | `status` | `/faults`, `/propagation`, `/check`, `/replicas`, `_identity` and `/zones/_vitals` |
 //! | `inspect` | policies, rules, configuration and admin pages of a proxy; insights |
 //! | `inventory` | services and proxies with their health, who may call a service, and the search |
-//! | `explain`, `traffic`, `preview`, `history` | the paths with these names |
+//! | `explain`, `traffic`, `history` | the paths with these names |
 //! | `editing` | the states of policies, and the manifests and schemas for an editor |
 //! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
 //! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |
@@ -34,7 +35,6 @@ pub mod joining;
 mod kinds;
 mod meta;
 mod openapi;
-mod preview;
 mod request;
 mod resources;
 mod response;
@@ -46,6 +46,7 @@ mod streams;
 mod tokens;
 mod traffic;
 mod web;
+mod writes;
 
 pub use ::server::http::Connection;
 pub use request::auth::administrators_only;

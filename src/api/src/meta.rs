@@ -86,7 +86,9 @@ pub(crate) async fn policies(call: Call) -> Answer {
 /// `GET /_resources`.
 pub(crate) async fn resources(call: Call) -> Answer {
     let resources = served().map(|kind| ServedResourceType {
-        include_in_federation: kind.kds.has(KdsFlags::GLOBAL_TO_ZONE) && !kind.read_only,
+        include_in_federation: kind.kds.has(KdsFlags::GLOBAL_TO_ZONE)
+            && !kind.read_only
+            && kind != model::registry::MESH_ROLLOUT,
         name: kind.name.to_owned(),
         path: kind.path.to_owned(),
         plural_display_name: kind.plural.to_owned(),

@@ -37,11 +37,11 @@ pub enum BadCopyName {
 }
 
 /// The name of a copy: the display name with a hash of where the resource comes from.
-pub(super) fn copy_name(key: &Key, labels: &mut Labels) -> String {
-    let display_name = labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| key.name.to_string()).clone();
+pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
+    let display_name = labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| name.to_owned()).clone();
     let origin: Vec<_> =
         [ZONE, NAMESPACE].into_iter().filter_map(|label| labels.get(label)).map(String::as_str).collect();
-    synced_name(&key.mesh, &display_name, &origin)
+    synced_name(mesh, &display_name, &origin)
 }
 
 /// The names that a resource can have at the global control plane whose copy has this name in a zone. That of a resource
@@ -55,7 +55,7 @@ pub fn names_before_copy(copy: &str) -> impl Iterator<Item = Cow<'_, str>> {
 /// Checks the name of a copy from a zone. Its labels already name the zone.
 pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyName> {
     let mut labels = labels.clone();
-    let expected = copy_name(key, &mut labels);
+    let expected = copy_name(&key.mesh, &key.name, &mut labels);
     if *expected != *key.name {
         return Err(BadCopyName::Other { expected });
     }

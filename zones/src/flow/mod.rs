@@ -27,7 +27,7 @@ pub use secrets::SecretReferences;
 pub(crate) use secrets::is_secret;
 pub use to_global::{ZoneIdentity, name_at_global, to_global};
 pub(crate) use to_zone::name_in_zone;
-pub use to_zone::{SigningKeys, ZonePeer, to_zone};
+pub use to_zone::{SigningKeys, ZonePeer, copy_staged_policies, to_zone};
 
 #[cfg(test)]
 mod tests;

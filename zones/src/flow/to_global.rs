@@ -40,7 +40,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     labels.retain(|label, _| !zone.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str())));
     labels.insert(ORIGIN.to_owned(), ORIGIN_ZONE.to_owned());
     labels.insert(ZONE.to_owned(), zone.name.to_string());
-    let name = copy_name(key, &mut labels);
+    let name = copy_name(&key.mesh, &key.name, &mut labels);
     let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
     let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
         // They change often, and other zones call the ingress.
@@ -63,7 +63,7 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
         _ => {
             let mut labels = resource.meta.labels.clone();
             labels.insert(ZONE.to_owned(), zone.to_owned());
-            copy_name(key, &mut labels)
+            copy_name(&key.mesh, &key.name, &mut labels)
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use identity::RsaPublicKey;
 use imbl::OrdSet;
 use model::kinds::hostname_generator::HostnameGenerator;
+use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
@@ -76,11 +77,12 @@ impl ZonePeer {
         let kind = resource.key.kind;
         let has_origin = || resource.label(ZONE).or(resource.label(NAMESPACE)).is_some();
         let is_at_risk = kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES) && is_of_global(resource) && has_origin();
-        is_at_risk.then(|| (kind, copy_name(&resource.key, &mut self.labels(resource))))
+        is_at_risk
+            .then(|| (kind, copy_name(&resource.key.mesh, &resource.key.name, &mut self.labels(&resource.meta.labels))))
     }
 
-    fn labels(&self, resource: &Resource) -> Labels {
-        let mut labels = resource.meta.labels.clone();
+    fn labels(&self, all: &Labels) -> Labels {
+        let mut labels = all.clone();
         let is_skipped = |label: &str| self.skipped_labels.iter().any(|prefix| label.starts_with(prefix.as_str()));
         labels.retain(|label, _| label == GENERATED_AUTHORITY_ONLY || !is_skipped(label));
         labels
@@ -112,13 +114,13 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
         return None;
     }
     let (key, kind) = (&resource.key, resource.key.kind);
-    let (mut name, mut labels) = (key.name.to_string(), zone.labels(resource));
+    let (mut name, mut labels) = (key.name.to_string(), zone.labels(&resource.meta.labels));
     if is_signing_key(key, zone.signing_keys) {
         labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| name.clone());
         name = name.replacen(PUBLIC.0, PUBLIC.1, 1);
     }
     if !kind.skip_kds_hash {
-        name = copy_name(key, &mut labels);
+        name = copy_name(&key.mesh, &key.name, &mut labels);
     }
     (is_of_global(resource) || !zone.names_of_global.contains(&(kind, name.clone()))).then_some((name, labels))
 }
@@ -133,7 +135,35 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
         spec = public_half(&spec)?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
-    Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status: None })
+    let status = if kind == registry::MESH_ROLLOUT { Some(copy_stages(resource, zone)?) } else { None };
+    Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
+}
+
+/// A zone gets a rollout only while it has proxies in its stages, and nothing about its progress.
+fn copy_stages(rollout: &Resource, zone: &ZonePeer) -> Option<Spec> {
+    let (_, status) = find_active(rollout)?;
+    let members = [(zone.name.to_string(), status.members.get(&*zone.name)?.clone())].into();
+    let policies = copy_staged_policies(&rollout.key.mesh, &status.policies, zone);
+    let message = "the global control plane runs this rollout".to_owned();
+    Spec::from_typed(RolloutStatus {
+        phase: RolloutPhase::Progressing,
+        message,
+        members,
+        policies,
+        ..RolloutStatus::default()
+    })
+    .ok()
+}
+
+/// The policies of a rollout, with the names and labels that their copies have in a zone.
+pub fn copy_staged_policies(mesh: &str, policies: &[StagedPolicy], zone: &ZonePeer) -> Vec<StagedPolicy> {
+    let copy = |policy: &StagedPolicy| {
+        let mut labels = zone.labels(&policy.labels);
+        let name = copy_name(mesh, &policy.name, &mut labels);
+        labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
+        StagedPolicy { name, labels, previous: policy.previous.clone(), ..StagedPolicy::default() }
+    };
+    policies.iter().map(copy).collect()
 }
 
 /// Whether the zone gets only the public half of this secret.
@@ -168,6 +198,6 @@ mod tests {
         let spec = (kind.codec.decode)(serde_json::json!({})).unwrap();
         let identity = Resource { key: Key::new(kind, "m", "corp"), meta, spec, status: None };
         let zone = ZonePeer { skipped_labels: Arc::new(["kuma.io/".to_owned()]), ..ZonePeer::new("west") };
-        assert_eq!(zone.labels(&identity).keys().collect::<Vec<_>>(), [GENERATED_AUTHORITY_ONLY]);
+        assert_eq!(zone.labels(&identity.meta.labels).keys().collect::<Vec<_>>(), [GENERATED_AUTHORITY_ONLY]);
     }
 }

@@ -59,9 +59,10 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether resources of the kind can be exchanged at all. Kuma does not know MeshScope.
+/// Whether resources of the kind can be exchanged at all. Kuma knows neither MeshRollout nor MeshScope.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    kind != model::registry::MESH_SCOPE && (kind.form == Form::Spec || message(kind).is_some())
+    ![model::registry::MESH_ROLLOUT, model::registry::MESH_SCOPE].contains(&kind)
+        && (kind.form == Form::Spec || message(kind).is_some())
 }
 
 /// The message of a spec in protobuf.

@@ -91,8 +91,9 @@ impl DigestCheck {
         let (sender, namespace) = (self.sender.clone(), self.namespace.clone());
         spawn_blocking(move || {
             let entry = |Resource { key, meta, spec, status }: &Resource| {
-                // A zone computes its own statuses.
-                let status = status.as_ref().filter(|_| sender.zone().is_some());
+                // A zone computes its own statuses, except those of rollouts.
+                let status =
+                    status.as_ref().filter(|_| sender.zone().is_some() || key.kind == model::registry::MESH_ROLLOUT);
                 (key.clone(), hash(&sent_key(key, namespace.as_deref()), &meta.labels, spec, status))
             };
             state.iter().filter(|stored| sender.governs(stored)).map(|stored| entry(stored)).collect()

@@ -35,7 +35,7 @@ impl DataplaneActor {
             rejection,
             exclusions: self.exclusions.start_search(),
             inputs: self.inputs.clone(),
-            view: Arc::clone(&published.view),
+            view: Arc::clone(published.view.for_proxy(&self.slot.id.name)),
         };
         let owner = self.grants.owner(self.token_hash);
         let finding = diagnosis.run(self.shared.nack_diagnoses.clone(), owner);

@@ -27,7 +27,9 @@ impl DataplaneActor {
     pub(super) fn deliver(&mut self, published: &PublishedView, revision: u64, config: &Arc<ProxyConfig>) {
         match &mut self.delivery {
             Delivery::Direct => {}
-            Delivery::ToReplica(feed) => return feed.offer(&published.view, revision, &self.inputs, Some(config)),
+            Delivery::ToReplica(feed) => {
+                return feed.offer(published.view.for_proxy(&self.slot.id.name), revision, &self.inputs, Some(config));
+            }
             Delivery::FromReplica(progress) => {
                 let expected = published.expected.as_ref().and_then(|expected| expected.fingerprint);
                 let differs = self.exclusions.is_empty() && expected != Some(fingerprint(config));

@@ -90,6 +90,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshproxypatches
 - meshratelimits
 - meshretries
+- meshrollouts
 - meshscopes
 - meshservices
 - meshtcproutes

@@ -29,6 +29,14 @@ pub(crate) fn with_detail(mut response: Response, detail: String) -> Response {
     response
 }
 
+/// One of several writes of a request. Each gets the line that its own request would have.
+#[derive(Clone)]
+pub(crate) struct AuditedWrite {
+    pub(crate) resource: String,
+    pub(crate) action: &'static str,
+    pub(crate) problem: Option<Problem>,
+}
+
 /// The address of the connection of a request. Headers are not asked, because clients choose them.
 pub(crate) fn client_address(request: &Extensions) -> Option<IpAddr> {
     request.get::<Connection>().map(|connection| connection.peer.ip().to_canonical())
@@ -44,6 +52,7 @@ pub(crate) struct AuditLine {
     status: Option<StatusCode>,
     revision: Option<u64>,
     detail: Option<String>,
+    writes: Vec<AuditedWrite>,
 }
 
 impl AuditLine {
@@ -60,6 +69,7 @@ impl AuditLine {
             status: None,
             revision: None,
             detail: None,
+            writes: Vec::new(),
         })
     }
 
@@ -69,6 +79,7 @@ impl AuditLine {
         line.status = Some(response.status());
         line.revision = response.headers().get("kuma-revision").and_then(|value| value.to_str().ok()?.parse().ok());
         let extensions = response.extensions_mut();
+        line.writes = extensions.remove().unwrap_or_default();
         line.detail = extensions.remove().map(|Detail(text)| text).or_else(|| extensions.get().map(reason));
         response
     }
@@ -80,15 +91,14 @@ impl AuditLine {
             (_, Some(_)) if self.status == Some(StatusCode::CREATED) => "create",
             (_, Some(_)) if self.status == Some(StatusCode::OK) => "update",
             (_, Some(_)) => "write",
+            (_, None) if self.path == "/apply" => "write",
             (_, None) if self.path == "/tokens/revoke" => "revoke",
             (_, None) if self.path.starts_with("/tokens/") => "issue",
             (_, None) => "administer",
         }
     }
-}
 
-impl Drop for AuditLine {
-    fn drop(&mut self) {
+    fn log(&self, action: &str, resource: &str, detail: Option<&str>) {
         let status = self.status.map(|status| status.as_u16());
         let result = match status {
             None | Some(504) => "unknown",
@@ -102,14 +112,33 @@ impl Drop for AuditLine {
             target: AUDIT_LOG,
             author = is_accountable.then_some(self.user.name.as_str()),
             address = self.address.map(tracing::field::display),
-            action = self.action(),
-            resource = self.key.as_ref().map_or_else(|| self.path.clone(), short_reason),
+            action,
+            resource,
             result,
             status,
             revision = self.revision,
-            detail = self.detail.as_deref(),
+            detail,
             "request"
         );
+    }
+}
+
+impl Drop for AuditLine {
+    fn drop(&mut self) {
+        for AuditedWrite { resource, action, problem } in &self.writes {
+            self.log(
+                action,
+                &short_reason(resource),
+                problem.as_ref().map(reason).as_deref().or(self.detail.as_deref()),
+            );
+        }
+        if self.writes.is_empty() {
+            self.log(
+                self.action(),
+                &self.key.as_ref().map_or_else(|| self.path.clone(), short_reason),
+                self.detail.as_deref(),
+            );
+        }
     }
 }
 

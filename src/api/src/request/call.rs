@@ -48,6 +48,14 @@ impl Call {
         &self.api.settings
     }
 
+    pub(crate) fn rollouts<'a>(&'a self, state: &'a store::State) -> rollouts::RolloutHome<'a> {
+        rollouts::RolloutHome {
+            state,
+            site: &self.settings().site,
+            system_namespace: self.api.store.namespace_of_copies(),
+        }
+    }
+
     /// Decodes the body. An error names the field.
     pub(crate) fn json_body<T: serde::de::DeserializeOwned>(&self) -> Result<T, Problem> {
         let invalid = |why: String| Problem::bad_request(format_args!("invalid JSON body: {why}"));

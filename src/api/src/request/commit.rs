@@ -1,6 +1,9 @@
 //! Commits the transactions of a user, and records them in the history.
 
+use std::collections::BTreeSet;
+
 use history::{RecordedCommitError, WriteOrigin};
+use model::Key;
 use store::{CommitError, Committed, Revision, Txn};
 
 use crate::request::call::Call;
@@ -9,7 +12,18 @@ use crate::response::errors::Problem;
 impl Call {
     /// Commits a transaction of the user, with its record. The outer error means that it was not sent to the store.
     pub(crate) async fn commit(&self, txn: Txn) -> Result<Result<Committed, CommitError>, Problem> {
-        match history::commit(&*self.api.store, self.authorize(txn)?, self.write_origin()).await {
+        self.commit_recorded(txn, &BTreeSet::new()).await
+    }
+
+    /// The same with a record for each of these resources.
+    pub(crate) async fn commit_recorded(
+        &self,
+        txn: Txn,
+        subjects: &BTreeSet<Key>,
+    ) -> Result<Result<Committed, CommitError>, Problem> {
+        let origin = self.write_origin();
+        let origin = WriteOrigin { via: origin.via.filter(|_| subjects.is_empty()), ..origin };
+        match history::commit(&*self.api.store, self.authorize(txn)?, subjects, origin).await {
             Ok(committed) => Ok(Ok(committed)),
             Err(RecordedCommitError::Commit(error)) => Ok(Err(error)),
             Err(RecordedCommitError::Encode(error)) => Err(Problem::internal("Could not record the write", error)),

@@ -5,6 +5,7 @@ use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
 use model::kinds::mesh_identity;
+use model::kinds::mesh_rollout::{self, MeshRollout};
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
@@ -45,6 +46,7 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let mut labels = compute_labels(key, body, site)?;
     check(call, key, body, &labels, stored)?;
     let mut warnings = keep_rollout_labels(&mut labels, stored.map(|stored| &stored.meta.labels));
+    labels::keep_apply_set(&mut labels, stored.map(|stored| &stored.meta.labels));
     let title = if stored.is_some() { UPDATE } else { CREATE };
     let named = rules::check_kind_name(key, stored.is_none());
     named.into_result().map_err(|violations| Problem::invalid(title, violations))?;
@@ -55,6 +57,9 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     warnings.extend(policy_warnings(&state, key, &labels, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
+    if let Some(rollout) = spec.get::<MeshRollout>().filter(|_| stored.is_none()) {
+        check_rollout(call, &state, &key.mesh, rollout)?;
+    }
     sources::restrict_authority(call, &mut labels, &spec, stored);
     let namesakes = sources::namesakes(key, &labels, &spec);
     let status = status(stored, &spec, site).map_err(|e| Problem::internal(title, e))?;
@@ -66,6 +71,21 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
         return Ok(checked);
     }
     mesh_defaults::add(call, key, body, &state, checked).await
+}
+
+/// The author of a new rollout must be able to write its policies directly.
+pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
+    let home = call.rollouts(state);
+    let (_, changes) = home.resolve(mesh, rollout).map_err(|violations| Problem::invalid(CREATE, violations))?;
+    for key in changes.iter().map(|change| &change.key) {
+        call.may_write(key)?;
+        if let Some(other) = home.list_writing(key).next().map(|other| &other.key.name) {
+            let remedy = format!("wait for it, or run `kumactl rollout abort {other}`");
+            return Err(Problem::conflict(format!("rollout {other} already changes {key}: {remedy}")));
+        }
+    }
+    let txn = rollouts::build_write(state, &changes);
+    call.settings().quotas.for_draft(state).check(state, &txn).map_err(|error| Problem::quota_exceeded(&error))
 }
 
 /// Warns of a policy that has no effect on its mesh.
@@ -103,6 +123,7 @@ fn check(
     }
     if let Some(stored) = stored {
         violations.append(mesh_identity::check_update(&stored.spec, &body.spec));
+        violations.append(mesh_rollout::check_update(&stored.spec, &body.spec));
         // An older file of the Mesh would otherwise cut all calls between zones.
         if key.kind == registry::MESH && trusts_zones(stored) && !labels.contains_key(TRUST_ZONES) {
             let remedy = "must be kept: set it to enabled, or to disabled to end all calls between zones";

@@ -1,13 +1,13 @@
 //! Commits the write of a user. What its checks have read must still be true when it is applied.
 
 use model::{Key, registry};
-use store::{CommitError, GuardFailure, Revision, Snapshot, Txn};
+use store::{CommitError, GuardFailure, Revision, Snapshot, State, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
 /// How often a write is checked while Secrets or identities that it depends on keep changing.
-const ATTEMPTS_MAX: usize = 4;
+pub(crate) const ATTEMPTS_MAX: usize = 4;
 
 /// A write that may be made in the state in which it was checked.
 pub(crate) struct Checked {
@@ -19,8 +19,17 @@ pub(crate) struct Checked {
     pub(crate) existed: bool,
 }
 
+impl Checked {
+    /// A direct write wins over the rollouts of its resource.
+    pub(crate) fn supersede_rollouts(self, call: &Call, state: &State, key: &Key) -> Result<Self, Problem> {
+        let ended = call.rollouts(state).supersede(key, self.txn);
+        let (txn, warnings) = ended.map_err(|error| Problem::internal(self.title, error))?;
+        Ok(Self { txn, warnings: [self.warnings, warnings].concat(), ..self })
+    }
+}
+
 /// Has `check` make the write of a resource from the newest state, and commits it.
-pub(super) async fn commit<F>(
+pub(crate) async fn commit<F>(
     call: &Call,
     key: &Key,
     check: impl Fn(Snapshot) -> F,
@@ -36,7 +45,7 @@ where
     }
     let mut attempts = 1..ATTEMPTS_MAX;
     loop {
-        let mut checked = check(state.clone()).await?;
+        let mut checked = check(state.clone()).await?.supersede_rollouts(call, &state, key)?;
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
         match expected {
@@ -49,7 +58,7 @@ where
         match call.commit(txn).await? {
             Ok(committed) => return Ok((checked, committed.revision)),
             Err(CommitError::Guard(failure))
-                if (is_authorization_conflict(&failure, key) || expected.is_none() && is_outdated(&failure, key))
+                if (is_dependency_conflict(&failure, key) || expected.is_none() && is_outdated(&failure, key))
                     && attempts.next().is_some() =>
             {
                 state = call.acknowledged_state().await?;
@@ -73,10 +82,12 @@ fn is_outdated(failure: &GuardFailure, written: &Key) -> bool {
     matches!(failure, GuardFailure::Version { key, .. } if key == written)
 }
 
-/// Whether another resource has changed, which decides about the rights of the user.
-fn is_authorization_conflict(failure: &GuardFailure, written: &Key) -> bool {
+/// Whether another resource has changed, which decides about the rights of the user, or which the write ends.
+fn is_dependency_conflict(failure: &GuardFailure, written: &Key) -> bool {
     let (GuardFailure::Exists(key) | GuardFailure::Missing(key) | GuardFailure::Version { key, .. }) = failure else {
         return false;
     };
-    key != written && [registry::SECRET, registry::GLOBAL_SECRET, registry::MESH_IDENTITY].contains(&key.kind)
+    key != written
+        && [registry::SECRET, registry::GLOBAL_SECRET, registry::MESH_IDENTITY, registry::MESH_ROLLOUT]
+            .contains(&key.kind)
 }

@@ -225,6 +225,9 @@ pub(crate) struct ErrorBody<'a> {
     /// Copy of `invalid_parameters` for older clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     causes: Vec<Cause<'a>>,
+    /// For `POST /apply`: all writes that were refused. The other fields are about the first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    refused: Vec<api_types::RefusedWrite>,
 }
 
 impl From<PoolError> for Problem {
@@ -250,29 +253,35 @@ impl From<StatusError> for Problem {
 
 impl From<Problem> for Response {
     fn from(problem: Problem) -> Self {
-        let violations = &problem.violations;
-        let body = ErrorBody {
-            r#type: "/std-errors",
-            status: problem.status,
-            title: &problem.title,
-            detail: &problem.detail,
-            invalid_parameters: violations
-                .iter()
-                .map(|v| InvalidParameter { field: &v.field, reason: &v.message })
-                .collect(),
-            details: &problem.detail,
-            causes: violations.iter().map(|v| Cause { field: &v.field, message: &v.message }).collect(),
-        };
-        let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = json::response(&body);
-        if status == StatusCode::TOO_MANY_REQUESTS {
-            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-        }
-        *response.status_mut() = status;
-        // For the audit log.
-        response.extensions_mut().insert(problem);
-        response
+        respond_refused(problem, Vec::new())
     }
+}
+
+/// The response to a problem, with the writes of the request that were refused.
+pub(crate) fn respond_refused(problem: Problem, refused: Vec<api_types::RefusedWrite>) -> Response {
+    let violations = &problem.violations;
+    let body = ErrorBody {
+        r#type: "/std-errors",
+        status: problem.status,
+        title: &problem.title,
+        detail: &problem.detail,
+        invalid_parameters: violations
+            .iter()
+            .map(|v| InvalidParameter { field: &v.field, reason: &v.message })
+            .collect(),
+        details: &problem.detail,
+        refused,
+        causes: violations.iter().map(|v| Cause { field: &v.field, message: &v.message }).collect(),
+    };
+    let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut response = json::response(&body);
+    if status == StatusCode::TOO_MANY_REQUESTS {
+        response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
+    *response.status_mut() = status;
+    // For the audit log.
+    response.extensions_mut().insert(problem);
+    response
 }
 
 /// Errors before a handler is reached. They are plain text.

@@ -51,12 +51,14 @@ pub(crate) fn table(settings: &Settings) -> Routes {
             kind_routes(&mut routes, kind, path, settings);
         }
     }
+    crate::writes::apply::add(&mut routes);
+    crate::writes::rollout::add(&mut routes);
     routes.section = "Inspection";
     inspect::add(&mut routes);
     crate::inventory::routes::add(&mut routes);
     crate::explain::add(&mut routes);
     crate::traffic::add(&mut routes);
-    crate::preview::route::add(&mut routes);
+    crate::writes::preview::add(&mut routes);
     crate::editing::routes::add(&mut routes);
     status_routes(&mut routes);
     crate::history::add(&mut routes);

@@ -83,6 +83,9 @@ pub struct CascadeCount {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct HistoryChange {
     pub entry: HistoryEntry,
+    /// The other resources that the user wrote in the same revision. Each has its own entry.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<NamedResource>,
     /// The resource before the write, as in the body of `PUT`; absent if it was created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,

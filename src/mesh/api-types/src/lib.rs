@@ -18,6 +18,7 @@ mod control_plane;
 mod history;
 mod status;
 mod tokens;
+mod writes;
 
 pub use answers::access::*;
 pub use answers::effect::*;
@@ -42,3 +43,4 @@ pub use status::propagation::*;
 pub use status::unreachable::*;
 pub use status::zones::*;
 pub use tokens::*;
+pub use writes::*;

@@ -49,6 +49,14 @@ reasons! {
         "the Kubernetes API server cannot call a webhook or an APIService, because its port accepts only mTLS",
         "make the port Permissive, or exclude it from the sidecar",
         "tasks/kubernetes/outside-callers.md";
+    RolloutInProgress:
+        "some proxies run the policies of a rollout instead of the stored ones",
+        "follow it with `kumactl rollout status`; `kumactl rollout abort` gives all proxies the stored policies",
+        "tasks/rollouts.md";
+    RolloutPaused:
+        "a rollout waits for an operator",
+        "read `kumactl rollout status`, and then run `kumactl rollout promote` or `kumactl rollout abort`",
+        "tasks/rollouts.md";
     PassthroughBypassed:
         "a MeshPassthrough is not enforced, because a machine redirects only the addresses of the mesh",
         "join the machine without `--redirect-mesh-only`, or give it a MeshPassthrough with the mode `All`",

@@ -44,10 +44,13 @@ impl HistoryReader {
         }
     }
 
-    /// One write with both versions, their difference, and the rollback to each; `None` if the revision has no record.
-    pub fn change(&self, state: &State, revision: u64) -> Option<HistoryChange> {
+    /// One write with both versions, their difference, and the rollback to each; `None` if the revision has no record. Of
+    /// several resources it takes the first that matches the filter, or else the first.
+    pub fn change(&self, state: &State, revision: u64, filter: &HistoryFilter) -> Option<HistoryChange> {
         let records = self.read_unexpired(state);
-        let position = records.iter().position(|record| record.entry.revision == revision)?;
+        let all = Vec::from_iter(records.iter().enumerate().filter(|(_, record)| record.entry.revision == revision));
+        let has_namespaces = self.store.namespace_of_copies().is_some();
+        let &(position, _) = all.iter().find(|(_, it)| filter.matches(&it.entry, has_namespaces)).or(all.first())?;
         let entry = self.to_entry(&records[position]);
         let versions: Versions = serde_json::from_str(records[position].versions).ok()?;
         let key = entry.resource.key()?;
@@ -57,6 +60,7 @@ impl HistoryReader {
             versions.each_ref().map(|version| rollback::plan(state, &key, version.as_ref(), self.rollback_tool));
         Some(HistoryChange {
             entry,
+            others: all.iter().filter(|(at, _)| *at != position).map(|(_, it)| it.entry.resource.clone()).collect(),
             before,
             after,
             differences: Excerpt::new(differences(&key, &versions)),

@@ -2,7 +2,6 @@
 //!
 //! Its text has two lines of JSON: the [`HistoryEntry`], and the versions before and after. Lists parse only the first.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
@@ -73,6 +72,8 @@ pub struct HistoryRecord {
     /// Revision 0 stands for that of the transaction which stores it.
     pub(crate) entry: HistoryEntry,
     versions: Versions,
+    /// Its position among the records of its revision.
+    pub(crate) part: usize,
 }
 
 impl HistoryRecord {
@@ -99,7 +100,7 @@ impl HistoryRecord {
                 .collect(),
             propagation_revision: None,
         };
-        Some(Self { entry, versions })
+        Some(Self { entry, versions, part: 0 })
     }
 
     /// Adds it to a transaction. If it has a revision, the transaction fails when that revision already has a record.
@@ -110,7 +111,8 @@ impl HistoryRecord {
             // Concurrent writes share no counter, so they cannot conflict.
             0 => (key(identity::token::short_hash(&entry)), txn),
             revision => {
-                let key = key(format!("{revision:08}"));
+                let key =
+                    key(if self.part == 0 { format!("{revision:08}") } else { format!("{revision:08}-{}", self.part) });
                 (key.clone(), txn.require_absent(key))
             }
         };
@@ -140,7 +142,7 @@ impl RecordCache {
         self.entries.retain(|key, (parsed, _)| state.get(key).is_some_and(|it| Arc::as_ptr(it) == parsed.as_ptr()));
         let configs = state.list_kind(CONFIG).filter(|config| is_history(&config.key));
         let mut records: Vec<_> = configs.filter_map(|config| self.read_record(config)).collect();
-        records.sort_by_key(|record| Reverse(record.entry.revision));
+        records.sort_by(|a, b| (b.entry.revision, &a.entry.resource).cmp(&(a.entry.revision, &b.entry.resource)));
         records
     }
 

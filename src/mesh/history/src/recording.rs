@@ -1,13 +1,16 @@
 //! Stores records: in the transaction of the write if that is possible, and otherwise right after it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{Change, Timestamp};
+use model::registry::MESH;
+use model::{Change, Key, Timestamp};
 use store::{Atomicity, CommitError, Committed, Op, Revision, Store, Txn};
 
 use crate::record::{HistoryRecord, WriteOrigin, last_number};
+use crate::retention::CONFIGURATION_RECORDS_MAX;
 
-/// Stores refuse transactions of more than 8 MiB. A write of more than half of that gets its record in a second one.
+/// Stores refuse transactions of more than 8 MiB. A write of more than half of that gets its records afterwards.
 const SHARED_TXN_BYTES_MAX: usize = 4 << 20;
 
 /// How often a separate record is tried, and the pause while the store is unavailable. Then its loss is logged.
@@ -24,22 +27,48 @@ pub enum RecordedCommitError {
     Commit(#[from] CommitError),
 }
 
-/// Commits a transaction of a user, and stores its record.
+/// Commits a transaction of a user, and stores a record for each of the `subjects` that it changes. Its other changes, such as
+/// the policies of a deleted mesh, are only counted. Without subjects, the record is about the first change.
 ///
 /// # Errors
 /// If the transaction fails. The loss of a record that is stored separately is only logged.
-pub async fn commit(store: &dyn Store, txn: Txn, origin: WriteOrigin<'_>) -> Result<Committed, RecordedCommitError> {
-    let Some(record) = HistoryRecord::new(&predict_changes(store, &txn), origin) else {
-        return Ok(store.commit(txn).await?);
-    };
-    let bytes = txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 });
-    if store.atomicity() == Atomicity::Transaction && bytes.sum::<usize>() <= SHARED_TXN_BYTES_MAX {
-        let txn = record.add_to(txn)?;
-        return Ok(store.commit(txn).await?);
+pub async fn commit(
+    store: &dyn Store,
+    txn: Txn,
+    subjects: &BTreeSet<Key>,
+    origin: WriteOrigin<'_>,
+) -> Result<Committed, RecordedCommitError> {
+    let changes = predict_changes(store, &txn);
+    let records =
+        group_by_subject(&changes, subjects).into_iter().filter_map(|group| HistoryRecord::new(group, origin));
+    let records = Vec::from_iter(records);
+    if store.atomicity() == Atomicity::Transaction {
+        let shared = records.iter().try_fold(txn.clone(), |txn, record| record.add_to(txn))?;
+        let bytes = shared.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 });
+        if bytes.sum::<usize>() <= SHARED_TXN_BYTES_MAX {
+            return Ok(store.commit(shared).await?);
+        }
     }
     let committed = store.commit(txn).await?;
-    record.store_after(store, committed.revision).await;
+    for (part, mut record) in records.into_iter().take(CONFIGURATION_RECORDS_MAX).enumerate() {
+        // On Kubernetes each record gets a number of its own.
+        record.part = if store.epoch().is_none() { part } else { 0 };
+        record.store_after(store, committed.revision).await;
+    }
     Ok(committed)
+}
+
+/// Each subject with the changes that follow from it: those of what it owns, or else of its mesh.
+fn group_by_subject<'a>(changes: &'a [Change], subjects: &BTreeSet<Key>) -> Vec<Vec<&'a Change>> {
+    let (own, others): (Vec<_>, Vec<_>) = changes.iter().partition(|change| subjects.contains(&change.key));
+    let mut groups: BTreeMap<_, _> = own.into_iter().map(|change| (Some(change.key.clone()), vec![change])).collect();
+    for change in others {
+        let owner = change.before.as_ref().and_then(|before| before.meta.owner.clone());
+        let causes = [owner, Some(Key::global(MESH, &change.key.mesh))];
+        let cause = causes.into_iter().flatten().find(|key| subjects.contains(key));
+        groups.entry(cause).or_default().push(change);
+    }
+    groups.into_values().collect()
 }
 
 /// Records a revision that the store has already committed for a user.
@@ -56,7 +85,8 @@ pub fn predict_changes(store: &dyn Store, txn: &Txn) -> Vec<Change> {
     let unguarded = Txn { ops: txn.ops.clone(), ..Txn::new() };
     let batch = store.snapshot().without_history().apply(&unguarded, Timestamp::now(), 0);
     let mut changes = batch.map(|batch| batch.changes.to_vec()).unwrap_or_default();
-    changes.sort_by_cached_key(|change| txn.ops.iter().position(|op| *op.key() == change.key).unwrap_or(usize::MAX));
+    let positions: BTreeMap<_, _> = txn.ops.iter().enumerate().rev().map(|(index, op)| (op.key(), index)).collect();
+    changes.sort_by_cached_key(|change| positions.get(&change.key).copied().unwrap_or(usize::MAX));
     changes
 }
 

@@ -19,7 +19,8 @@ pub const AGE_MAX_DAYS: i64 = 90;
 pub const PER_RESOURCE_MAX: usize = 50;
 
 /// Each replica has all records in memory, and on Kubernetes each is a ConfigMap.
-const CONFIGURATION_BUDGET: Budget = Budget { records: 1000, bytes: 16 << 20 };
+pub(crate) const CONFIGURATION_RECORDS_MAX: usize = 1000;
+const CONFIGURATION_BUDGET: Budget = Budget { records: CONFIGURATION_RECORDS_MAX, bytes: 16 << 20 };
 /// Deployments write Dataplanes, MeshServices and Workloads all day, so these only replace each other.
 const WORKLOAD_BUDGET: Budget = Budget { records: 250, bytes: 4 << 20 };
 

@@ -22,6 +22,9 @@ impl Question for HistoryQuestion {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ChangeQuestion {
     pub revision: u64,
+    /// Selects one of several resources.
+    #[serde(default)]
+    pub filter: HistoryFilter,
 }
 
 impl Question for ChangeQuestion {

@@ -59,7 +59,8 @@ impl Inspector {
     /// The view with a dataplane. The one that proxies are served from lacks a dataplane whose host name is not resolved.
     pub fn dataplane_view(&self, state: &State, Key { mesh, name, .. }: &Key) -> Arc<MeshView> {
         let view = self.mesh_view(state, mesh);
-        if view.dataplane(name).is_some() { view } else { self.build_view(state, mesh) }
+        let view = if view.dataplane(name).is_some() { view } else { self.build_view(state, mesh) };
+        Arc::clone(view.for_proxy(name))
     }
 
     /// The view of a mesh: the one that proxies are served from, with the changes that it lacks of this state; otherwise a new one.

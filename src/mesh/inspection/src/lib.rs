@@ -16,6 +16,7 @@
 //! | `search` | what a text refers to |
 //! | `traffic` | the calls that proxies have reported: their rates, and their problems |
 //! | `preview` | the effects of writes before they are made |
+//! | `rollouts` | the proxies that a rollout would change, and how those in its stages fare |
 //! | `history_questions` | the questions about the writes that users made in a zone |
 //! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |
@@ -30,6 +31,7 @@ mod neighbors;
 mod preview;
 mod proxy_clocks;
 mod proxy_in_zone;
+mod rollouts;
 mod search;
 mod traffic;
 mod zone_answers;

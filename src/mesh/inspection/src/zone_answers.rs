@@ -22,6 +22,7 @@ use crate::history_questions::{ChangeQuestion, HistoryQuestion};
 use crate::inspector::Inspector;
 use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
+use crate::rollouts::{CandidatesQuestion, StageQuestion};
 use crate::search::SearchQuestion;
 
 /// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
@@ -45,7 +46,9 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| status.name_at_global(resource))))
         .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
-        .on(|ChangeQuestion { revision }| ready(zone.history.change(&state(), revision)))
+        .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
+        .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))
+        .try_on(|StageQuestion(request)| zone.observe_own_stage(request))
         .try_on(|PreviewQuestion(copies)| zone.preview_copies(copies))
 }
 

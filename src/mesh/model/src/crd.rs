@@ -90,6 +90,8 @@ fn definition(kind: Kind) -> Value {
             ("Ready", r#".status.conditions[?(@.type=="Ready")].status"#),
             ("Reason", r#".status.conditions[?(@.type=="Ready")].reason"#),
         ]
+    } else if kind == registry::MESH_ROLLOUT {
+        &[("Phase", ".status.phase"), ("Message", ".status.message")]
     } else if kind.is_destination {
         &[("Hostname", ".status.addresses[0].hostname")]
     } else {
@@ -192,7 +194,7 @@ mod tests {
     fn every_kind_has_one_definition_with_a_structural_schema() {
         let definitions = definitions();
         let names: BTreeSet<_> = definitions.iter().map(|d| d["metadata"]["name"].as_str().unwrap()).collect();
-        assert_eq!((definitions.len(), names.len()), (33, 33));
+        assert_eq!((definitions.len(), names.len()), (34, 34));
         assert!(names.contains("meshtlses.kuma.io") && names.contains("dataplaneinsights.kuma.io"));
         for definition in &definitions {
             let schema = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"];

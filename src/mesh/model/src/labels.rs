@@ -49,6 +49,8 @@ pub const KDS_SYNC: &str = "kuma.io/kds-sync";
 pub const GENERATED_AUTHORITY_ONLY: &str = "kuma.io/generated-authority-only";
 /// `shadow` on policies that are shown but not applied.
 pub const EFFECT: &str = "kuma.io/effect";
+/// The set of `kumactl apply --set` that a resource belongs to. Kuma refuses unknown labels under its own prefixes.
+pub const APPLY_SET: &str = "applyset.kuma.io/name";
 /// Who maintains a generated resource.
 pub const MANAGED_BY: &str = "kuma.io/managed-by";
 /// When a generated MeshService lost its last dataplane.
@@ -70,6 +72,12 @@ pub const ENABLED: &str = "enabled";
 /// Whether a key belongs to Kuma.
 pub fn is_reserved(key: &str) -> bool {
     key.starts_with("kuma.io/") || key.starts_with("k8s.kuma.io/")
+}
+
+/// A write without [`APPLY_SET`] leaves a resource in its set. An empty value takes it out.
+pub fn keep_apply_set(labels: &mut Labels, stored: Option<&Labels>) {
+    let set = labels.remove(APPLY_SET).or_else(|| stored?.get(APPLY_SET).cloned());
+    labels.extend(set.filter(|name| !name.is_empty()).map(|name| (APPLY_SET.to_owned(), name)));
 }
 
 /// A Kubernetes namespace.

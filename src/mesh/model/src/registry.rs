@@ -150,6 +150,8 @@ kinds! {
     MESH_RATE_LIMIT = policy(900, "MeshRateLimit", "mrl", ["meshratelimit", "meshratelimits", "Mesh Rate Limit", "Mesh Rate Limits"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_rate_limit::CODEC);
     /// `MeshRetry`.
     MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_retry::CODEC);
+    /// `MeshRollout`: policies that reach the proxies in stages. Kuma does not have this kind.
+    MESH_ROLLOUT = Descriptor { name: "MeshRollout", kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), path: "meshrollouts", short: "mrollout", kumactl_arg: "meshrollout", kumactl_list_arg: "meshrollouts", singular: "Mesh Rollout", plural: "Mesh Rollouts", has_status: true, system_namespace_only: true, codec: kinds::mesh_rollout::CODEC, ..BASE };
     /// `MeshScope`: the services that proxies can call. Kuma does not have this kind.
     MESH_SCOPE = policy(50, "MeshScope", "mscope", ["meshscope", "meshscopes", "Mesh Scope", "Mesh Scopes"], Traits { parts: Parts::Default, may_deny: true, reaches_ingress: false }, kinds::mesh_scope::CODEC);
     /// `MeshService`: a destination inside the mesh.

@@ -112,3 +112,11 @@ pub struct Change {
     /// As it is; `None` when it was deleted.
     pub after: Option<Arc<Resource>>,
 }
+
+impl Change {
+    /// Whether the labels or the spec differ.
+    pub fn alters_content(&self) -> bool {
+        let [old, new] = [&self.before, &self.after].map(|it| it.as_ref().map(|it| (&it.meta.labels, &it.spec)));
+        old != new
+    }
+}

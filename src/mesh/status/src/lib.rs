@@ -74,7 +74,8 @@ pub use questions::zone_questions::{
 pub use reports::ingress_replicas::list_ingress_replicas;
 pub use reports::proxy_health::{ProxyReports, StoredProxy};
 pub use reports::readiness::{PolicyGeneration, ReadinessTracker};
+pub use reports::stage::StageReport;
 pub use reports::traffic::ZoneTrafficQuestion;
-pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource};
+pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource, run_blocking};
 pub use store_probe::{Reachability, StoreProbe};
 pub use zone_answers::GlobalNames;

@@ -33,6 +33,7 @@ pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, Se
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};
 pub use table::port::{CallRole, ReportingProxy, StoredPort};
 pub use table::query::{LostProxy, MeshCoverage, PortSnapshot, SeriesFilter, TrafficQuery, TrafficSnapshot};
+pub use table::stage::{CallViewpoint, ComparedCalls, ProxyActivity, StageQuery, StageTraffic};
 pub use table::storage::{TrafficGap, TrafficTable};
 pub use tally::{CallTally, FailureCount};
 pub use timeline::{RETENTION_S, TimeBucket, Timeline, bucket_length_s, window_start};

@@ -4,7 +4,10 @@
 //! A tally is a list of the counts that are not zero: one byte for what is counted, then the count as a varint. Further
 //! counters and causes can be added, because a reader skips unknown counters, and takes an unknown cause for a proxy error.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use prost::encoding::{decode_varint, encode_varint};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cause::FailureCause;
 use crate::tally::CallTally;
@@ -44,6 +47,18 @@ impl CallTally {
                 self.add_to_counter(code.into(), count);
             }
         }
+    }
+}
+
+impl Serialize for CallTally {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&STANDARD.encode(self.pack()))
+    }
+}
+
+impl<'de> Deserialize<'de> for CallTally {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::unpack(&STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)?))
     }
 }
 

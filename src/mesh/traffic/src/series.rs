@@ -41,6 +41,8 @@ pub enum SeriesSubject {
     Caller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
     /// Those of one Dataplane of a workload, from a report in which most of them failed, until they work again.
     FailingCaller(Arc<CallingWorkload>, Arc<str>),
+    /// The part of [`Self::Caller`] whose proxies run the policies of a rollout.
+    StagedCaller(Arc<CallingWorkload>, Option<Arc<ReportedPort>>),
     /// Those that callers or zone egresses sent to one address.
     Endpoint(SocketAddr),
     /// Those that one Dataplane received.

@@ -134,6 +134,11 @@ impl TrafficThresholds {
             || exceeds(sum.unanswered.max(sum.client_errors) as f64, sum.calls() * MAJORITY_SHARE)
     }
 
+    /// From which latency a response is slow, given the usual 90th percentile.
+    pub fn slow_limit_ms(&self, usual_ms: f64) -> f64 {
+        (usual_ms * self.slow_factor).max(usual_ms + self.slow_min_ms)
+    }
+
     fn failure_share(&self) -> f64 {
         self.failure_percent / 100.0
     }
@@ -193,7 +198,7 @@ impl Judge<'_> {
 
     fn find_slow(&self, usual: &CallTally) -> Option<Episode> {
         let high = usual.latency_ms(0.9)?;
-        let limit = (high * self.thresholds.slow_factor).max(high + self.thresholds.slow_min_ms);
+        let limit = self.thresholds.slow_limit_ms(high);
         let count = |tally: &CallTally| Counts { bad: tally.responses_after(limit), all: tally.responses() };
         let episode = self.describe(Symptom::Slow, self.find_evidence(SLOW_SHARE, count)?, count)?;
         Some(Episode { usual_ms: Some(high), ..episode })

@@ -79,6 +79,21 @@ impl CallTally {
         other.latency_classes().for_each(|(class, count)| self.add_to_class(class, count));
     }
 
+    /// Removes a part of its calls.
+    pub(crate) fn subtract(&mut self, part: &Self) {
+        let whole = std::mem::take(self);
+        for (index, (all, removed)) in whole.counters().into_iter().zip(part.counters()).enumerate() {
+            self.add_to_counter(index, all.saturating_sub(removed));
+        }
+        for &FailureCount { cause, count } in &whole.failures {
+            self.add_failures(cause, count.saturating_sub(part.failed(|other| other == cause) as u64));
+        }
+        for (class, count) in whole.latency_classes() {
+            let removed = part.latency_classes().find(|(other, _)| *other == class).unwrap_or_default().1;
+            self.add_to_class(class, count.saturating_sub(removed));
+        }
+    }
+
     /// Marks so many of the calls as failed.
     pub fn add_failures(&mut self, cause: FailureCause, count: u64) {
         match self.failures.iter_mut().find(|failure| failure.cause == cause) {

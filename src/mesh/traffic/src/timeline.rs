@@ -210,6 +210,14 @@ impl StoredTimeline {
         Timeline(self.iter_closed(start).map(PackedBucket::unpack).chain(open).collect())
     }
 
+    /// Adds the buckets that start in this period to a sum.
+    pub(crate) fn add_period_to(&self, sum: &mut CallTally, period: &std::ops::Range<u32>) {
+        self.iter_closed(period.start).take_while(|it| it.start < period.end).for_each(|it| sum.add_packed(it.tally));
+        if period.contains(&self.open.start) {
+            sum.add(&self.open.tally);
+        }
+    }
+
     /// Whether the newest bucket meets a condition, or the sum of the newest two, and so on back to `start`.
     pub(crate) fn has_recent_sum(&self, start: u32, condition: impl Fn(&CallTally) -> bool) -> bool {
         let (mut sum, mut older) = (self.open.tally.clone(), Vec::from_iter(self.iter_closed(start)));

@@ -8,6 +8,7 @@ mod history;
 mod joining;
 mod raft;
 mod resources;
+mod rollout;
 mod rotate;
 mod top;
 mod values;
@@ -28,6 +29,7 @@ pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
     ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, WaitFlags,
 };
+pub(crate) use rollout::{RolloutCommand, RolloutName};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use top::{TopCommand, TopFlags};
 pub(crate) use values::Format;
@@ -47,7 +49,7 @@ pub(crate) struct Cli {
 impl Documented for Cli {
     const EXAMPLES: &'static str = include_str!("../examples.txt");
     const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
-        ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "history", "rollback"]),
+        ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "rollout", "history", "rollback"]),
         ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
         ("Manage access and certificates", &["generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
@@ -128,6 +130,11 @@ pub(crate) enum Command {
     History(HistoryFlags),
     /// Restore a previous version of a resource, by default the one before its last change
     Rollback(RollbackFlags),
+    /// Follow, promote or abort a change that `apply --stages` has started
+    Rollout {
+        #[command(subcommand)]
+        command: RolloutCommand,
+    },
     /// Show the details of a proxy, service or policy, or the state of all
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),

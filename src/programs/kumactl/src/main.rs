@@ -69,7 +69,7 @@ async fn main() -> ExitCode {
                 Some(api) => eprintln!("Error: {api}"),
                 None => eprintln!("Error: {error:#}"),
             }
-            let not_everywhere = error.downcast_ref::<commands::wait::NotEverywhere>();
+            let not_everywhere = error.downcast_ref::<commands::unfinished::NotEverywhere>();
             not_everywhere.map_or_else(failure, |why| ExitCode::from(why.exit_code()))
         }
     }
@@ -119,6 +119,7 @@ async fn execute(cli: Cli) -> Result<()> {
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
         Command::History(flags) => commands::write::history::run(&flags, &client()?, now).await,
         Command::Rollback(flags) => commands::write::rollback::run(&flags, &client()?).await,
+        Command::Rollout { command } => commands::rollout::run(&command, &client()?, now).await,
         Command::Wait(flags) => commands::wait::run(&flags, &client()?).await,
         Command::Rotate { command } => {
             let server = &file.config.active(&global.context)?.coordinates.api_server;

@@ -40,7 +40,7 @@ pub fn dataplane(facts: MeshFacts<'_>, name: &str, to: Option<&str>) -> Result<D
             sections.extend(explain_port(&proxy, service, port, &mut ignored)?);
         }
     } else {
-        let mut rules: Vec<_> = facts.view.policies().kinds().map(|kind| proxy.rules(kind)).collect();
+        let mut rules: Vec<_> = proxy.view().policies().kinds().map(|kind| proxy.rules(kind)).collect();
         ignored.extend(rules.iter().flat_map(|rules| without_effect(&proxy, rules)));
         rules.retain(|rules| why_unused(&proxy, rules.kind).is_none());
         sections.push(explain_proxy(&proxy, &rules));
@@ -68,7 +68,7 @@ fn why_unused(proxy: &Configured<'_>, kind: Kind) -> Option<&'static str> {
     let spec = &proxy.entry.spec;
     let redirection = spec.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref());
     let has_list = !spec.outbounds().is_empty() || redirection.is_some_and(|it| it.reachable_backends.is_some());
-    if [MESH_TLS, MESH_TRAFFIC_PERMISSION].contains(&kind) && !proxy.facts.view.gets_certificate(proxy.entry) {
+    if [MESH_TLS, MESH_TRAFFIC_PERMISSION].contains(&kind) && !proxy.view().gets_certificate(proxy.entry) {
         Some("no MeshIdentity gives the proxy a certificate")
     } else if kind == MESH_PASSTHROUGH && !proxy.is_transparent() || kind == MESH_SCOPE && !proxy.uses_scope() {
         Some("the proxy is not transparent")
@@ -80,7 +80,7 @@ fn why_unused(proxy: &Configured<'_>, kind: Kind) -> Option<&'static str> {
 }
 
 fn without_effect(proxy: &Configured<'_>, rules: &Rules) -> Vec<IgnoredPolicy> {
-    let all = proxy.facts.view.policies().for_kind(rules.kind).into_iter().flat_map(|set| set.policies());
+    let all = proxy.view().policies().for_kind(rules.kind).into_iter().flat_map(|set| set.policies());
     let reason = |policy: &Arc<Policy>| {
         let is_replaced = policy.is_default
             && rules.proxy.as_ref().is_some_and(|conf| !conf.origin.iter().any(|it| Arc::ptr_eq(it, policy)));
@@ -103,7 +103,7 @@ fn explain_proxy(proxy: &Configured<'_>, rules: &[Rules]) -> ValueSection {
     let mut values: Vec<_> =
         rules.iter().flat_map(|it| &it.proxy).flat_map(|conf| values::collect_for_proxy(conf)).collect();
     for (kind, field) in [(MESH_SCOPE, "mode"), (MESH_PASSTHROUGH, "passthroughMode")] {
-        let is_open = !proxy.facts.view.settings().restricts_outbound && proxy.rules(kind).proxy.is_none();
+        let is_open = !proxy.view().settings().restricts_outbound && proxy.rules(kind).proxy.is_none();
         add_default(proxy, &mut values, kind, field, json!(if is_open { "All" } else { "Matched" }));
     }
     section("Whole proxy".to_owned(), &Kri::from_resource(&proxy.entry.resource), values)
@@ -135,7 +135,7 @@ fn explain_inbound(
 
 /// The values for all destinations, and what differs for a route or a service in the scope of the proxy.
 fn explain_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection> {
-    let view = proxy.facts.view;
+    let view = proxy.view();
     let is_called =
         |it: &Arc<Destination>| it.ports.iter().any(|port| proxy.has_listener(&it.port_kri(port).to_string()));
     let mut by_target = BTreeMap::<_, Vec<_>>::new();

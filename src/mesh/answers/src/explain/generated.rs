@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use api_types::{Caveat, CaveatReason, ExplainedProxy};
+use model::kri::display_name;
 use model::registry::MESH_PROXY_PATCH;
 use model::{Key, Kind, Kri};
 use policy::{Rules, Shadow};
@@ -28,15 +29,25 @@ pub struct MeshFacts<'a> {
     pub caveats: &'a dyn Fn(&Key) -> Vec<Caveat>,
 }
 
-impl MeshFacts<'_> {
+impl<'a> MeshFacts<'a> {
+    /// The view with the policies that a proxy runs, which differ during a rollout.
+    pub(super) fn view_for(&self, proxy: &str) -> &'a MeshView {
+        self.view.staged_for(proxy).map_or(self.view, |staged| &staged.view)
+    }
+
     pub(crate) fn rules(&self, entry: &DataplaneEntry, kind: Kind) -> Rules {
-        let all = self.view.policies().rules_for(kind);
+        let all = self.view_for(entry.name()).policies().rules_for(kind);
         all.map_or_else(|| Rules::none(kind), |all| all.rules(&entry.subject, Shadow::Excluded))
     }
 
     /// Why a proxy may not do what its policies say.
     pub(super) fn caveats_of(&self, entry: &DataplaneEntry) -> Vec<Caveat> {
         let (mut caveats, name) = ((self.caveats)(&entry.resource.key), entry.name());
+        if let Some(staged) = self.view.staged() {
+            let version = if staged.members.contains(name) { "runs" } else { "does not yet run" };
+            let message = format!("{name} {version} the policies of rollout {}", display_name(&staged.rollout));
+            caveats.push(Caveat { reason: CaveatReason::Rollout, message });
+        }
         for patch in self.rules(entry, MESH_PROXY_PATCH).policies.iter() {
             let patch = namespaced_name(&patch.kri);
             let message = format!("MeshProxyPatch {patch} selects {name}; filters that it changes are not evaluated");
@@ -73,8 +84,12 @@ impl<'a> Configured<'a> {
         };
         let patches = facts.rules(entry, MESH_PROXY_PATCH).policies;
         let patches: BTreeSet<_> = patches.iter().map(|patch| patch.resource.key.clone()).collect();
-        let unpatched = (!patches.is_empty()).then(|| generate(&facts.view.without(&patches))).flatten();
-        Ok(Self { facts, entry, config: generate(facts.view).ok_or_else(invalid)?, unpatched, metadata })
+        let unpatched = (!patches.is_empty()).then(|| generate(&facts.view_for(name).without(&patches))).flatten();
+        Ok(Self { facts, entry, config: generate(facts.view_for(name)).ok_or_else(invalid)?, unpatched, metadata })
+    }
+
+    pub(super) fn view(&self) -> &'a MeshView {
+        self.facts.view_for(self.entry.name())
     }
 
     pub(super) fn summary(&self) -> ExplainedProxy {

@@ -105,7 +105,7 @@ fn scope(proxy: &Configured<'_>, service: &Destination, port: &Port, listener: &
         ("the setting defaults.restrictOutbound".to_owned(), "select the proxy with a MeshScope")
     };
     let is_listed = || {
-        let reachable = proxy.facts.view.reachable_ports(proxy.entry);
+        let reachable = proxy.view().reachable_ports(proxy.entry);
         spec.outbounds().is_empty() && reachable.iter().any(|(it, own)| it.key == service.key && *own == port)
     };
     let message = match &address {

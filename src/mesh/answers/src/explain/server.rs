@@ -165,7 +165,7 @@ impl<'a> Instance<'a> {
     }
 
     fn receive(&self, facts: MeshFacts<'_>, call: &ArrivingCall) -> EndpointGroup {
-        let (view, tls) = (facts.view, call.tls.as_ref());
+        let (view, tls) = (facts.view_for(self.entry.name()), call.tls.as_ref());
         let receiver = Receiver::new(view, self);
         if let Some(failure) = receiver.check_handshake(tls.map(|it| (it, &*it.spiffe_id))) {
             return empty_group(view, RequestVerdict::Failed, failure);

@@ -58,7 +58,7 @@ fn report(flows: &[Flow]) -> Vec<(Arc<str>, PortSnapshot)> {
             );
             table.record(
                 now,
-                &ReportingProxy { name: proxy.into(), workload },
+                &ReportingProxy { name: proxy.into(), workload, is_staged: false },
                 &table.add_port(port),
                 role,
                 &TargetCalls::new(CallSide::Outbound, String::new(), calls, &[]),

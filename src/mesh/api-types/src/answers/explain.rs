@@ -154,6 +154,8 @@ pub enum CaveatReason {
     Rejected,
     /// A resource is not in effect.
     Unapplied,
+    /// Proxies run different versions of policies.
+    Rollout,
     /// A MeshProxyPatch changes a proxy.
     Patched,
     /// A MeshFaultInjection applies to the request.

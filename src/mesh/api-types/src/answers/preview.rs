@@ -2,19 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::{Excerpt, FieldChange, MeshEffect, NamedResource, UnappliedStatus, UnreachablePeer};
-
-/// Writes to preview. Each sees those before it, and deletions come last.
-#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(default, deny_unknown_fields)]
-pub struct PreviewRequest {
-    /// Resources to create or replace, as in the body of `PUT`. On Kubernetes: objects, as for `kubectl apply`.
-    pub apply: Vec<Value>,
-    /// Resources to delete. Only `type`, `mesh` and `name` are read. On Kubernetes, objects are accepted too.
-    pub delete: Vec<Value>,
-}
 
 /// What the writes would change. Refused writes have no effect in it.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -42,6 +42,10 @@ reasons! {
     NoIdentity,
     /// A MeshPassthrough restricts a proxy to which only the addresses of the mesh are redirected.
     PassthroughBypassed,
+    /// Some proxies run the policies of a MeshRollout instead of the stored ones.
+    RolloutInProgress,
+    /// A MeshRollout waits for an operator.
+    RolloutPaused,
     /// A MeshIdentity cannot issue certificates.
     IdentityNotReady,
     /// A zone does not trust the CA of another one, so calls between them fail.
@@ -159,6 +163,8 @@ impl UnappliedReason {
                 | Self::StatusNotWritten
                 | Self::ZoneUnreachable
                 | Self::HighMemoryUse
+                | Self::RolloutInProgress
+                | Self::RolloutPaused
         )
     }
 

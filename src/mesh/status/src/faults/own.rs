@@ -18,6 +18,7 @@ impl StatusService {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
         resources.extend(list_waiting_meshes(&state));
+        resources.extend(self.list_rollouts(&state));
         resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(self.running.iter().flat_map(|running| running.unapplied()));

@@ -5,4 +5,5 @@ pub(crate) mod ingress_replicas;
 pub(crate) mod proxy_health;
 pub(crate) mod readiness;
 mod redundancy;
+pub(crate) mod stage;
 pub(crate) mod traffic;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use traffic::{SeriesFilter, TrafficQuery, TrafficSnapshot};
 
 use crate::questions::question::{Gathered, Question};
-use crate::service::StatusService;
+use crate::service::{StatusService, run_blocking};
 
 /// Asks a replica for a part of its table.
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,10 +67,6 @@ impl StatusService {
             return TrafficSnapshot::default();
         };
         let now = actors::read_traffic_clock();
-        match tokio::task::spawn_blocking(move || table.query(now, &query)).await {
-            Ok(snapshot) => snapshot,
-            // An empty answer would pass for an idle mesh.
-            Err(error) => std::panic::resume_unwind(Box::new(error)),
-        }
+        run_blocking(move || table.query(now, &query)).await
     }
 }

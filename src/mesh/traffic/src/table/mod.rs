@@ -2,6 +2,7 @@
 
 pub(crate) mod port;
 pub(crate) mod query;
+pub(crate) mod stage;
 pub(crate) mod storage;
 #[cfg(test)]
 mod tests;

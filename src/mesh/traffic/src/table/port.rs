@@ -25,6 +25,8 @@ const BATCH_BYTES: usize = 6 << 10;
 pub struct ReportingProxy {
     pub name: Arc<str>,
     pub workload: Arc<CallingWorkload>,
+    /// Whether it runs the policies of a rollout.
+    pub is_staged: bool,
 }
 
 /// What that proxy is in the calls to a port.
@@ -67,13 +69,16 @@ impl TrafficTable {
         }
         let subjects = match role {
             CallRole::Server => {
-                [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None]
+                [Some(SeriesSubject::Received), Some(SeriesSubject::Instance(Arc::clone(&proxy.name))), None, None]
             }
             CallRole::Caller(routed_from) => {
                 let alone = SeriesSubject::FailingCaller(Arc::clone(&proxy.workload), Arc::clone(&proxy.name));
                 let is_failing = failed_share > 0.5 || stored.series.contains_key(&alone);
+                let staged = proxy
+                    .is_staged
+                    .then(|| SeriesSubject::StagedCaller(Arc::clone(&proxy.workload), routed_from.clone()));
                 let workload = SeriesSubject::Caller(Arc::clone(&proxy.workload), routed_from);
-                [Some(SeriesSubject::Sent), Some(workload), is_failing.then_some(alone)]
+                [Some(SeriesSubject::Sent), Some(workload), is_failing.then_some(alone), staged]
             }
         };
         subjects.into_iter().flatten().for_each(|subject| self.add_tally(now, port, &mut stored, subject, &total));

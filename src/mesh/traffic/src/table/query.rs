@@ -108,6 +108,7 @@ impl TrafficQuery {
     fn has_series(&self, has_port: bool, subject: &SeriesSubject) -> bool {
         use SeriesFilter::{Details, Sums};
         match (self.series, subject) {
+            (_, SeriesSubject::StagedCaller(..)) => false,
             (Details { with_outgoing: true }, SeriesSubject::Caller(workload, _))
                 if workload.services.iter().any(|service| self.has_service(service)) =>
             {
@@ -207,7 +208,7 @@ impl TrafficTable {
         snapshot.gaps.extend(reader.is_truncated.then_some((TrafficGap::Truncated, query.now)));
         for (mesh_name, mesh) in lock(&self.meshes).iter().filter(|(name, _)| query.has_mesh(name)) {
             let examples: Vec<_> =
-                mesh.proxies.iter().filter(|(_, reports)| !**reports).map(|(name, _)| Arc::clone(name)).collect();
+                mesh.proxies.iter().filter(|(_, proxy)| !proxy.reports).map(|(name, _)| Arc::clone(name)).collect();
             let unsupported = examples.len();
             snapshot.coverage.add(&MeshCoverage { reporting: mesh.proxies.len() - unsupported, unsupported, examples });
             let lost = mesh.lost.iter().filter(|_| matches!(query.series, SeriesFilter::Suspects(_)));

@@ -45,14 +45,24 @@ pub struct TrafficTable {
 pub(super) struct MeshState {
     /// By their identifiers.
     ports: HashMap<String, Arc<StoredPort>>,
-    /// The connected proxies, and whether they report.
-    pub(super) proxies: BTreeMap<Arc<str>, bool>,
+    pub(super) proxies: BTreeMap<Arc<str>, ProxyStream>,
+    /// When the last stream of each proxy ended, and whether that was announced.
+    pub(super) ends: BTreeMap<Arc<str>, (u32, bool)>,
     /// The proxies whose streams broke while they had calls, and when.
     pub(super) lost: BTreeMap<Arc<str>, u32>,
     /// When each gap last occurred.
     pub(super) gaps: BTreeMap<TrafficGap, u32>,
     /// The tables that proxies came from, and when.
     pub(super) previous_tables: BTreeMap<u32, u32>,
+}
+
+#[derive(Debug)]
+pub(super) struct ProxyStream {
+    pub(super) reports: bool,
+    /// When its Envoy started; `None` if it has only reconnected.
+    pub(super) start: Option<u32>,
+    /// When it last reported calls that it made.
+    pub(super) last_sent: u32,
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -65,13 +75,22 @@ impl TrafficTable {
         Self { id, series_max, series: AtomicUsize::new(0), meshes: Mutex::default() }
     }
 
-    /// Notes that a proxy has connected, and whether it reports.
-    pub fn connect(&self, mesh: &Arc<str>, name: &Arc<str>, reports: bool) {
-        self.edit_mesh(mesh, |mesh| (mesh.lost.remove(name), mesh.proxies.insert(Arc::clone(name), reports)));
+    /// Notes that a proxy has connected, and whether it reports. `start` is the time, unless it already had a configuration.
+    pub fn connect(&self, mesh: &Arc<str>, name: &Arc<str>, reports: bool, start: Option<u32>) {
+        let stream = ProxyStream { reports, start, last_sent: 0 };
+        self.edit_mesh(mesh, |mesh| (mesh.lost.remove(name), mesh.proxies.insert(Arc::clone(name), stream)));
     }
 
-    pub fn disconnect(&self, mesh: &Arc<str>, name: &str) {
-        self.edit_mesh(mesh, |mesh| mesh.proxies.remove(name));
+    /// `is_announced` if the proxy was stopped, or the control plane has ended the stream.
+    pub fn disconnect(&self, now: u32, mesh: &Arc<str>, name: &Arc<str>, is_announced: bool) {
+        self.edit_mesh(mesh, |mesh| {
+            (mesh.proxies.remove(name), mesh.ends.insert(Arc::clone(name), (now, is_announced)))
+        });
+    }
+
+    /// Notes that a proxy makes calls. The series only tell that of its workload.
+    pub fn add_sender(&self, now: u32, mesh: &Arc<str>, name: &str) {
+        self.edit_mesh(mesh, |mesh| mesh.proxies.get_mut(name).map(|stream| stream.last_sent = now));
     }
 
     /// Notes that a busy proxy has disconnected without being stopped.
@@ -145,12 +164,13 @@ impl TrafficTable {
         for port in self.list_ports() {
             self.series.fetch_sub(self.lock_series(&port).expire(now), Ordering::Relaxed);
         }
-        lock(&self.meshes).retain(|mesh, MeshState { ports, proxies, lost, gaps, previous_tables }| {
+        lock(&self.meshes).retain(|mesh, MeshState { ports, proxies, ends, lost, gaps, previous_tables }| {
             ports.retain(|_, port| Arc::get_mut(port).is_none_or(|unused| !lock(&unused.series).series.is_empty()));
             lost.retain(|name, time| now.saturating_sub(*time) < LOST_PROXY_S && !is_online(mesh, name));
+            ends.retain(|_, (time, _)| now.saturating_sub(*time) < LOST_PROXY_S);
             gaps.retain(|_, time| *time >= oldest);
             previous_tables.retain(|_, time| *time >= oldest);
-            ports.len() + proxies.len() + lost.len() + gaps.len() + previous_tables.len() > 0
+            ports.len() + proxies.len() + ends.len() + lost.len() + gaps.len() + previous_tables.len() > 0
         });
     }
 }

@@ -11,7 +11,13 @@ const START: u32 = 1_800_000_000;
 fn record_calls(table: &TrafficTable, now: u32, caller: &str, calls: &TargetCalls) {
     let workload = Arc::new(CallingWorkload { name: caller.to_owned(), services: Vec::new() });
     let port = table.add_port(ReportedPort { service: "orders".to_owned(), section: "80".into(), mesh: "m".into() });
-    table.record(now, &ReportingProxy { name: caller.into(), workload }, &port, CallRole::Caller(None), calls);
+    table.record(
+        now,
+        &ReportingProxy { name: caller.into(), workload, is_staged: false },
+        &port,
+        CallRole::Caller(None),
+        calls,
+    );
 }
 
 fn record(table: &TrafficTable, now: u32, caller: &str, requests: u64, failed: u64) {

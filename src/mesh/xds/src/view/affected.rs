@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
-use model::registry::MESH_EXTERNAL_SERVICE;
-use model::{Kind, Kri};
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_SCOPE};
+use model::{Key, Kind, Kri};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::target_ref::service_kind;
@@ -43,6 +43,53 @@ fn kinds_beyond_callers() -> impl Iterator<Item = Kind> {
         !matches!(part, Part::Outbound | Part::Endpoints) && reads.contains(&Reads::DestinationRules)
     };
     POLICIES.iter().filter(move |plugin| plugin.edits.iter().any(is_beyond)).map(|plugin| plugin.kind)
+}
+
+/// The calls that a change of a policy applies to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PolicyReach {
+    pub proxies: Touched,
+    /// Whether it applies to the calls that they receive.
+    pub inbound: bool,
+    /// Whether it applies to all calls that they make.
+    pub outbound: bool,
+    /// Otherwise to those to these services, as traffic reports name them.
+    pub services: BTreeSet<String>,
+}
+
+impl PolicyReach {
+    /// Compares a policy in two views. The parts that are the same in both do not count.
+    pub fn compare(views: [&MeshView; 2], key: &Key) -> Self {
+        let (mut reach, versions) = (Self::default(), views.map(|view| view.policies.get(key).filter(|it| !it.shadow)));
+        for (side, view) in views.into_iter().enumerate() {
+            let Some(policy) = versions[side] else { continue };
+            let spec = &policy.spec;
+            let other = versions[1 - side].map(|it| &it.spec).filter(|other| other.target_ref == spec.target_ref);
+            if other == Some(spec) {
+                continue;
+            }
+            touch(view, &BTreeSet::new(), std::slice::from_ref(policy), &mut reach.proxies);
+            reach.inbound |= !spec.rules.is_empty() && other.is_none_or(|other| other.rules != spec.rules);
+            if key.kind == MESH_PASSTHROUGH {
+                reach.services.insert(traffic::PASSTHROUGH.to_owned());
+            } else if spec.default.is_some() {
+                (reach.inbound, reach.outbound) = (key.kind != MESH_SCOPE, true);
+            }
+            // Items that have only moved change which of them wins.
+            let is_reordered = other.is_some_and(|other| {
+                other.to != spec.to && other.to.len() == spec.to.len() && spec.to.iter().all(|it| other.to.contains(it))
+            });
+            for item in spec.to.iter().filter(|item| is_reordered || other.is_none_or(|other| !other.to.contains(item)))
+            {
+                let found = targets_of(policy, &item.target_ref, view.policies.destinations());
+                match found.filter(|_| service_kind(&item.target_ref.kind).is_some()) {
+                    Some(found) => reach.services.extend(found.iter().map(|it| it.kri.with_section("").to_string())),
+                    None => reach.outbound = true,
+                }
+            }
+        }
+        reach
+    }
 }
 
 struct Search<'a> {

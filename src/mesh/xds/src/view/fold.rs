@@ -103,6 +103,7 @@ impl<'a> Fold<'a> {
                 self.view.announcement = after.and_then(|stored| Some(stored.spec::<Config>()?.config.as_str().into()));
                 self.touched = Touched::All;
             }
+            kind if kind == registry::MESH_ROLLOUT => {}
             // An OpenTelemetry backend. Any policy may refer to it.
             _ => self.touched = Touched::All,
         }

@@ -15,7 +15,7 @@ use super::destinations::Destinations;
 use super::scope::{AccessTable, MeshedPods, ScopeGroups, ServiceAddresses};
 use super::versions::Versions;
 use super::{Destination, DestinationEndpoints, Policies, PortEndpoints, Touched, ViewSettings, ZoneEgress};
-use super::{fold, identities, vips};
+use super::{fold, identities, staged, vips};
 use crate::redact::Redactor;
 use identities::{Identities, Trust};
 
@@ -54,6 +54,7 @@ pub struct MeshView {
     pub(crate) cache: crate::proxy_builder::MeshCache,
     /// Invalid resources, with the reason. They are ignored.
     pub(super) invalid: OrdMap<Key, String>,
+    pub(super) staged: Option<staged::StagedView>,
 }
 
 impl MeshView {
@@ -80,6 +81,7 @@ impl MeshView {
             vips: Arc::default(),
             cache: crate::proxy_builder::MeshCache::default(),
             invalid: OrdMap::new(),
+            staged: None,
         }
     }
 
@@ -101,7 +103,9 @@ impl MeshView {
 
     /// Applies changes: returns the next view, and the proxies whose configuration may change.
     pub fn fold(&self, changes: &[Change]) -> (Self, Touched) {
-        fold::fold(self, changes)
+        let (mut view, touched) = fold::fold(self, changes);
+        let of_rollout = staged::update(self, &mut view, changes);
+        (view, touched.or(of_rollout))
     }
 
     /// The same view without these resources. It is computed once for all proxies that need it.
@@ -294,7 +298,7 @@ impl MeshView {
 }
 
 /// The kinds that affect proxies, besides policies and the mesh itself.
-const HELD_KINDS: [Kind; 9] = [
+const HELD_KINDS: [Kind; 10] = [
     registry::DATAPLANE,
     registry::MESH_SERVICE,
     registry::MESH_EXTERNAL_SERVICE,
@@ -303,5 +307,6 @@ const HELD_KINDS: [Kind; 9] = [
     registry::MESH_TRUST,
     registry::MESH_ZONE_ADDRESS,
     registry::MESH_OPEN_TELEMETRY_BACKEND,
+    registry::MESH_ROLLOUT,
     registry::SECRET,
 ];

@@ -20,6 +20,7 @@ pub(crate) mod reachable_backends;
 mod replicated;
 pub(crate) mod scope;
 mod settings;
+mod staged;
 #[cfg(test)]
 mod tests;
 mod touched;
@@ -27,6 +28,7 @@ mod unapplied;
 mod versions;
 pub(crate) mod vips;
 
+pub use affected::PolicyReach;
 pub(crate) use dataplanes::InboundFields;
 pub use dataplanes::{DataplaneEntry, UnreadableSpec, application, name_workload};
 pub use destinations::{Destination, Details, Port};
@@ -40,6 +42,7 @@ pub use reachable_backends::{BackendSelector, ReachableBackends};
 pub use replicated::as_replicated;
 pub use scope::matches_caller;
 pub use settings::{Mode, ViewSettings};
+pub use staged::StagedView;
 pub use touched::Touched;
 pub use versions::{EndpointsVersion, PortsVersion};
 pub use vips::Outbounds;

@@ -49,7 +49,7 @@ pub(crate) struct TaskInputs {
 pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskInputs) -> Result<Tasks> {
     let (settings, store) = (&open.settings, &open.store);
     let tasks = Tasks::new(store.leadership(), context.drain.clone());
-    start_leader_tasks(&tasks, settings, &inputs.status)?;
+    start_leader_tasks(&tasks, settings, &inputs)?;
     start_servers(&tasks, &mut context);
     start_replica_tasks(&tasks, open, &context, &inputs);
     start_zone_tasks(&tasks, settings, &context, &inputs);
@@ -70,7 +70,11 @@ pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskIn
     Ok(tasks)
 }
 
-fn start_leader_tasks(tasks: &Tasks, settings: &Settings, status: &Arc<StatusService>) -> Result<()> {
+fn start_leader_tasks(
+    tasks: &Tasks,
+    settings: &Settings,
+    TaskInputs { status, inspector, .. }: &TaskInputs,
+) -> Result<()> {
     let store = &status.store;
     tasks.on_leader("controllers", (Arc::clone(store), settings.controllers()?), |(store, settings), now| {
         controllers::run(store, settings, now.term)
@@ -84,6 +88,11 @@ fn start_leader_tasks(tasks: &Tasks, settings: &Settings, status: &Arc<StatusSer
     // Waits up to 10 seconds for the proxies when an endpoint joins.
     tasks.on_leader("joining endpoints", Arc::clone(status), |status, _| async move {
         status::admit_joining_endpoints(&status).await;
+    });
+    // Every 1 to 10 seconds during a rollout.
+    tasks.on_leader("rollouts", Arc::clone(inspector), |inspector, now| async move {
+        let StatusService { store, site, .. } = &*inspector.status;
+        rollouts::run(&**store, now.term, site, &inspector.history, &*inspector).await;
     });
     // After new records, and every hour.
     tasks.on_leader("history", Arc::clone(store), |store, _| async move { history::prune(&*store).await });

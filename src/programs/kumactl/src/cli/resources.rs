@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use api_types::ApplySet;
 use clap::{ArgAction, Args};
 
+use super::rollout::StageFlags;
 use super::values::{Format, duration};
+use crate::manifests::Subdirectories;
 
 /// `apply`.
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("waits").multiple(true).args(["wait", "stages"]))]
 pub(crate) struct ApplyFlags {
     /// Path to file or directory to apply. Pass `-` to read from stdin, or a URL
     #[arg(short = 'f', long)]
@@ -19,11 +23,43 @@ pub(crate) struct ApplyFlags {
     #[arg(long, default_value = "none", num_args = 0..=1, require_equals = true, default_missing_value = "client")]
     pub(crate) dry_run: DryRun,
     /// wait until the resources are in effect, with the exit codes of `kumactl wait`
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(long, conflicts_with_all = ["dry_run", "detach"])]
     pub(crate) wait: bool,
-    /// maximum time for --wait
-    #[arg(long, default_value = "1m0s", value_parser = duration, requires = "wait")]
-    pub(crate) timeout: Duration,
+    /// maximum time for --wait [default: 1m], and for following --stages [default: none]
+    #[arg(long, value_parser = duration, requires = "waits")]
+    pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) directory: DirectoryFlags,
+    #[command(flatten)]
+    pub(crate) staging: StageFlags,
+}
+
+/// The flags of `apply` and `diff` that make a directory the source of truth.
+#[derive(Debug, Args)]
+pub(crate) struct DirectoryFlags {
+    /// read subdirectories too
+    #[arg(short = 'R', long)]
+    recursive: bool,
+    /// record that the resources belong to the set with this name
+    #[arg(long, value_name = "NAME", requires = "file")]
+    set: Option<String>,
+    /// delete the resources of that set that the files no longer have; never a Mesh, Zone or Dataplane
+    #[arg(long, requires = "set")]
+    prune: bool,
+}
+
+impl DirectoryFlags {
+    pub(crate) fn to_set(&self) -> Option<ApplySet> {
+        self.set.clone().map(|name| ApplySet { name, prune: self.prune })
+    }
+
+    pub(crate) fn subdirectories(&self) -> Subdirectories {
+        match (self.recursive, self.prune) {
+            (true, _) => Subdirectories::Read,
+            (false, true) => Subdirectories::Refuse,
+            (false, false) => Subdirectories::Warn,
+        }
+    }
 }
 
 /// The values of `apply --dry-run`.
@@ -52,6 +88,8 @@ pub(crate) struct DiffFlags {
     /// variable to replace in the files, as key=value
     #[arg(short = 'v', long = "var", action = ArgAction::Append)]
     pub(crate) vars: Vec<String>,
+    #[command(flatten)]
+    pub(crate) directory: DirectoryFlags,
     /// on Kubernetes, the namespace of objects that name none
     #[arg(short = 'n', long)]
     pub(crate) namespace: Option<String>,
@@ -74,6 +112,8 @@ pub(crate) struct DeleteFlags {
     /// delete nothing, and show what the deletion would change
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
     pub(crate) dry_run: Option<String>,
+    #[command(flatten)]
+    pub(crate) staging: StageFlags,
 }
 
 /// `export`.

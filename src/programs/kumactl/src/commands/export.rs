@@ -79,7 +79,9 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     if !matches!(flags.format.as_str(), "universal" | "kubernetes") {
         bail!("invalid format: {:?}", flags.format);
     }
-    let types: ResourceTypes = client.fetch("/_resources").await?;
+    let mut types: ResourceTypes = client.fetch("/_resources").await?;
+    // An import would run them again, also those that were reverted.
+    types.resources.retain(|ty| ty.name != model::registry::MESH_ROLLOUT.name);
     for omission in omissions(profile, flags.include_admin, &types.resources) {
         eprintln!("WARNING: {omission}");
     }

@@ -8,6 +8,8 @@ use model::{Key, UnappliedReason};
 use reqwest::StatusCode;
 use tokio::time::Instant;
 
+use super::rollout;
+use super::unfinished::NotEverywhere;
 use crate::cli::WaitFlags;
 use crate::client::{Client, query_string};
 use crate::output::faults::{first_lines, format_faults, format_origins, format_unreachable, in_zone};
@@ -25,27 +27,6 @@ const AGAIN_PAUSE: Duration = Duration::from_millis(250);
 /// What still passes after calls become denied.
 const OPEN_CONNECTIONS: &str = "note: on connections that are already open, denied callers keep running WebSocket and gRPC \
     streams for about 30s,\nand also TCP if the deny is within a wider allow (docs/concepts/connections.md)";
-
-/// Why the wait failed. Scripts distinguish the reasons by the exit code.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum NotEverywhere {
-    /// The change was rejected, or cannot be applied.
-    #[error("{0}")]
-    Refused(String),
-    /// Timeout.
-    #[error("{0}")]
-    Late(String),
-}
-
-impl NotEverywhere {
-    /// The exit code of the process.
-    pub(crate) fn exit_code(&self) -> u8 {
-        match self {
-            Self::Refused(_) => 2,
-            Self::Late(_) => 3,
-        }
-    }
-}
 
 /// Waits until a revision, or each resource of a file, is in effect.
 ///
@@ -70,6 +51,7 @@ pub(super) async fn for_revision(revision: u64, timeout: Duration, client: &Clie
 
 /// The same for the last write of each of these resources.
 pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
+    rollout::follow_changes_of(keys, timeout, client).await?;
     for_all(&keys.iter().map(Awaited::Resource).collect::<Vec<_>>(), timeout, client).await
 }
 

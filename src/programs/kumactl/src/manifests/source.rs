@@ -1,7 +1,7 @@
 //! Reads the text that `--file` names.
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -10,8 +10,22 @@ use identity::client_tls::{Trust, client_config};
 /// Timeout for fetching a URL.
 const URL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What to do if a directory has subdirectories.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subdirectories {
+    Warn,
+    Read,
+    /// Their resources would be pruned.
+    Refuse,
+}
+
 /// Reads a file, a directory, a URL or standard input.
 pub(crate) async fn read(source: &str) -> Result<String> {
+    read_tree(source, Subdirectories::Warn).await
+}
+
+/// The same with a choice for subdirectories.
+pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> Result<String> {
     if source == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text).context("error while reading standard input")?;
@@ -21,10 +35,13 @@ pub(crate) async fn read(source: &str) -> Result<String> {
         return fetch(source).await;
     }
     let path = Path::new(source);
-    if path.is_dir() {
-        return read_directory(path);
-    }
-    std::fs::read_to_string(path).with_context(|| format!("error while reading provided file: {source}"))
+    let files = if path.is_dir() { list_files(path, subdirectories)? } else { vec![path.to_owned()] };
+    let texts = files.iter().map(|file| std::fs::read_to_string(file).with_context(|| describe_failure(file)));
+    Ok(texts.collect::<Result<Vec<_>>>()?.join("\n---\n"))
+}
+
+fn describe_failure(path: &Path) -> String {
+    format!("error while reading provided file: {}", path.display())
 }
 
 async fn fetch(url: &str) -> Result<String> {
@@ -37,30 +54,23 @@ async fn fetch(url: &str) -> Result<String> {
     response.text().await.with_context(|| format!("error while retrieving URL {url}"))
 }
 
-/// All YAML and JSON files in a directory, sorted by path, as one text.
-fn read_directory(path: &Path) -> Result<String> {
-    let entries =
-        std::fs::read_dir(path).with_context(|| format!("error while reading provided file: {}", path.display()))?;
-    let mut files: Vec<_> = entries
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|file| {
-            if file.is_dir() && file.file_name().is_some_and(|name| !name.to_string_lossy().starts_with('.')) {
-                eprintln!("Warning: the subdirectory {} is not read", file.display());
+/// The YAML and JSON files in a directory, sorted by path. A broken link is one of them, so that reading it fails.
+fn list_files(directory: &Path, subdirectories: Subdirectories) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory).with_context(|| describe_failure(directory))? {
+        let path = entry.with_context(|| describe_failure(directory))?.path();
+        let extension = path.extension().and_then(|it| it.to_str()).unwrap_or_default().to_ascii_lowercase();
+        let is_hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
+        match subdirectories {
+            _ if is_hidden && !path.is_file() => {}
+            _ if !path.is_dir() => files.extend(["yaml", "yml", "json"].contains(&&*extension).then_some(path)),
+            Subdirectories::Read => files.extend(list_files(&path, subdirectories)?),
+            Subdirectories::Warn => eprintln!("Warning: the subdirectory {} is not read", path.display()),
+            Subdirectories::Refuse => {
+                bail!("--prune would delete the resources in the subdirectory {}: add -R to read it", path.display())
             }
-            file.is_file()
-        })
-        .filter(|file| {
-            let extension = file.extension().and_then(|e| e.to_str()).unwrap_or_default().to_ascii_lowercase();
-            matches!(extension.as_str(), "yaml" | "yml" | "json")
-        })
-        .collect();
+        }
+    }
     files.sort();
-    let texts: Vec<_> = files
-        .iter()
-        .map(|file| {
-            std::fs::read_to_string(file)
-                .with_context(|| format!("error while reading provided file: {}", file.display()))
-        })
-        .collect::<Result<_>>()?;
-    Ok(texts.join("\n---\n"))
+    Ok(files)
 }

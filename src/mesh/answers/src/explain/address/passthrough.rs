@@ -31,7 +31,7 @@ pub(in crate::explain) fn explain(
     to: &CalledAddress,
     sample: &SampleRequest,
 ) -> Result<RequestExplanation, ExplainError> {
-    let pod_ids = to.ip.and_then(|ip| proxy.facts.view.ids_of_pod(proxy.entry, ip, to.port));
+    let pod_ids = to.ip.and_then(|ip| proxy.view().ids_of_pod(proxy.entry, ip, to.port));
     let pod_identity = pod_ids.as_ref().map_or("", |ids| ids.first().map_or("spiffe://", String::as_str));
     let host = sample.host().unwrap_or(&to.host);
     let connection = Connection { ip: to.ip, port: to.port, protocol: to.protocol, host, pod_identity };

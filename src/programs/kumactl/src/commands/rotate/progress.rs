@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cli::RotateFlags;
 use crate::client::DecodeError;
-use crate::commands::wait::NotEverywhere;
+use crate::commands::unfinished::NotEverywhere;
 use crate::output::faults::first_lines;
 
 /// Pause between two requests.

@@ -1,28 +1,42 @@
 //! `kumactl apply`.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
+use api_types::{WriteAction, WriteRequest};
 use model::document::render;
-use model::{Document, Form, Resource, labels};
-use reqwest::Method;
-use serde::Deserialize;
-use serde_json::Value;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStrategy, explain_unstageable, name_rollout};
+use model::{Document, Form, Resource, crd, labels};
+use serde_json::{Value, json};
 
-use super::diff;
+use super::{diff, send};
 use crate::cli::{ApplyFlags, DryRun};
-use crate::client::{ApiError, Client};
+use crate::client::Client;
+use crate::commands::wait;
 use crate::key_values;
 use crate::manifests::{self, Manifest};
 use crate::output::resource_yaml;
-use crate::resources::item_path;
 
-/// Creates or replaces the resources in a file. If one of them is invalid, none is applied.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Creates or replaces the resources in a file: all of them, or none.
 ///
 /// # Errors
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
-    let resources = parse(&flags.file, &manifests::read(&flags.file).await?, &key_values::parse(&flags.vars)?)?;
+    let text = manifests::read_tree(&flags.file, flags.directory.subdirectories()).await?;
+    let (variables, set, rollout) =
+        (key_values::parse(&flags.vars)?, flags.directory.to_set(), flags.staging.to_strategy()?);
+    ensure!(
+        set.is_none() || flags.dry_run != DryRun::Client,
+        "only the control plane knows a set: use --dry-run=server"
+    );
+    if let Some(strategy) = rollout.clone().filter(|_| flags.dry_run == DryRun::Client) {
+        return print_rollout(&manifests::parse_all(&text, &variables)?, strategy);
+    }
+    let resources = parse(&flags.file, &text, &variables)?;
     if flags.dry_run == DryRun::Client {
         for resource in &resources {
             let Resource { key, meta, spec, .. } = resource;
@@ -38,33 +52,49 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     }
     let client = client?;
     crate::version::check(&client).await;
-    let preview = diff::request_apply(&resources)?;
+    let request = WriteRequest { apply: diff::documents(&resources)?, delete: Vec::new(), set, rollout };
     if flags.dry_run == DryRun::Server {
-        return diff::dry_run(&preview, &client).await;
+        return diff::dry_run(&request, &client).await;
     }
-    diff::warn_of_disruption(&preview, &client).await;
-    for (i, resource) in resources.iter().enumerate() {
-        let outcome = apply(resource, &client).await;
-        let described = describe(resource);
-        match outcome {
-            Ok(done) => {
-                println!("{described} {}", done.verb);
-                for warning in done.warnings {
-                    eprintln!("Warning: {warning}");
-                }
-            }
-            Err(error) => {
-                if resources.len() > 1 {
-                    eprintln!("{i} of {} resources were applied", resources.len());
-                }
-                bail!("{described}: failed server side: {}", refusal(&error));
-            }
-        }
-    }
+    diff::warn_of_disruption(&request, &client).await;
+    let report = send::write(&request, &resources, &client).await?;
+    send::follow_rollout(&report, flags.staging.detach, flags.timeout, &client).await?;
     if flags.wait {
-        let keys: Vec<_> = resources.into_iter().map(|resource| resource.key).collect();
-        crate::commands::wait::for_resources(&keys, flags.timeout, &client).await?;
+        let timeout = flags.timeout.unwrap_or(WAIT_TIMEOUT);
+        let has_pruned =
+            report.rollout.is_none() && report.resources.iter().any(|it| it.action == WriteAction::Deleted);
+        if let Some(revision) = report.revision.filter(|_| has_pruned) {
+            wait::for_revision(revision, timeout, &client).await?;
+        }
+        wait::for_resources(&Vec::from_iter(resources.into_iter().map(|resource| resource.key)), timeout, &client)
+            .await?;
     }
+    Ok(())
+}
+
+/// Prints the MeshRollout for some policies. It is a Kubernetes object if they have namespaces.
+fn print_rollout(manifests: &[Manifest], strategy: RolloutStrategy) -> Result<()> {
+    let meshes = Vec::from_iter(BTreeSet::from_iter(manifests.iter().map(|it| &*it.resource.key.mesh)));
+    let mut rollout = MeshRollout { strategy, ..MeshRollout::default() };
+    for Manifest { resource, namespace, .. } in manifests {
+        if let Some(why) = explain_unstageable(resource.key.kind) {
+            bail!("{}: {why}", describe(resource));
+        }
+        rollout
+            .policies
+            .push(RolloutPolicy { namespace: namespace.clone(), ..RolloutPolicy::new(&resource.key, Some(resource)) });
+    }
+    let [mesh] = meshes[..] else {
+        bail!("the policies are in the meshes {}: roll out one mesh at a time", meshes.join(", "))
+    };
+    let (kind, name) = (model::registry::MESH_ROLLOUT.name, name_rollout(&rollout, jiff::Timestamp::now()));
+    let document = if manifests.iter().any(|manifest| manifest.namespace.is_some()) {
+        let metadata = json!({"name": name, "labels": {labels::MESH: mesh}});
+        json!({"apiVersion": format!("{}/{}", crd::GROUP, crd::VERSION), "kind": kind, "metadata": metadata, "spec": rollout})
+    } else {
+        json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout})
+    };
+    print!("{}", model::yaml::to_string(&document));
     Ok(())
 }
 
@@ -80,7 +110,7 @@ pub(super) fn parse(source: &str, text: &str, variables: &BTreeMap<String, Strin
 
 /// The resources to write. The REST API has no namespaces, so a policy must not depend on its namespace.
 fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
-    let (mut resources, mut keys) = (Vec::new(), BTreeSet::new());
+    let (mut resources, mut positions) = (Vec::new(), BTreeMap::new());
     for Manifest { resource, namespace, mut warnings } in manifests {
         check_labels(&resource)?;
         let is_system = resource.label(labels::POLICY_ROLE) == Some("system");
@@ -94,13 +124,19 @@ fn to_apply(manifests: Vec<Manifest>) -> Result<Vec<Resource>> {
             }
             warnings.push(format!("metadata.namespace {namespace:?} has no effect outside Kubernetes"));
         }
-        if !keys.insert(resource.key.clone()) {
+        if positions.contains_key(&resource.key) {
             warnings.push("it is defined more than once; the last definition is kept".to_owned());
         }
         for warning in warnings {
             eprintln!("Warning: {}: {warning}", describe(&resource));
         }
-        resources.push(resource);
+        match positions.entry(resource.key.clone()) {
+            Entry::Occupied(first) => resources[*first.get()] = resource,
+            Entry::Vacant(new) => {
+                new.insert(resources.len());
+                resources.push(resource);
+            }
+        }
     }
     Ok(resources)
 }
@@ -120,46 +156,7 @@ fn show(resource: &Resource) -> Result<String> {
 }
 
 fn describe(resource: &Resource) -> String {
-    let key = &resource.key;
-    format!("resource type=\"{}\" mesh=\"{}\" name=\"{}\"", key.kind, key.mesh, key.name)
-}
-
-/// The result for one resource.
-struct Done {
-    verb: &'static str,
-    warnings: Vec<String>,
-}
-
-#[derive(Default, Deserialize)]
-struct Written {
-    #[serde(default)]
-    warnings: Option<Vec<String>>,
-}
-
-async fn apply(resource: &Resource, client: &Client) -> Result<Done> {
-    let key = &resource.key;
-    let path = item_path(key.kind, &key.mesh, &key.name);
-    let existing = client.send(Method::GET, &path, None).await?;
-    let verb = match existing.status.as_u16() {
-        404 => "Created",
-        status if status < 400 => "Updated",
-        _ => return Err(existing.error()),
-    };
-    let body = client.send(Method::PUT, &path, Some(render(resource))).await?.json()?;
-    let written: Written = if body.text.trim().is_empty() { Written::default() } else { body.decode()? };
-    Ok(Done { verb, warnings: written.warnings.unwrap_or_default() })
-}
-
-/// The error of the control plane on one line.
-fn refusal(error: &anyhow::Error) -> String {
-    match error.downcast_ref::<ApiError>() {
-        Some(api) => {
-            let violations: String =
-                api.violations().iter().map(|(field, reason)| format!(";{field}={reason} ")).collect();
-            format!("{} ({}){}", api.title, api.explanation(), violations)
-        }
-        None => anyhow!("{error:#}").to_string(),
-    }
+    send::describe(&(&resource.key).into())
 }
 
 #[cfg(test)]

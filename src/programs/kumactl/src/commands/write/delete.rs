@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use model::registry::KINDS;
 use reqwest::Method;
 
-use super::diff;
+use super::{diff, send};
 use crate::cli::DeleteFlags;
 use crate::client::{ApiError, Client};
 use crate::names::{self, Subject};
@@ -29,11 +29,16 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     if kind.read_only {
         bail!("TYPE: {} is readOnly, can't use it for write action", flags.kind);
     }
-    let preview = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
+    let mut request = diff::request_delete(&model::Key::new(kind, &flags.mesh, &flags.name))?;
+    request.rollout = flags.staging.to_strategy()?;
     if flags.dry_run.is_some() {
-        return diff::dry_run(&preview, client).await;
+        return diff::dry_run(&request, client).await;
     }
-    diff::warn_of_disruption(&preview, client).await;
+    diff::warn_of_disruption(&request, client).await;
+    if request.rollout.is_some() {
+        return send::follow_rollout(&send::write(&request, &[], client).await?, flags.staging.detach, None, client)
+            .await;
+    }
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();
     if answer.status.as_u16() == 404 && is_error_body() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use api_types::{PreviewReport, PreviewRequest, WriteAction};
+use api_types::{PreviewReport, WriteAction, WriteRequest};
 use model::document::render;
 use model::{Key, Resource};
 use serde_json::Value;
@@ -32,13 +32,18 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     let mut inputs = [None, None];
     for (input, source) in inputs.iter_mut().zip([&flags.file, &flags.delete]) {
         if let Some(source) = source {
-            *input = Some((source, manifests::read(source).await?));
+            *input = Some((source, manifests::read_tree(source, flags.directory.subdirectories()).await?));
         }
     }
     let request = |convert: &(dyn Fn(&str, &str) -> Result<Vec<Value>> + Sync)| {
         let [apply, delete] =
             inputs.each_ref().map(|input| input.as_ref().map(|(source, text)| convert(source, text)).transpose());
-        anyhow::Ok(PreviewRequest { apply: apply?.unwrap_or_default(), delete: delete?.unwrap_or_default() })
+        anyhow::Ok(WriteRequest {
+            apply: apply?.unwrap_or_default(),
+            delete: delete?.unwrap_or_default(),
+            set: flags.directory.to_set(),
+            rollout: None,
+        })
     };
     // Only a control plane on Kubernetes takes objects. For others they are converted, as `apply` does.
     let objects = request(&|_, text| as_written(text, &variables, flags.namespace.as_deref()))?;
@@ -57,23 +62,21 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     if is_same && report.complete { Ok(()) } else { Err(HasDifferences.into()) }
 }
 
-/// The request for applying these resources.
-pub(super) fn request_apply(resources: &[Resource]) -> Result<PreviewRequest> {
-    Ok(PreviewRequest { apply: documents(resources)?, delete: Vec::new() })
-}
-
 /// The request for deleting this resource.
-pub(super) fn request_delete(key: &Key) -> Result<PreviewRequest> {
-    Ok(PreviewRequest { apply: Vec::new(), delete: vec![serde_json::to_value(api_types::NamedResource::from(key))?] })
+pub(super) fn request_delete(key: &Key) -> Result<WriteRequest> {
+    Ok(WriteRequest {
+        delete: vec![serde_json::to_value(api_types::NamedResource::from(key))?],
+        ..WriteRequest::default()
+    })
 }
 
 /// Shows what the writes would change.
-pub(super) async fn dry_run(request: &PreviewRequest, client: &Client) -> Result<()> {
+pub(super) async fn dry_run(request: &WriteRequest, client: &Client) -> Result<()> {
     show(&preview(request, client).await?, Format::Table).map(drop)
 }
 
 /// Says which calls the writes break, and which open connections they close. It never prevents them.
-pub(super) async fn warn_of_disruption(request: &PreviewRequest, client: &Client) {
+pub(super) async fn warn_of_disruption(request: &WriteRequest, client: &Client) {
     const UNKNOWN: &str = "Warning: it is not known whether this breaks calls or closes open connections";
     let report = async { preview(request, client).await?.decode::<PreviewReport>() };
     match tokio::time::timeout(WARNING_TIMEOUT, report).await {
@@ -89,7 +92,7 @@ pub(super) async fn warn_of_disruption(request: &PreviewRequest, client: &Client
     }
 }
 
-fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>> {
+pub(super) fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>> {
     resources.iter().map(|resource| serde_json::from_str::<Value>(&render(resource))).collect()
 }
 
@@ -108,7 +111,7 @@ fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Optio
 }
 
 /// `POST /preview`.
-pub(super) async fn preview(request: &PreviewRequest, client: &Client) -> Result<Json> {
+pub(super) async fn preview(request: &WriteRequest, client: &Client) -> Result<Json> {
     match client.post("/preview", request).await {
         Err(error) if is_unknown_path(&error) => {
             bail!("this control plane has no previews: it runs Kuma, or an older release")

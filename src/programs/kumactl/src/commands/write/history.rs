@@ -1,7 +1,7 @@
 //! `kumactl history`.
 
 use anyhow::{Result, bail, ensure};
-use api_types::{HistoryChange, HistoryEntry, HistoryPage};
+use api_types::{HistoryChange, HistoryEntry, HistoryPage, NamedResource};
 use jiff::Timestamp;
 use model::{Scope, registry};
 
@@ -23,11 +23,19 @@ pub(crate) async fn run(flags: &HistoryFlags, client: &Client, now: Timestamp) -
     let subject = flags.kind.as_deref().map(names::parse_resource_type).transpose()?;
     let named = subject.zip(flags.name.as_deref());
     if let Some(revision) = flags.revision {
-        let body = get(client, &format!("/history/{revision}"), &[("zone", flags.zone.as_deref())]).await?;
-        if let Some((subject, name)) = named {
-            check_subject(&body.decode::<HistoryChange>()?.entry, subject, flags.mesh.as_deref(), name)?;
-        }
+        let zone = flags.zone.as_deref();
+        let body = match named {
+            Some((subject, name)) => {
+                fetch_named_change(revision, zone, subject, flags.mesh.as_deref(), name, client).await?
+            }
+            None => fetch_change(revision, zone, None, client).await?,
+        };
         print!("{}", format_body(flags.output, &body, |change| describe(change) + "\n")?);
+        if named.is_none() && flags.output.is_text() {
+            for other in &body.decode::<HistoryChange>()?.others {
+                println!("\n{}", describe(&fetch_change(revision, zone, Some(other), client).await?.decode()?));
+            }
+        }
         return Ok(());
     }
     let body = fetch_page(flags, subject, client).await?;
@@ -77,7 +85,7 @@ async fn fetch_page(flags: &HistoryFlags, subject: Option<Subject>, client: &Cli
     // The API filters by one kind only.
     let all = explain_absence(pages::all(client, &format!("/history?{}", query_string(&filters))).await)?;
     let entries = Page::read(&all)?.items.into_iter().zip(all.decode::<HistoryPage>()?.items);
-    let texts: Vec<_> = entries.filter(|(_, entry)| includes(subject, entry)).map(|(text, _)| text).collect();
+    let texts: Vec<_> = entries.filter(|(_, entry)| includes(subject, &entry.resource)).map(|(text, _)| text).collect();
     let page: Vec<_> = texts.iter().copied().skip(flags.offset).take(flags.size).collect();
     Ok(pages::replace_items(&all, &page, texts.len() as u64))
 }
@@ -96,22 +104,46 @@ fn explain_absence(response: Result<Json>) -> Result<Json> {
     }
 }
 
-/// Whether an entry is about a resource of this subject.
-pub(super) fn includes(subject: Subject, entry: &HistoryEntry) -> bool {
-    registry::by_name(&entry.resource.kind).is_some_and(|kind| subject.kinds().contains(&kind))
+pub(super) fn includes(subject: Subject, resource: &NamedResource) -> bool {
+    registry::by_name(&resource.kind).is_some_and(|kind| subject.kinds().contains(&kind))
 }
 
-/// Refuses a mistyped revision, which is that of another resource.
-pub(super) fn check_subject(entry: &HistoryEntry, subject: Subject, mesh: Option<&str>, name: &str) -> Result<()> {
-    let is_in_mesh = entry.resource.mesh.is_empty() || mesh.is_none_or(|mesh| entry.resource.mesh == mesh);
+async fn fetch_change(
+    revision: u64,
+    zone: Option<&str>,
+    resource: Option<&NamedResource>,
+    client: &Client,
+) -> Result<Json> {
+    let [kind, mesh, name] = resource.map_or([None; 3], |it| [&it.kind, &it.mesh, &it.name].map(|text| Some(&**text)));
+    get(client, &format!("/history/{revision}"), &[("zone", zone), ("type", kind), ("mesh", mesh), ("name", name)])
+        .await
+}
+
+/// What a revision did to one resource. It refuses a mistyped revision, which is that of other resources.
+pub(super) async fn fetch_named_change(
+    revision: u64,
+    zone: Option<&str>,
+    subject: Subject,
+    mesh: Option<&str>,
+    name: &str,
+    client: &Client,
+) -> Result<Json> {
+    let HistoryChange { entry, others, .. } = fetch_change(revision, zone, None, client).await?.decode()?;
+    let mut found = Vec::from_iter(others.iter().chain([&entry.resource]));
+    found.retain(|it| {
+        includes(subject, it) && it.name == name && (it.mesh.is_empty() || mesh.is_none_or(|mesh| it.mesh == mesh))
+    });
     ensure!(
-        includes(subject, entry) && entry.resource.name == name && is_in_mesh,
-        "revision {} changed {}, not {subject} {name:?}: check the name and --mesh, or see `kumactl history {} {name}`",
-        entry.revision,
+        found.len() < 2,
+        "revision {revision} changed several resources named {name:?}: give their type and --mesh"
+    );
+    ensure!(
+        !found.is_empty(),
+        "revision {revision} changed {}, not {subject} {name:?}: check the name and --mesh, or see `kumactl history {} {name}`",
         format_resource(&entry.resource),
         subject.to_string().to_lowercase(),
     );
-    Ok(())
+    fetch_change(revision, zone, found.pop(), client).await
 }
 
 pub(super) fn notes(page: &HistoryPage) -> impl Iterator<Item = String> {

@@ -6,3 +6,4 @@ pub(crate) mod diff;
 pub(crate) mod history;
 mod preview_text;
 pub(crate) mod rollback;
+mod send;

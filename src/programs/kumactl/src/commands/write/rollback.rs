@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail, ensure};
 use api_types::{
-    HistoryChange, HistoryPage, KubectlWrite, PreviewReport, PreviewRequest, RollbackVerb, RollbackWrite, WriteAction,
+    HistoryChange, HistoryPage, KubectlWrite, PreviewReport, RollbackVerb, RollbackWrite, WriteAction, WriteRequest,
 };
 use model::registry;
 use reqwest::{Method, StatusCode};
@@ -102,9 +102,8 @@ async fn plan(flags: &RollbackFlags, client: &Client) -> Result<Plan> {
         Some(revision) => revision,
         None => last_revision(subject, &flags.mesh, &flags.name, client).await?,
     };
-    let body = history::get(client, &format!("/history/{revision}"), &[]).await?;
+    let body = history::fetch_named_change(revision, None, subject, Some(&flags.mesh), &flags.name, client).await?;
     let (change, raw): (HistoryChange, RawChange) = (body.decode()?, body.decode()?);
-    history::check_subject(&change.entry, subject, Some(&flags.mesh), &flags.name)?;
     let (rollback, raw, target) = match flags.to {
         Some(_) => (change.restore, raw.restore, format!("revision {revision}")),
         None => (change.undo, raw.undo, format!("before revision {revision}")),
@@ -121,7 +120,7 @@ async fn plan(flags: &RollbackFlags, client: &Client) -> Result<Plan> {
         );
         ensure!(!deletes, "the last change created {resource}: to delete it, add --before {revision}");
     }
-    if flags.to.is_none() && !change.entry.also.is_empty() && !deletes {
+    if flags.to.is_none() && (!change.others.is_empty() || !change.entry.also.is_empty() && !deletes) {
         eprintln!(
             "Warning: the other resources of that write are not rolled back: see `kumactl history --revision {revision}`"
         );
@@ -136,7 +135,7 @@ async fn last_revision(subject: Subject, mesh: &str, name: &str, client: &Client
     let query =
         [("type", kind.map(|it| it.name)), ("mesh", Some(own_mesh)), ("name", Some(name)), ("local", Some("true"))];
     let mut page: HistoryPage = history::get(client, "/history", &query).await?.decode()?;
-    page.items.retain(|entry| history::includes(subject, entry));
+    page.items.retain(|entry| history::includes(subject, &entry.resource));
     let mut kinds = subject.kinds();
     kinds.retain(|kind| page.items.iter().any(|entry| entry.resource.kind == kind.name));
     resources::choose_kind(name, &kinds)?;
@@ -150,12 +149,12 @@ async fn last_revision(subject: Subject, mesh: &str, name: &str, client: &Client
     bail!(Vec::from_iter(std::iter::once(missing).chain(history::notes(&page))).join("\n"))
 }
 
-fn preview_request(write: &RollbackWrite) -> Result<PreviewRequest> {
+fn preview_request(write: &RollbackWrite) -> Result<WriteRequest> {
     Ok(match (write.verb, write.document.clone()) {
-        (RollbackVerb::Apply, Some(document)) => PreviewRequest { apply: vec![document], delete: Vec::new() },
+        (RollbackVerb::Apply, Some(document)) => WriteRequest { apply: vec![document], ..WriteRequest::default() },
         (RollbackVerb::Delete, document) => {
             let document = document.map_or_else(|| serde_json::to_value(&write.resource), Ok)?;
-            PreviewRequest { apply: Vec::new(), delete: vec![document] }
+            WriteRequest { delete: vec![document], ..WriteRequest::default() }
         }
         (RollbackVerb::Apply, None) | (RollbackVerb::Unknown, _) => {
             bail!(

@@ -54,7 +54,7 @@ pub(crate) fn measure_full_table(mesh: Mesh, figures: &mut Figures) -> Result<()
         for (pod, report) in reports.iter().enumerate() {
             let own = outbound(mesh.service(pod));
             let workload = Arc::new(CallingWorkload { name: workload(mesh.service(pod)), services: vec![own.clone()] });
-            let proxy = ReportingProxy { name: pod_name(pod).into(), workload };
+            let proxy = ReportingProxy { name: pod_name(pod).into(), workload, is_staged: false };
             for calls in &report.targets {
                 let (service, role) = match calls.side() {
                     CallSide::Inbound => (own.clone(), CallRole::Server),

@@ -1,14 +1,18 @@
 //! Checks writes as `PUT`, `DELETE` and the admission webhooks do, and applies them to a draft.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use answers::preview::field_changes;
-use api_types::{Excerpt, NamedResource, WriteAction, WriteOutcome, WriteViolation};
+use api_types::{Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
+use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, Timestamp, registry};
 use serde_json::{Value, json};
-use store::{CommitError, DraftState, Put, QuotaTracker, Snapshot, StatusChange, Txn};
+use store::{CommitError, DraftState, Guard, Op, Put, QuotaTracker, Snapshot, StatusChange, Txn};
 
+use super::apply_set;
+use super::unchanged::is_unchanged;
 use crate::request::call::Call;
 use crate::resources::writable::{elsewhere, is_read_only};
 use crate::resources::write::{Checked, check_not_internal};
@@ -18,53 +22,122 @@ use crate::state::preview::{ObjectAdmission, ObjectRefusal};
 
 /// What is done with a document.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verb {
+enum Verb {
     Apply,
     Delete,
+}
+
+/// What the writes are for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// They may also be those of kubectl.
+    Preview,
+    Commit,
 }
 
 /// The writes of one request.
 pub(super) struct DraftWrites<'a> {
     call: &'a Call,
+    request: &'a WriteRequest,
+    objects: Option<&'a dyn ObjectAdmission>,
     quotas: QuotaTracker,
     pub(super) draft: DraftState,
+    /// The operations that change something.
+    pub(super) ops: Vec<Op>,
+    /// The resources that these depend on.
+    pub(super) read: BTreeSet<Key>,
+    pub(super) outcomes: Vec<WriteOutcome>,
+    pub(super) refused: Vec<(NamedResource, Problem)>,
+}
+
+/// The body of `POST /preview` or `POST /apply`.
+pub(super) async fn read_request(call: &Call) -> Result<WriteRequest, Problem> {
+    let own = call.clone();
+    let parse = move || {
+        admission::check_parsed_size(&own.body).map_err(Problem::bad_request)?;
+        let request: WriteRequest = own.json_body()?;
+        let mut violations = model::input::duplicate_fields(&String::from_utf8_lossy(&own.body));
+        violations.append(apply_set::check_request(&request));
+        request.rollout.iter().for_each(|strategy| violations.nest("rollout", strategy.check()));
+        violations.into_result().map(|()| request).map_err(|violations| Problem::invalid(admission::TITLE, violations))
+    };
+    call.compute(parse).await?
 }
 
 impl<'a> DraftWrites<'a> {
-    pub(super) fn new(call: &'a Call, base: Snapshot) -> Self {
-        Self { call, quotas: call.settings().quotas.for_draft(&base), draft: DraftState::new(base, Timestamp::now()) }
+    /// Applies the writes that are not refused to a draft of `base`.
+    pub(super) async fn run(call: &'a Call, request: &'a WriteRequest, purpose: Purpose, base: Snapshot) -> Self {
+        let mut writes = Self {
+            call,
+            request,
+            objects: call.api.preview.objects.as_deref().filter(|_| purpose == Purpose::Preview),
+            quotas: call.settings().quotas.for_draft(&base),
+            draft: DraftState::new(base, Timestamp::now()),
+            ops: Vec::new(),
+            read: BTreeSet::new(),
+            outcomes: Vec::new(),
+            refused: Vec::new(),
+        };
+        writes.write_all(Verb::Apply, &request.apply).await;
+        writes.write_all(Verb::Delete, &request.delete).await;
+        if let Some(set) = request.set.as_ref().filter(|set| set.prune) {
+            let kept = writes.outcomes.iter().filter_map(|outcome| outcome.resource.key()).collect();
+            let pruned = apply_set::list_pruned(writes.draft.state(), &call.settings().site, set, &kept);
+            writes
+                .write_all(Verb::Delete, &Vec::from_iter(pruned.iter().map(|key| json!(NamedResource::from(key)))))
+                .await;
+        }
+        writes
     }
 
-    /// Applies one write, unless it is refused.
-    pub(super) async fn write(&mut self, verb: Verb, document: Value) -> WriteOutcome {
-        let text = |paths: [&str; 2]| {
-            paths.iter().find_map(|it| document.pointer(it)?.as_str()).unwrap_or_default().to_owned()
-        };
-        let (kind, name) = (text(["/kind", "/type"]), text(["/name", "/metadata/name"]));
-        let named = NamedResource { kind, mesh: text(["/mesh", "/metadata/labels/kuma.io~1mesh"]), name };
-        let key = match self.key(&document, &named) {
-            Ok(Some(key)) => key,
-            Ok(None) => return WriteOutcome::new(named, WriteAction::Skipped),
-            Err(problem) => return refused_outcome(named, problem),
-        };
-        let before = self.draft.state().get(&key).cloned();
-        let written = self.check(verb, &key, document).await.and_then(|Checked { txn, title, warnings, .. }| {
-            self.draft
-                .apply(&txn)
-                .map_err(|failure| Problem::from_commit(title, &key, &CommitError::Guard(failure)))?;
-            Ok(warnings)
-        });
-        match written {
-            Ok(warnings) => WriteOutcome {
-                warnings,
-                ..outcome(&Change { before, after: self.draft.state().get(&key).cloned(), key })
-            },
-            Err(problem) => refused_outcome((&key).into(), problem),
+    async fn write_all(&mut self, verb: Verb, documents: &[Value]) {
+        for document in documents {
+            let text = |paths: [&str; 2]| {
+                paths.iter().find_map(|it| document.pointer(it)?.as_str()).unwrap_or_default().to_owned()
+            };
+            let (kind, name) = (text(["/kind", "/type"]), text(["/name", "/metadata/name"]));
+            let named = NamedResource { kind, mesh: text(["/mesh", "/metadata/labels/kuma.io~1mesh"]), name };
+            let written = match self.key(document, &named) {
+                Ok(Some(key)) => self.write(verb, &key, document.clone()).await.map_err(|it| ((&key).into(), it)),
+                Ok(None) => Ok(WriteOutcome::new(named, WriteAction::Skipped)),
+                Err(problem) => Err((named, problem)),
+            };
+            self.outcomes.push(written.unwrap_or_else(|(resource, problem)| {
+                self.refused.push((resource.clone(), problem.clone()));
+                refused_outcome(resource, problem)
+            }));
+            // A directory can have thousands of resources, and this thread also serves proxies.
+            tokio::task::yield_now().await;
         }
     }
 
+    async fn write(&mut self, verb: Verb, key: &Key, mut document: Value) -> Result<WriteOutcome, Problem> {
+        self.call.may_write(key)?;
+        let (state, before) = (self.draft.state(), self.draft.state().get(key).cloned());
+        if let Some(set) = self.request.set.as_ref().filter(|_| verb == Verb::Apply) {
+            apply_set::add_label(&mut document, key.kind, set, before.as_deref())?;
+        }
+        let mut checked = self.check(verb, key, document).await?;
+        if checked.txn.ops.iter().all(|op| is_unchanged(state, op)) {
+            checked.txn = Txn::new();
+        } else if let Some(why) = self.request.rollout.as_ref().and(explain_unstageable(key.kind)) {
+            return Err(Problem::invalid_field(admission::TITLE, "type", why));
+        }
+        if self.request.rollout.is_none() {
+            checked = checked.supersede_rollouts(self.call, state, key)?;
+        }
+        let Checked { txn, title, warnings, .. } = checked;
+        self.draft.apply(&txn).map_err(|failure| Problem::from_commit(title, key, &CommitError::Guard(failure)))?;
+        self.read.extend(txn.guards.iter().filter_map(Guard::key).chain(txn.ops.iter().map(Op::key)).cloned());
+        self.ops.extend(txn.ops);
+        Ok(WriteOutcome {
+            warnings,
+            ..outcome(&Change { before, after: self.draft.state().get(key).cloned(), key: key.clone() })
+        })
+    }
+
     fn key(&self, document: &Value, named: &NamedResource) -> Result<Option<Key>, Problem> {
-        if let Some(objects) = self.call.api.preview.objects.as_ref().filter(|_| is_object(document)) {
+        if let Some(objects) = self.objects.filter(|_| is_object(document)) {
             return objects.key(document).map_err(|why| refused(&why));
         }
         let kind = crate::kinds::served_kind(admission::TITLE, &named.kind)?;
@@ -73,10 +146,9 @@ impl<'a> DraftWrites<'a> {
 
     async fn check(&self, verb: Verb, key: &Key, document: Value) -> Result<Checked, Problem> {
         let (settings, state) = (self.call.settings(), self.draft.state());
-        self.call.may_write(key)?;
         check_not_internal(key)?;
         let is_for_kubectl = is_object(&document) || verb == Verb::Delete && settings.read_only;
-        if let Some(objects) = self.call.api.preview.objects.as_deref().filter(|_| is_for_kubectl) {
+        if let Some(objects) = self.objects.filter(|_| is_for_kubectl) {
             return self.check_object(objects, verb, key, document);
         }
         if is_read_only(key.kind, settings) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use answers::preview::rank_by_rate;
-use api_types::{Excerpt, NamedResource, PreviewReport, PreviewRequest, WriteAction, WriteOutcome, ZoneEffects};
+use api_types::{Excerpt, NamedResource, PreviewReport, WriteAction, WriteOutcome, WriteRequest, ZoneEffects};
 use futures::future::join_all;
 use http::Method;
 use identity::{AccessTarget, Action};
@@ -15,12 +15,12 @@ use store::DraftState;
 use zones::flow::ZonePeer;
 use zones::link::ProposedCopies;
 
-use super::writes::{DraftWrites, Verb, is_object, outcome};
+use super::draft::{DraftWrites, Purpose, is_object, outcome, read_request};
+use super::rollout;
 use crate::request::body::BodyKind;
 use crate::request::call::Call;
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
-use crate::resources::admission::check_parsed_size;
 use crate::response::errors::Problem;
 use crate::response::json;
 use crate::state::ApiState;
@@ -36,34 +36,30 @@ pub(crate) fn add(routes: &mut Routes) {
              or become allowed or denied, and which open connections would be closed. The status is 200 even if a write would be refused.",
         )
         .query::<bool>("effects", "`false` only checks the writes, which is fast in a mesh of any size.")
-        .body::<PreviewRequest>()
+        .body::<WriteRequest>()
         .returns::<PreviewReport>();
 }
 
 async fn preview(call: Call) -> Answer {
-    let body = call.body.clone();
-    let parse = move || {
-        check_parsed_size(&body).map_err(Problem::bad_request)?;
-        serde_json::from_slice(&body).map_err(Problem::bad_request)
-    };
-    let PreviewRequest { apply, delete } = call.compute(parse).await??;
-    if call.api.preview.objects.is_none() && apply.iter().chain(&delete).any(is_object) {
+    let request = read_request(&call).await?;
+    if call.api.preview.objects.is_none() && request.apply.iter().chain(&request.delete).any(is_object) {
         return Err(Problem::not_implemented(
             "Kubernetes objects need a control plane on Kubernetes: send type, mesh, name and spec",
         ));
     }
+    if request.set.is_some() && request.apply.iter().any(is_object) {
+        return Err(Problem::bad_request("set: is not for Kubernetes objects: use `kubectl apply --prune --applyset`"));
+    }
     // A replica that is cut off must not report that nothing would change.
     let has_effects = call.query.get("effects") != Some("false");
     let base = if has_effects { call.acknowledged_state().await? } else { call.api.store.snapshot() };
-    let (mut writes, mut resources) = (DraftWrites::new(&call, base), Vec::new());
-    for (verb, documents) in [(Verb::Apply, apply), (Verb::Delete, delete)] {
-        for document in documents {
-            resources.push(writes.write(verb, document).await);
-            // A directory can have thousands of resources, and this thread also serves proxies.
-            tokio::task::yield_now().await;
-        }
+    let DraftWrites { mut draft, outcomes: resources, .. } =
+        DraftWrites::run(&call, &request, Purpose::Preview, base).await;
+    if let Some(strategy) = &request.rollout {
+        rollout::create(&call, &draft, strategy)?;
     }
-    let (api, draft) = (Arc::clone(&call.api), writes.draft);
+    rollout::add_policies(&call, &mut draft)?;
+    let api = Arc::clone(&call.api);
     if !has_effects {
         let effects =
             ZoneEffects { not_covered: vec!["all effects: effects=false".to_owned()], ..ZoneEffects::default() };

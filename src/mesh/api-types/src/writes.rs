@@ -1,0 +1,72 @@
+//! `POST /apply`: several writes in one transaction, or in stages.
+
+use model::kinds::mesh_rollout::RolloutStrategy;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{NamedResource, WriteOutcome, WriteViolation};
+
+/// Writes to make or to preview. Each sees those before it, and deletions come last.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct WriteRequest {
+    /// Resources to create or replace, as in the body of `PUT`. For a preview on Kubernetes: objects, as for `kubectl apply`.
+    pub apply: Vec<Value>,
+    /// Resources to delete. Only `type`, `mesh` and `name` are read. A preview on Kubernetes accepts objects too.
+    pub delete: Vec<Value>,
+    /// Records that the resources of `apply` belong to a set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub set: Option<ApplySet>,
+    /// Creates a MeshRollout with the changes instead of writing them. They must all be policies of one mesh.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStrategy>,
+}
+
+/// Resources that are applied together, such as those of a directory.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ApplySet {
+    /// The value of their label `applyset.kuma.io/name`.
+    pub name: String,
+    /// Deletes the resources of the set that the request does not have.
+    #[serde(default)]
+    pub prune: bool,
+}
+
+/// The writes that were made.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ApplyReport {
+    /// Their revision; absent if nothing had to be written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The outcome of each, in the order of the request. Pruned resources come last.
+    pub resources: Vec<WriteOutcome>,
+    /// The MeshRollout that will make them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<NamedResource>,
+}
+
+/// The error of a request of which some writes were refused. Nothing was written.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ApplyRefusal {
+    pub refused: Vec<RefusedWrite>,
+}
+
+/// A resource, and the error that its `PUT` or `DELETE` would get.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedWrite {
+    #[serde(flatten)]
+    pub resource: NamedResource,
+    pub title: String,
+    pub detail: String,
+    pub errors: Vec<WriteViolation>,
+}
+
+/// The body of `POST /meshes/{mesh}/meshrollouts/{name}/_promote`.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PromoteRequest {
+    /// The stages up to this number end now. So a request that is repeated or late skips no further stage.
+    pub stage: u32,
+}

@@ -1,0 +1,172 @@
+//! The policies of a rollout at the control plane that stores them in the end.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::kinds::mesh_rollout::{
+    MeshRollout, PolicyVersion, RolloutPhase, RolloutPolicy, RolloutStatus, StageSize, StagedPolicy, UnstagedPolicy,
+    list_changes,
+};
+use model::kinds::references::explain_foreign_origin;
+use model::labels::{self, KDS_SYNC, LabelSubject, Namespace, Site};
+use model::registry::{MESH, MESH_ROLLOUT, ZONE};
+use model::{Change, Key, Labels, Resource, Spec, Violations};
+use store::{State, Txn};
+
+/// The control plane at which rollouts were created, in one state.
+#[derive(Clone, Copy)]
+pub struct RolloutHome<'a> {
+    pub state: &'a State,
+    pub site: &'a Site,
+    /// `None` unless the store is Kubernetes.
+    pub system_namespace: Option<&'a str>,
+}
+
+impl<'a> RolloutHome<'a> {
+    /// Its own rollouts that have not ended.
+    pub fn list_open(self) -> impl Iterator<Item = (&'a Arc<Resource>, &'a MeshRollout)> {
+        let own = self.state.list_kind(MESH_ROLLOUT).filter(|it| self.site.is_origin_of(&it.meta.labels));
+        let open = own.filter(|rollout| !RolloutStatus::from_rollout(rollout).phase.has_ended());
+        open.filter_map(|rollout| Some((rollout, rollout.spec()?)))
+    }
+
+    /// Those of them that will write this resource.
+    pub fn list_writing(self, key: &Key) -> impl Iterator<Item = &'a Arc<Resource>> {
+        let writing = self.list_open().filter(move |(rollout, spec)| {
+            let is_same = |it: &RolloutPolicy| it.key(&rollout.key.mesh, self.system_namespace).as_ref() == Some(key);
+            key.kind.is_policy && !spec.abort && spec.policies.iter().any(is_same)
+        });
+        writing.map(|(rollout, _)| rollout)
+    }
+
+    /// Adds the end of these rollouts to a direct write of a resource, even if it changes nothing. Returns warnings too.
+    ///
+    /// # Errors
+    /// If a status cannot be encoded.
+    pub fn supersede(self, key: &Key, mut txn: Txn) -> Result<(Txn, Vec<String>), serde_json::Error> {
+        let mut warnings = Vec::new();
+        for rollout in self.list_writing(key) {
+            let mut status = Arc::unwrap_or_clone(RolloutStatus::from_rollout(rollout));
+            status.phase = RolloutPhase::Superseded;
+            status.message = UnstagedPolicy::Overwritten(key.clone()).to_string();
+            txn = txn
+                .require_as_in(self.state, rollout.key.clone())
+                .put_status(rollout.key.clone(), Spec::from_typed(status)?);
+            warnings.push(format!("this write ends rollout {}, and reverts its other policies", rollout.key.name));
+        }
+        Ok((txn, warnings))
+    }
+
+    /// How the policies of a new rollout will be stored, and their changes.
+    ///
+    /// # Errors
+    /// If one of them cannot be written here, or a stage names an unknown zone.
+    pub fn resolve(self, mesh: &str, spec: &MeshRollout) -> Result<(Vec<StagedPolicy>, Vec<Change>), Violations> {
+        let (mut violations, mut keys, mut policies) = (self.check_zones(spec), BTreeSet::new(), Vec::new());
+        for (index, policy) in spec.policies.iter().enumerate() {
+            let mut own = Violations::new();
+            match policy.key(mesh, self.system_namespace) {
+                Some(key) if keys.insert(key.clone()) => policies.push(self.resolve_policy(&key, policy, &mut own)),
+                Some(_) => own.add("name", "occurs twice: keep one version"),
+                None => own.add("type", "is unknown"),
+            }
+            violations.nest(&format!("spec.policies[{index}]"), own);
+        }
+        let changes = self.list_changes(mesh, spec, &policies).unwrap_or_else(|why| {
+            if violations.is_empty() {
+                violations.add("spec.policies", why.to_string());
+            }
+            Vec::new()
+        });
+        violations.into_result().map(|()| (policies, changes))
+    }
+
+    fn check_zones(self, spec: &MeshRollout) -> Violations {
+        let mut violations = Violations::new();
+        let all = || self.state.list_kind(ZONE).map(|zone| &*zone.key.name).collect();
+        let known: Vec<_> = self.site.zone().map_or_else(all, |own| vec![own]);
+        for (index, stage) in spec.strategy.stages.iter().enumerate() {
+            if let StageSize::Zone(Some(zone)) = &stage.proxies
+                && !known.contains(&zone.as_str())
+            {
+                let message = format!("there is no zone {zone:?}: use one of {}", known.join(", "));
+                violations.add(format!("spec.strategy.stages[{index}].proxies"), message);
+            }
+        }
+        violations
+    }
+
+    fn resolve_policy(self, key: &Key, policy: &RolloutPolicy, violations: &mut Violations) -> StagedPolicy {
+        let stored = self.state.get(key).map(Arc::as_ref);
+        let stored_labels = stored.map(|stored| &stored.meta.labels);
+        let mut all = match policy.spec.clone().and_then(|spec| key.kind.codec.admit(spec).ok()) {
+            Some(spec) => self.compute_labels(key, policy, &spec).unwrap_or_else(|why| {
+                violations.add("spec.to", why.to_string());
+                Labels::new()
+            }),
+            None => stored_labels.cloned().unwrap_or_default(),
+        };
+        violations.append(labels::check_owned(&policy.labels, &all, stored_labels));
+        labels::keep_apply_set(&mut all, stored_labels);
+        if let Some(why) = stored.and_then(|stored| explain_foreign_origin(stored, self.site)) {
+            violations.add("name", format!("belongs to another control plane, so change it there: {why}"));
+        }
+        if policy.delete && stored.is_none() {
+            violations.add("name", format!("there is no {} {} to delete", key.kind, key.name));
+        }
+        if policy.namespace.is_some() && self.system_namespace.is_none() {
+            violations.add("namespace", "exists only on Kubernetes: remove it, and select proxies with spec.targetRef");
+        }
+        let is_unsent = |labels: &Labels| labels.get(KDS_SYNC).is_some_and(|value| value != labels::ENABLED);
+        if *self.site == Site::Global && (is_unsent(&all) || stored_labels.is_some_and(is_unsent)) {
+            violations.add("labels", format!("{KDS_SYNC} keeps a version from the zones: apply it without stages"));
+        }
+        StagedPolicy {
+            name: key.name.to_string(),
+            labels: all,
+            previous: stored.map(Into::into),
+            ..StagedPolicy::default()
+        }
+    }
+
+    fn compute_labels(self, key: &Key, policy: &RolloutPolicy, spec: &Spec) -> Result<Labels, labels::MixedRoles> {
+        let mut own = policy.labels.clone();
+        own.retain(|label, _| !labels::COMPUTED.contains(&label.as_str()));
+        let namespace = self.system_namespace.map(|system| {
+            let name = policy.namespace.as_deref().unwrap_or(system);
+            Namespace { name, is_system: name == system }
+        });
+        labels::compute(
+            &own,
+            &LabelSubject { namespace, ..LabelSubject::new(key.kind, spec, &key.mesh, &policy.name) },
+            self.site,
+        )
+    }
+
+    /// The changes of a rollout. Unlike a zone, it also notices a direct write of labels.
+    pub(crate) fn list_changes(
+        self,
+        mesh: &str,
+        spec: &MeshRollout,
+        policies: &[StagedPolicy],
+    ) -> Result<Vec<Change>, UnstagedPolicy> {
+        let changes = list_changes(mesh, spec.policies.iter().zip(policies), None, |key| self.state.get(key))?;
+        for (change, policy) in changes.iter().zip(policies) {
+            if change.alters_content() && change.before.as_deref().map(PolicyVersion::from) != policy.previous {
+                return Err(UnstagedPolicy::Overwritten(change.key.clone()));
+            }
+        }
+        Ok(changes)
+    }
+}
+
+/// The write of the last stage. It fails if one of the policies has changed since `state`.
+pub fn build_write(state: &State, changes: &[Change]) -> Txn {
+    changes.iter().filter(|change| change.alters_content()).fold(Txn::new(), |txn, Change { key, after, .. }| {
+        let (txn, mesh) = (txn.require_as_in(state, key.clone()), Key::global(MESH, &key.mesh));
+        match after {
+            Some(after) => txn.put_owned(key.clone(), after.meta.labels.clone(), after.spec.clone(), mesh),
+            None => txn.delete(key.clone()),
+        }
+    })
+}

@@ -1,0 +1,189 @@
+//! Begins a stage, and decides from the answers of the zones whether it goes on, has passed or has failed.
+
+use model::Timestamp;
+use model::kinds::mesh_rollout::{
+    MeshRollout, RolloutEvidence, RolloutPhase, RolloutStatus, StageCounts, StageProgress, WithoutTraffic,
+    name_policies,
+};
+
+use crate::calls::{EVIDENCE_CALLS, add_counts};
+use crate::observation::{PROBLEMS_MAX, StageObservation, TOLERATED_ONE_IN, ZoneResults};
+use crate::selection::{ZoneCandidates, add_members};
+
+/// How long proxies have to accept a change, and zones to answer again.
+const ANSWER_TIMEOUT_S: u32 = 60;
+/// However short the pause is, calls get this long to be reported. Proxies that have all left are replaced after the same time.
+const EVIDENCE_WAIT_S: u32 = 2 * traffic::REPORT_INTERVAL_MAX_S;
+
+/// What follows from an observation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Only the status has to be written.
+    Stay,
+    /// The stage with this index begins, or begins again with other proxies.
+    Begin(usize),
+}
+
+/// A rollout at one moment.
+pub(crate) struct Progress<'a> {
+    pub(crate) spec: &'a MeshRollout,
+    pub(crate) status: RolloutStatus,
+    pub(crate) now: Timestamp,
+}
+
+impl Progress<'_> {
+    pub(crate) fn age_s(&self, time: Timestamp) -> u32 {
+        self.now.duration_since(time).as_secs().try_into().unwrap_or_default()
+    }
+
+    pub(crate) fn set(&mut self, phase: RolloutPhase, message: impl Into<String>) -> Step {
+        (self.status.phase, self.status.message) = (phase, message.into());
+        Step::Stay
+    }
+
+    /// `has_new_spec` tells by its index whether more than the labels of a policy change.
+    pub(crate) fn begin(
+        &mut self,
+        index: usize,
+        zones: &ZoneResults<ZoneCandidates>,
+        has_new_spec: impl Fn(usize) -> bool,
+    ) {
+        let status = &mut self.status;
+        let absent = zones.missing.iter().filter(|(zone, _)| !status.members.contains_key(*zone));
+        status.notes = std::collections::BTreeSet::from_iter(
+            absent
+                .map(|(zone, why)| format!("Zone {zone} is in no stage, and gets the policies untested: {why:.300}.")),
+        );
+        for (at, policy) in status.policies.iter_mut().enumerate() {
+            if zones.answers.values().any(|it| it.policies.contains(&at))
+                || (!zones.missing.is_empty() && has_new_spec(at))
+            {
+                policy.evidence = policy.evidence.max(RolloutEvidence::Missing);
+            }
+        }
+        let (previous, stages) = (status.members.clone(), &self.spec.strategy.stages);
+        let untested = if index > 0 || stages.len() == 2 { self.list_untested() } else { Vec::new() };
+        let proxies = add_members(&mut self.status.members, &stages[index].proxies, &zones.answers, &untested);
+        let stage = match self.status.stages.last() {
+            // A stage without further proxies has been observed already.
+            Some(last) if previous == self.status.members => StageProgress { proxies, ..last.clone() },
+            _ => StageProgress { start_time: self.now, proxies, ..StageProgress::default() },
+        };
+        if self.status.stages.get(index).is_none_or(|same| same.start_time != stage.start_time) {
+            self.set(RolloutPhase::Progressing, "waiting for its proxies to accept the change");
+        }
+        self.status.stages.truncate(index);
+        self.status.stages.push(stage);
+    }
+
+    fn list_untested(&self) -> Vec<usize> {
+        let all = self.status.policies.iter().enumerate();
+        all.filter(|(_, policy)| policy.evidence == RolloutEvidence::Missing).map(|(index, _)| index).collect()
+    }
+
+    /// The policies that change proxies, and have had too few calls; `None` if there is none.
+    pub(crate) fn name_untested(&self) -> Option<String> {
+        let untested = self.list_untested();
+        (!untested.is_empty())
+            .then(|| name_policies(untested.iter().filter_map(|index| self.spec.policies.get(*index))))
+    }
+
+    /// Judges the newest stage.
+    pub(crate) fn judge(&mut self, zones: &ZoneResults<StageObservation>) -> Step {
+        let (number, all) = (self.status.stages.len(), merge(zones, self.status.policies.len()));
+        let Some(stage) = self.status.stages.last_mut() else { return Step::Begin(0) };
+        stage.calls = all.calls;
+        if !all.problems.is_empty() {
+            return self.revert(all.problems);
+        }
+        let silent = zones.missing.iter().find(|(zone, _)| self.status.members.contains_key(*zone));
+        let has_accepted = silent.is_none() && all.pending.len() <= all.running / TOLERATED_ONE_IN;
+        let (start_time, accept_time) = (stage.start_time, stage.accept_time);
+        stage.accept_time = accept_time.or(has_accepted.then_some(self.now));
+        for (policy, calls) in self.status.policies.iter_mut().zip(&all.evidence) {
+            if accept_time.is_some() && *calls >= EVIDENCE_CALLS {
+                policy.evidence = RolloutEvidence::Seen;
+            }
+        }
+        if self.spec.promoted.is_some_and(|promoted| promoted as usize >= number) {
+            return Step::Begin(number);
+        }
+        let (age_s, pause_s) = (self.age_s(accept_time.unwrap_or(start_time)), self.find_pause_s());
+        let is_overdue = age_s > ANSWER_TIMEOUT_S.saturating_add(accept_time.map_or(0, |_| pause_s));
+        let waiting = if is_overdue { RolloutPhase::Paused } else { RolloutPhase::Progressing };
+        match (silent, all.pending.first().filter(|_| !has_accepted)) {
+            (Some((zone, why)), _) => self.set(waiting, format!("waiting for zone {zone}: {why:.300}")),
+            (None, Some(_)) if is_overdue && accept_time.is_none() => {
+                let describe = |name| format!("proxy {name} has not accepted the change in {ANSWER_TIMEOUT_S}s");
+                self.revert(all.pending.iter().map(describe).collect())
+            }
+            (None, Some(name)) => self.set(waiting, format!("waiting for proxy {name}")),
+            (None, None) => self.judge_calls(&all, accept_time.map(|_| age_s), waiting),
+        }
+    }
+
+    /// `observed_s` is `None` if the proxies have only now accepted the change, so that the calls may be from before.
+    fn judge_calls(&mut self, all: &StageObservation, observed_s: Option<u32>, waiting: RolloutPhase) -> Step {
+        let (strategy, number) = (&self.spec.strategy, self.status.stages.len());
+        let has_effect = !self.status.members.is_empty() || self.name_untested().is_some();
+        let Some(observed_s) = observed_s.filter(|seconds| *seconds >= self.find_pause_s() || !has_effect) else {
+            return self.set(RolloutPhase::Progressing, format!("observing its calls for {}s", self.find_pause_s()));
+        };
+        if let Some(doubt) = &all.doubt {
+            return self.set(waiting, format!("more calls must show whether this is chance: {doubt}"));
+        }
+        let best = all.evidence.iter().copied().max().unwrap_or_default();
+        let lack = if has_effect && all.running == 0 {
+            Some("no proxy of this stage is connected".to_owned())
+        } else if has_effect && best < EVIDENCE_CALLS {
+            Some(format!("fewer than {EVIDENCE_CALLS} calls that the change applies to have succeeded"))
+        } else {
+            let untested = self.name_untested().filter(|_| number + 1 == strategy.stages.len());
+            untested.map(|policies| format!("too few calls have tested {policies}"))
+        };
+        if let Some(lack) = lack {
+            let is_idle = all.running > 0 && all.calls == StageCounts::default();
+            if observed_s < EVIDENCE_WAIT_S && !is_idle {
+                return self.set(RolloutPhase::Progressing, "waiting for more calls");
+            } else if strategy.without_traffic != WithoutTraffic::Continue {
+                self.set(RolloutPhase::Paused, format!("there is no evidence: {lack}"));
+                return if all.running == 0 { Step::Begin(number - 1) } else { Step::Stay };
+            }
+        }
+        if strategy.stages[number - 1].manual {
+            return self.set(RolloutPhase::Paused, "waiting for approval");
+        }
+        Step::Begin(number)
+    }
+
+    fn find_pause_s(&self) -> u32 {
+        let own = self.spec.strategy.stages[self.status.stages.len() - 1].pause;
+        own.unwrap_or(self.spec.strategy.pause).to_std().as_secs().try_into().unwrap_or(u32::MAX)
+    }
+
+    fn revert(&mut self, problems: Vec<String>) -> Step {
+        self.status.problems = problems.into_iter().take(PROBLEMS_MAX).map(model::shortened).collect();
+        self.set(RolloutPhase::Reverted, format!("stage {} failed", self.status.stages.len()))
+    }
+}
+
+fn merge(zones: &ZoneResults<StageObservation>, policies: usize) -> StageObservation {
+    let mut all = StageObservation { evidence: vec![0; policies], ..StageObservation::default() };
+    let mut remote = Vec::new();
+    for (zone, own) in &zones.answers {
+        let has_several = zones.answers.len() + zones.missing.len() > 1;
+        let locate = |text: &String| if has_several { format!("In zone {zone}, {text}") } else { text.clone() };
+        all.running = all.running.saturating_add(own.running);
+        all.pending.extend(own.pending.iter().cloned());
+        all.problems.extend(own.problems.iter().map(locate));
+        all.doubt = all.doubt.or(own.doubt.as_ref().map(|doubt| model::shortened(locate(doubt))));
+        add_counts(&mut all.calls, own.calls);
+        all.evidence.iter_mut().zip(&own.evidence).for_each(|(sum, calls)| *sum = sum.saturating_add(*calls));
+        for (other, problems) in &own.remote_problems {
+            let is_staged = |service: &String| zones.answers.get(other).is_some_and(|it| it.served.contains(service));
+            remote.extend(problems.iter().filter(|(service, _)| is_staged(service)).map(|(_, text)| locate(text)));
+        }
+    }
+    all.problems.extend(remote);
+    all
+}

@@ -1,0 +1,160 @@
+//! `kumactl rollout`, and the wait for a rollout in other commands.
+
+mod text;
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use api_types::PromoteRequest;
+use jiff::Timestamp;
+use model::Key;
+use model::kinds::mesh_rollout::RolloutPhase;
+use model::registry::MESH_ROLLOUT;
+use tokio::time::Instant;
+
+use self::text::Rollout;
+use super::unfinished::NotEverywhere;
+use crate::cli::{Format, RolloutCommand, RolloutName};
+use crate::client::{ApiError, Client, Json};
+use crate::output::format_body;
+use crate::pages::{self, List};
+use crate::resources::{item_path, list_path};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A rollout outlives an election or a restart of its control plane, and so does the wait for it.
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
+/// Another replica may get a new rollout a moment later.
+const ARRIVAL_MAX: Duration = Duration::from_secs(5);
+
+/// Lists, follows, promotes or aborts rollouts.
+///
+/// # Errors
+/// [`NotEverywhere`] for the status of a rollout that has not written its policies.
+pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestamp) -> Result<()> {
+    match command {
+        RolloutCommand::List { mesh, output } => {
+            let (body, all) = require_list(mesh.as_deref(), client).await?;
+            print!("{}", format_body(*output, &body, |_: &List<Rollout>| text::format_list(&all, *output, now))?);
+        }
+        RolloutCommand::Status { rollout, timeout, output } => {
+            follow(&find(rollout, client).await?.key(), *timeout, *output, client).await?;
+        }
+        RolloutCommand::Promote { rollout, full } => {
+            let rollout = find(rollout, client).await?;
+            let stage = if *full { rollout.spec.strategy.stages.len() } else { rollout.status.stages.len() };
+            ensure!(stage > 0, "rollout {} is in no stage: {}", rollout.name, rollout.status.message);
+            client
+                .post(&format!("{}/_promote", path(&rollout.key())), &PromoteRequest { stage: stage.try_into()? })
+                .await?;
+            println!("Rollout {0} is promoted. Follow it with: kumactl rollout status {0}", rollout.name);
+        }
+        RolloutCommand::Abort(rollout) => {
+            let rollout = find(rollout, client).await?;
+            client.post(&format!("{}/_abort", path(&rollout.key())), &()).await?;
+            println!("Rollout {} is aborted. Its proxies return to the stored policies.", rollout.name);
+        }
+    }
+    Ok(())
+}
+
+fn path(key: &Key) -> String {
+    item_path(MESH_ROLLOUT, &key.mesh, &key.name)
+}
+
+/// The response, and its rollouts with the newest first; `None` if the control plane has no such kind.
+async fn list(mesh: Option<&str>, client: &Client) -> Result<Option<(Json, Vec<Rollout>)>> {
+    let path = mesh.map_or_else(|| format!("/{}", MESH_ROLLOUT.path), |mesh| list_path(MESH_ROLLOUT, mesh));
+    let Some(body) = client.if_supported(pages::all(client, &path)).await? else { return Ok(None) };
+    let mut all = body.decode::<List<Rollout>>()?.items;
+    all.sort_by_key(|rollout| Reverse(rollout.creation_time));
+    Ok(Some((body, all)))
+}
+
+async fn require_list(mesh: Option<&str>, client: &Client) -> Result<(Json, Vec<Rollout>)> {
+    list(mesh, client).await?.context("this control plane has no rollouts: it runs Kuma, or an older release")
+}
+
+async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Result<Rollout> {
+    let (_, all) = require_list(mesh.as_deref(), client).await?;
+    let (mut found, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| match name {
+        Some(name) => it.name == *name || it.labels.get(model::labels::DISPLAY_NAME) == Some(name),
+        None => !it.status.phase.has_ended(),
+    });
+    if found.len() > 1 {
+        let names = Vec::from_iter(found.iter().map(|it| format!("{} --mesh {}", it.name, it.mesh)));
+        bail!("there are several rollouts, so name one: {}", names.join(", "));
+    }
+    match (found.pop(), name) {
+        (Some(rollout), _) => Ok(rollout),
+        (None, Some(name)) => {
+            bail!("there is no rollout {name:?}{}", model::input::hint(name, None, others.iter().map(|it| &*it.name)))
+        }
+        (None, None) => {
+            others.into_iter().next().context("there is no rollout: start one with `kumactl apply --stages`")
+        }
+    }
+}
+
+/// Follows the rollouts among these resources, and those that are changing one of them.
+pub(super) async fn follow_changes_of(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
+    let mut followed = Vec::from_iter(keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned());
+    if keys.iter().any(|key| key.kind.is_policy)
+        && let Some((_, all)) = list(None, client).await?
+    {
+        let open = all.iter().filter(|it| !it.status.phase.has_ended() && keys.iter().any(|key| it.changes(key)));
+        followed.extend(open.map(Rollout::key));
+    }
+    for key in &followed {
+        follow(key, Some(timeout), Format::Table, client).await?;
+    }
+    Ok(())
+}
+
+/// Prints the progress of a rollout until it ends or needs an operator.
+///
+/// # Errors
+/// [`NotEverywhere`], unless it has written its policies.
+pub(super) async fn follow(key: &Key, timeout: Option<Duration>, format: Format, client: &Client) -> Result<()> {
+    let (started, mut answered, mut shown) = (Instant::now(), Instant::now(), String::new());
+    loop {
+        let is_late = timeout.is_some_and(|timeout| started.elapsed() >= timeout);
+        match client.get_json(&path(key)).await {
+            Ok(body) => {
+                let rollout: Rollout = body.decode()?;
+                if is_late || rollout.status.phase.has_ended() || rollout.needs_operator() {
+                    let gap = if shown.is_empty() { "" } else { "\n" };
+                    print!("{}", format_body(format, &body, |it| format!("{gap}{}", text::format_details(it)))?);
+                    return Ok(to_result(&rollout)?);
+                }
+                let line = text::format_progress(&rollout);
+                if format.is_text() && line != shown && !line.is_empty() {
+                    println!("{line}");
+                    shown = line;
+                }
+                answered = Instant::now();
+            }
+            Err(error) => {
+                let is_refused =
+                    error.downcast_ref::<ApiError>().is_some_and(|it| [401, 403, 404].contains(&it.status));
+                if is_late || answered.elapsed() > if is_refused { ARRIVAL_MAX } else { OUTAGE_MAX } {
+                    bail!("could not follow rollout {}, see `kumactl rollout list`: {error:#}", key.name);
+                }
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+fn to_result(rollout @ Rollout { name, status, .. }: &Rollout) -> Result<(), NotEverywhere> {
+    Err(match status.phase {
+        RolloutPhase::Completed => return Ok(()),
+        phase if phase.has_ended() => {
+            NotEverywhere::Refused(format!("rollout {name} has not written its policies: {}", status.message))
+        }
+        _ if rollout.needs_operator() => NotEverywhere::Paused(format!(
+            "the rollout is paused: run `kumactl rollout promote {name}` or `kumactl rollout abort {name}`"
+        )),
+        _ => NotEverywhere::Late(format!("the rollout goes on: follow it with `kumactl rollout status {name}`")),
+    })
+}
