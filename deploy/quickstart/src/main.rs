@@ -1,5 +1,6 @@
 //! A mesh of real Envoys on this machine, from nothing to an answered request.
 
+mod bad_change;
 mod demo;
 mod explore;
 mod incident;

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::demo::{CHANGE_LIMIT, Demo, Steps, ms};
 use crate::explore::RunningMesh;
-use crate::incident;
 use crate::resources::{MESH, is_ready, permission};
+use crate::{bad_change, incident};
 
 /// The identity of the client.
 const CLIENT: &str = "spiffe://default.default.mesh.local/workload/client";
@@ -66,7 +66,9 @@ impl Demo for OneZone {
             bail!("orders has no permission and got {status}");
         }
         steps.say(format!("orders -> backend, which nobody permitted: {status}, denied"));
-        incident::show(sandbox, &self.control_plane, [&self.client, &self.backend], steps).await
+        incident::show(sandbox, &self.control_plane, [&self.client, &self.backend], steps).await?;
+        let mistyped = permission("client-to-backend", &backend, &[&CLIENT.replace("client", "clinet")]);
+        bad_change::show(sandbox, &self.control_plane, &self.client, &mistyped, steps).await
     }
 
     fn running(&mut self) -> RunningMesh<'_> {

@@ -1,8 +1,9 @@
 // The pages Now and Changes in one zone.
 
+import { button, EDIT_TIMEOUT, field, IDLE, timeout, TIMEOUT_PATH } from "./policies/editing";
 import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
-import { changePage, envoyOf, maglevPatch, PATCH_PATH } from "./support/rollout";
+import { changePage, envoyOf, maglevPatch, PATCH_PATH } from "./support/propagation";
 
 test("a rejection appears on Now, leads to its change, and is rolled back", async ({
   page,
@@ -57,4 +58,20 @@ test("only altered proxies count, and a stopped Envoy waits until it continues",
   await page.getByRole("button", { name: "Roll back" }).click();
   await page.getByRole("button", { name: "Restore sticky-sessions" }).click();
   await expect(page.getByRole("region", { name: "Difference" }).getByRole("insertion")).toContainText("1009");
+});
+
+test("a policy is saved in stages, shows its error rates, and is aborted", async ({ page, api, expectAccessible, picture }) => {
+  await api.put(TIMEOUT_PATH, timeout({ idleTimeout: "1h" }));
+  await page.goto(EDIT_TIMEOUT);
+  await field(page, IDLE).fill("2h");
+  await button(page, "Preview").click();
+  await button(page, "Roll out in stages").click();
+  const card = page.getByRole("region", { name: /^Rollout slow-/ });
+  await expect(card).toContainText(/In effect on\s*client-1/);
+  await expect(card.getByRole("row").nth(1).getByRole("cell").nth(3)).toContainText("0.0% of", { timeout: 30_000 });
+  await expectAccessible();
+  await picture("stages");
+  await button(page, "Abort").click();
+  await expect(card.getByRole("status")).toContainText("Aborted");
+  expect(JSON.stringify(await api.get(TIMEOUT_PATH))).toContain('"1h0m0s"');
 });

@@ -2,7 +2,7 @@
 
 import { expect, test } from "./support/fixtures";
 import { whileFrozen } from "./support/mesh";
-import { changePage, maglevPatch, PATCH_PATH } from "./support/rollout";
+import { changePage, maglevPatch, PATCH_PATH } from "./support/propagation";
 
 test("a rollout is shown by zone, and is rolled back in all", async ({ page, api, expectAccessible, picture }) => {
   await page.goto("");

@@ -1,7 +1,7 @@
 // What does this machine run, and which policy set this value?
 
 import { expect, test } from "./support/fixtures";
-import { maglevPatch, PATCH_PATH } from "./support/rollout";
+import { maglevPatch, PATCH_PATH } from "./support/propagation";
 
 test("a timeout names the policy that set it, and the one that lost", async ({ page, api }) => {
   const targetRef = { kind: "MeshService", labels: { "kuma.io/display-name": "backend" } };

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::{self, MANAGED_BY, Site, ZONE};
 use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
 use schemars::JsonSchema;
@@ -28,6 +29,8 @@ pub(super) struct ManifestReport {
     read_only: Option<String>,
     /// Whether Kubernetes stores it, so that it is changed with `kubectl`.
     kubernetes: bool,
+    /// Whether a change can be rolled out in stages.
+    stageable: bool,
     /// On Kubernetes, the system namespace, if objects of this kind have a namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     system_namespace: Option<String>,
@@ -84,6 +87,7 @@ pub(super) async fn read(call: Call) -> Answer {
         stored: shown.as_deref().map(StoredManifest::new).transpose().map_err(|e| Problem::internal(TITLE, e))?,
         read_only: other_owner(kind, labels, &settings.site).or(obstacle),
         kubernetes,
+        stageable: explain_unstageable(kind).is_none(),
         system_namespace: (kubernetes && crd::is_namespaced(kind)).then(|| settings.system_namespace.clone()),
     }))
 }

@@ -19,15 +19,6 @@ pub(crate) struct Checked {
     pub(crate) existed: bool,
 }
 
-impl Checked {
-    /// A direct write wins over the rollouts of its resource.
-    pub(crate) fn supersede_rollouts(self, call: &Call, state: &State, key: &Key) -> Result<Self, Problem> {
-        let ended = call.rollouts(state).supersede(key, self.txn);
-        let (txn, warnings) = ended.map_err(|error| Problem::internal(self.title, error))?;
-        Ok(Self { txn, warnings: [self.warnings, warnings].concat(), ..self })
-    }
-}
-
 /// Has `check` make the write of a resource from the newest state, and commits it.
 pub(crate) async fn commit<F>(
     call: &Call,
@@ -45,7 +36,10 @@ where
     }
     let mut attempts = 1..ATTEMPTS_MAX;
     loop {
-        let mut checked = check(state.clone()).await?.supersede_rollouts(call, &state, key)?;
+        let (mut checked, rollouts) = (check(state.clone()).await?, call.rollouts(&state));
+        checked.warnings.extend(rollouts.warn_of_superseded(key));
+        let superseding = rollouts.supersede(std::slice::from_ref(key), checked.txn);
+        checked.txn = superseding.map_err(|error| Problem::internal(checked.title, error))?;
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
         match expected {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api_types::{ApplyReport, NamedResource, RefusedWrite, WriteAction, WriteRequest, WriteViolation};
 use axum::response::Response;
 use http::Method;
-use model::registry::{DATAPLANE, MESH, MESH_ROLLOUT};
+use model::registry::{DATAPLANE, MESH};
 use model::{Change, Key};
 use store::{CommitError, Revision, State, Txn};
 
@@ -39,7 +39,7 @@ async fn apply(call: Call) -> Answer {
     loop {
         // A replica that is cut off must not report that nothing has to change.
         let base = call.acknowledged_state().await?;
-        let DraftWrites { draft, ops, read, outcomes, refused, .. } =
+        let DraftWrites { draft, ops, read, direct, outcomes, refused, .. } =
             DraftWrites::run(&call, &request, Purpose::Commit, base).await;
         if let Some((_, first)) = refused.first() {
             return Ok(refuse(first.clone(), refused));
@@ -49,10 +49,12 @@ async fn apply(call: Call) -> Answer {
         if let Some(strategy) = &request.rollout {
             (report.rollout, txn) = rollout::create(&call, &draft, strategy)?;
         }
+        let newest = call.api.store.snapshot();
+        let txn = call.rollouts(&newest).supersede(&direct, txn).map_err(|error| Problem::internal(TITLE, error))?;
         let Some(first) = txn.ops.first().map(|op| op.key().clone()) else { return Ok(respond(&report)) };
         let named = report.resources.iter().map(|outcome| &outcome.resource).chain(&report.rollout);
         let subjects = BTreeSet::from_iter(named.filter_map(NamedResource::key));
-        let txn = require_unchanged(txn, [draft.base(), &call.api.store.snapshot()], read);
+        let txn = require_unchanged(txn, [draft.base(), &newest], read);
         match call.commit_recorded(txn, &subjects).await? {
             Ok(committed) => return Ok(respond(&ApplyReport { revision: Some(committed.revision.0), ..report })),
             Err(CommitError::Guard(_)) if attempts.next().is_some() => {}
@@ -64,12 +66,12 @@ async fn apply(call: Call) -> Answer {
     }
 }
 
-/// Checking many documents takes long, and controllers write statuses meanwhile. That is no conflict, except for the kinds whose
-/// status a write replaces.
+/// Checking many documents takes long, and controllers write statuses meanwhile. That is no conflict, except for a Dataplane,
+/// whose status a write replaces.
 fn require_unchanged(txn: Txn, [base, newest]: [&State; 2], read: BTreeSet<Key>) -> Txn {
     read.into_iter().fold(txn, |txn, key| {
         let change = Change { before: base.get(&key).cloned(), after: newest.get(&key).cloned(), key };
-        let may_follow = !change.alters_content() && ![DATAPLANE, MESH_ROLLOUT].contains(&change.key.kind);
+        let may_follow = !change.alters_content() && change.key.kind != DATAPLANE;
         txn.require_as_in(if may_follow { newest } else { base }, change.key)
     })
 }

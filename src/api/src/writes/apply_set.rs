@@ -7,6 +7,7 @@ use api_types::{ApplySet, WriteRequest};
 use model::labels::{APPLY_SET, MANAGED_BY, Site, value_violations};
 use model::registry::{DATAPLANE, KINDS, MESH, ZONE};
 use model::{Key, Kind, Resource, Violations};
+use rollouts::RolloutHome;
 use serde_json::Value;
 use store::State;
 
@@ -68,4 +69,13 @@ pub(super) fn list_pruned(state: &State, site: &Site, set: &ApplySet, kept: &BTr
             && resource.meta.owner.as_ref().is_none_or(|owner| owner.kind == MESH)
     });
     pruned.map(|resource| resource.key.clone()).collect()
+}
+
+/// The members of a set that a rollout has yet to create.
+pub(super) fn list_unwritten(home: RolloutHome<'_>, set: &ApplySet) -> BTreeSet<Key> {
+    let keys = home.list_open().flat_map(|(rollout, spec)| {
+        let members = spec.policies.iter().filter(|policy| policy.labels.get(APPLY_SET) == Some(&set.name));
+        members.filter_map(move |policy| policy.key(&rollout.key.mesh, home.system_namespace))
+    });
+    keys.filter(|key| home.state.get(key).is_none()).collect()
 }

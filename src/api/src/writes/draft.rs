@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use answers::preview::field_changes;
-use api_types::{Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
+use api_types::{ApplySet, Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
 use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::NAMESPACE;
 use model::{Change, Key, Resource, Scope, Timestamp, registry};
@@ -46,6 +46,8 @@ pub(super) struct DraftWrites<'a> {
     pub(super) ops: Vec<Op>,
     /// The resources that these depend on.
     pub(super) read: BTreeSet<Key>,
+    /// The policies that are applied without stages, which ends their rollouts.
+    pub(super) direct: Vec<Key>,
     pub(super) outcomes: Vec<WriteOutcome>,
     pub(super) refused: Vec<(NamedResource, Problem)>,
 }
@@ -75,19 +77,44 @@ impl<'a> DraftWrites<'a> {
             draft: DraftState::new(base, Timestamp::now()),
             ops: Vec::new(),
             read: BTreeSet::new(),
+            direct: Vec::new(),
             outcomes: Vec::new(),
             refused: Vec::new(),
         };
         writes.write_all(Verb::Apply, &request.apply).await;
         writes.write_all(Verb::Delete, &request.delete).await;
         if let Some(set) = request.set.as_ref().filter(|set| set.prune) {
-            let kept = writes.outcomes.iter().filter_map(|outcome| outcome.resource.key()).collect();
-            let pruned = apply_set::list_pruned(writes.draft.state(), &call.settings().site, set, &kept);
-            writes
-                .write_all(Verb::Delete, &Vec::from_iter(pruned.iter().map(|key| json!(NamedResource::from(key)))))
-                .await;
+            writes.prune(set).await;
+        }
+        // With stages, asking for the stored version again is how a pipeline takes a change back.
+        let rollouts = call.rollouts(writes.draft.base());
+        for outcome in
+            writes.outcomes.iter_mut().filter(|it| request.rollout.is_none() || it.action == WriteAction::Unchanged)
+        {
+            let Some(key) = outcome.resource.key().filter(|key| key.kind.is_policy) else { continue };
+            outcome.warnings.extend(rollouts.warn_of_superseded(&key));
+            writes.direct.push(key);
         }
         writes
+    }
+
+    async fn prune(&mut self, set: &ApplySet) {
+        let kept = self.outcomes.iter().filter_map(|outcome| outcome.resource.key()).collect();
+        for key in apply_set::list_unwritten(self.call.rollouts(self.draft.base()), set).difference(&kept) {
+            self.outcomes.push(WriteOutcome::new(key.into(), WriteAction::Unchanged));
+        }
+        for key in apply_set::list_pruned(self.draft.state(), &self.call.settings().site, set, &kept) {
+            // The refusal must not tell the name of a secret.
+            match self.call.may_read(key.kind) {
+                Ok(()) => self.write_all(Verb::Delete, &[json!(NamedResource::from(&key))]).await,
+                Err(problem) => return self.refuse(NamedResource { name: String::new(), ..(&key).into() }, problem),
+            }
+        }
+    }
+
+    fn refuse(&mut self, resource: NamedResource, problem: Problem) {
+        self.refused.push((resource.clone(), problem.clone()));
+        self.outcomes.push(refused_outcome(resource, problem));
     }
 
     async fn write_all(&mut self, verb: Verb, documents: &[Value]) {
@@ -102,10 +129,10 @@ impl<'a> DraftWrites<'a> {
                 Ok(None) => Ok(WriteOutcome::new(named, WriteAction::Skipped)),
                 Err(problem) => Err((named, problem)),
             };
-            self.outcomes.push(written.unwrap_or_else(|(resource, problem)| {
-                self.refused.push((resource.clone(), problem.clone()));
-                refused_outcome(resource, problem)
-            }));
+            match written {
+                Ok(outcome) => self.outcomes.push(outcome),
+                Err((resource, problem)) => self.refuse(resource, problem),
+            }
             // A directory can have thousands of resources, and this thread also serves proxies.
             tokio::task::yield_now().await;
         }
@@ -122,9 +149,6 @@ impl<'a> DraftWrites<'a> {
             checked.txn = Txn::new();
         } else if let Some(why) = self.request.rollout.as_ref().and(explain_unstageable(key.kind)) {
             return Err(Problem::invalid_field(admission::TITLE, "type", why));
-        }
-        if self.request.rollout.is_none() {
-            checked = checked.supersede_rollouts(self.call, state, key)?;
         }
         let Checked { txn, title, warnings, .. } = checked;
         self.draft.apply(&txn).map_err(|failure| Problem::from_commit(title, key, &CommitError::Guard(failure)))?;

@@ -4,6 +4,7 @@
 
 mod access;
 mod admin;
+mod apply;
 mod input;
 mod joining;
 mod mesh_ca;

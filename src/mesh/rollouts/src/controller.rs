@@ -18,7 +18,7 @@ use store::{CommitError, KindFilter, Store, Txn};
 use tokio::time::{Instant, timeout};
 
 use crate::observation::{StageObservation, StageRequest, ZoneResults};
-use crate::policies::{RolloutHome, build_write};
+use crate::policies::{RolloutHome, build_undo, build_write, may_change_proxies};
 use crate::progress::{Progress, Step};
 use crate::selection::ZoneCandidates;
 
@@ -26,6 +26,8 @@ use crate::selection::ZoneCandidates;
 const ROUND_PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 /// How often new numbers of calls are written, while a rollout progresses and while it is paused.
 const REFRESH_S: [u32; 2] = [5, 30];
+/// In a longer rollout, calls of this age count as those from before it, which replicas no longer have.
+const COMPARED_AGE_MAX_S: u32 = traffic::RETENTION_S * 3 / 4;
 /// So many of the ended rollouts that `POST /apply` has created are kept in each mesh.
 const ENDED_MAX: usize = 20;
 
@@ -90,11 +92,7 @@ impl<Z: RolloutZones> Round<'_, Z> {
             }
             let zones = self.zones.list_candidates(&rollout.key.mesh, spec, &progress.status.policies).await;
             progress.now = Timestamp::now();
-            progress.begin(index, &zones, |at| {
-                changes
-                    .get(at)
-                    .is_some_and(|it| it.before.as_ref().map(|it| &it.spec) != it.after.as_ref().map(|it| &it.spec))
-            });
+            progress.begin(index, &zones, |at| changes.get(at).is_some_and(may_change_proxies));
         }
         // Numbers and messages change all the time, and each write starts another round.
         let essence = |it: &RolloutStatus| {
@@ -128,9 +126,10 @@ impl<Z: RolloutZones> Round<'_, Z> {
             let (policies, changes) =
                 resolved.map_err(|why| progress.set(RolloutPhase::Aborted, format!("it is invalid: {why}"))).ok()?;
             progress.status = RolloutStatus { policies, ..RolloutStatus::default() };
-            // Elsewhere, such a write has ended the rollout itself.
-            let is_newer = |it: &&Arc<Resource>| {
-                self.home.system_namespace.is_some() && it.meta.modification_time > rollout.meta.creation_time
+            // On Kubernetes, versions do not tell the order of writes to different kinds.
+            let is_newer = |policy: &&Arc<Resource>| match self.home.system_namespace {
+                Some(_) => policy.meta.modification_time > rollout.meta.creation_time,
+                None => policy.meta.version > rollout.meta.version,
             };
             if let Some(newer) = changes.iter().flat_map(|change| &change.before).find(is_newer) {
                 progress.set(RolloutPhase::Superseded, UnstagedPolicy::Overwritten(newer.key.clone()).to_string());
@@ -163,8 +162,8 @@ impl<Z: RolloutZones> Round<'_, Z> {
             mesh: rollout.key.mesh.to_string(),
             rollout: display_name(rollout).to_owned(),
             members: progress.status.members.clone(),
-            rollout_age_s: progress.age_s(first.start_time).saturating_add(1),
-            stage_age_s: progress.age_s(last.accept_time.unwrap_or(last.start_time)),
+            rollout_age_s: progress.age_s(first.start_time).min(COMPARED_AGE_MAX_S) + 1,
+            stage_age_s: progress.age_s(last.accept_time.unwrap_or(last.start_time)).min(COMPARED_AGE_MAX_S),
         };
         progress.judge(&self.zones.observe_stage(request).await)
     }
@@ -202,11 +201,9 @@ impl<Z: RolloutZones> Round<'_, Z> {
         let subjects = BTreeSet::from_iter(changes.iter().map(|change| change.key.clone()));
         match history::commit(self.store, txn, &subjects, origin).await {
             Err(RecordedCommitError::Commit(CommitError::Refused(why))) => {
-                progress.set(
-                    RolloutPhase::Aborted,
-                    format!("the store refused a policy, so compare all with `kumactl diff`: {why}"),
-                );
-                Ok(self.store.commit(self.add_status(Txn::new(), rollout, progress.status)?).await.map(drop)?)
+                progress.set(RolloutPhase::Aborted, format!("the store refused a policy: {why}"));
+                let undo = build_undo(&self.store.snapshot(), changes);
+                Ok(self.store.commit(self.add_status(undo, rollout, progress.status)?).await.map(drop)?)
             }
             result => result.map(drop),
         }

@@ -1,6 +1,6 @@
 //! The policies of a rollout at the control plane that stores them in the end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_rollout::{
@@ -39,22 +39,28 @@ impl<'a> RolloutHome<'a> {
         writing.map(|(rollout, _)| rollout)
     }
 
-    /// Adds the end of these rollouts to a direct write of a resource, even if it changes nothing. Returns warnings too.
+    /// The warnings for a direct write of a resource.
+    pub fn warn_of_superseded(self, key: &Key) -> impl Iterator<Item = String> {
+        self.list_writing(key)
+            .map(|it| format!("this write ends rollout {}, and reverts its other policies", it.key.name))
+    }
+
+    /// Adds the end of their rollouts to a direct write of these resources, even if it changes nothing.
     ///
     /// # Errors
     /// If a status cannot be encoded.
-    pub fn supersede(self, key: &Key, mut txn: Txn) -> Result<(Txn, Vec<String>), serde_json::Error> {
-        let mut warnings = Vec::new();
-        for rollout in self.list_writing(key) {
+    pub fn supersede(self, keys: &[Key], mut txn: Txn) -> Result<Txn, serde_json::Error> {
+        let ended =
+            keys.iter().flat_map(|key| self.list_writing(key).map(move |rollout| (&rollout.key, (rollout, key))));
+        for (rollout, key) in BTreeMap::from_iter(ended).into_values() {
             let mut status = Arc::unwrap_or_clone(RolloutStatus::from_rollout(rollout));
             status.phase = RolloutPhase::Superseded;
             status.message = UnstagedPolicy::Overwritten(key.clone()).to_string();
             txn = txn
                 .require_as_in(self.state, rollout.key.clone())
                 .put_status(rollout.key.clone(), Spec::from_typed(status)?);
-            warnings.push(format!("this write ends rollout {}, and reverts its other policies", rollout.key.name));
         }
-        Ok((txn, warnings))
+        Ok(txn)
     }
 
     /// How the policies of a new rollout will be stored, and their changes.
@@ -116,6 +122,10 @@ impl<'a> RolloutHome<'a> {
         }
         if policy.namespace.is_some() && self.system_namespace.is_none() {
             violations.add("namespace", "exists only on Kubernetes: remove it, and select proxies with spec.targetRef");
+        } else if *self.site == Site::Global
+            && policy.namespace.as_deref().is_some_and(|it| Some(it) != self.system_namespace)
+        {
+            violations.add("namespace", "must be the system namespace on a global control plane: remove it");
         }
         let is_unsent = |labels: &Labels| labels.get(KDS_SYNC).is_some_and(|value| value != labels::ENABLED);
         if *self.site == Site::Global && (is_unsent(&all) || stored_labels.is_some_and(is_unsent)) {
@@ -169,4 +179,19 @@ pub fn build_write(state: &State, changes: &[Change]) -> Txn {
             None => txn.delete(key.clone()),
         }
     })
+}
+
+/// Takes back the part of that write which `state` has. Kubernetes stores the policies one by one, and can refuse any.
+pub(crate) fn build_undo(state: &State, changes: &[Change]) -> Txn {
+    let undone = changes.iter().filter_map(|Change { key, before, after }| {
+        let rest = Change { key: key.clone(), before: state.get(key).cloned(), after: after.clone() };
+        (!rest.alters_content()).then(|| Change { after: before.clone(), ..rest })
+    });
+    build_write(state, &Vec::from_iter(undone))
+}
+
+/// Whether more changes than labels that no proxy depends on.
+pub(crate) fn may_change_proxies(Change { before, after, .. }: &Change) -> bool {
+    let [before, after] = [before, after].map(|policy| policy.as_ref().map(|it| (&it.spec, it.label(labels::EFFECT))));
+    before != after
 }

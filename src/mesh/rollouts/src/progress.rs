@@ -41,13 +41,18 @@ impl Progress<'_> {
         Step::Stay
     }
 
-    /// `has_new_spec` tells by its index whether more than the labels of a policy change.
+    /// `may_change_proxies` tells by its index whether a policy needs evidence if a zone does not say so.
     pub(crate) fn begin(
         &mut self,
         index: usize,
         zones: &ZoneResults<ZoneCandidates>,
-        has_new_spec: impl Fn(usize) -> bool,
+        may_change_proxies: impl Fn(usize) -> bool,
     ) {
+        // Without its proxies the stage would have no new ones, and pass at once.
+        if let Some(message) = self.name_silent(zones).filter(|_| !self.is_promoted()) {
+            self.set(self.choose_waiting_phase(), message);
+            return;
+        }
         let status = &mut self.status;
         let absent = zones.missing.iter().filter(|(zone, _)| !status.members.contains_key(*zone));
         status.notes = std::collections::BTreeSet::from_iter(
@@ -56,7 +61,7 @@ impl Progress<'_> {
         );
         for (at, policy) in status.policies.iter_mut().enumerate() {
             if zones.answers.values().any(|it| it.policies.contains(&at))
-                || (!zones.missing.is_empty() && has_new_spec(at))
+                || (!zones.missing.is_empty() && may_change_proxies(at))
             {
                 policy.evidence = policy.evidence.max(RolloutEvidence::Missing);
             }
@@ -76,6 +81,25 @@ impl Progress<'_> {
         self.status.stages.push(stage);
     }
 
+    fn is_promoted(&self) -> bool {
+        self.spec.promoted.is_some_and(|promoted| promoted as usize >= self.status.stages.len())
+    }
+
+    /// Names a zone that has proxies in the stages, and has not answered.
+    fn name_silent<T>(&self, zones: &ZoneResults<T>) -> Option<String> {
+        let (zone, why) = zones.missing.iter().find(|(zone, _)| self.status.members.contains_key(*zone))?;
+        Some(format!("waiting for zone {zone}: {why:.300}"))
+    }
+
+    /// A stage that is overdue needs an operator.
+    fn choose_waiting_phase(&self) -> RolloutPhase {
+        let late_s = self.status.stages.last().map(|stage| match stage.accept_time {
+            Some(time) => self.age_s(time).saturating_sub(self.find_pause_s()),
+            None => self.age_s(stage.start_time),
+        });
+        if late_s > Some(ANSWER_TIMEOUT_S) { RolloutPhase::Paused } else { RolloutPhase::Progressing }
+    }
+
     fn list_untested(&self) -> Vec<usize> {
         let all = self.status.policies.iter().enumerate();
         all.filter(|(_, policy)| policy.evidence == RolloutEvidence::Missing).map(|(index, _)| index).collect()
@@ -90,35 +114,36 @@ impl Progress<'_> {
 
     /// Judges the newest stage.
     pub(crate) fn judge(&mut self, zones: &ZoneResults<StageObservation>) -> Step {
-        let (number, all) = (self.status.stages.len(), merge(zones, self.status.policies.len()));
+        let (all, silent) = (merge(zones, &self.status), self.name_silent(zones));
         let Some(stage) = self.status.stages.last_mut() else { return Step::Begin(0) };
         stage.calls = all.calls;
         if !all.problems.is_empty() {
             return self.revert(all.problems);
         }
-        let silent = zones.missing.iter().find(|(zone, _)| self.status.members.contains_key(*zone));
         let has_accepted = silent.is_none() && all.pending.len() <= all.running / TOLERATED_ONE_IN;
-        let (start_time, accept_time) = (stage.start_time, stage.accept_time);
+        let accept_time = stage.accept_time;
+        // The proxies of a zone that is back have only now got the change.
+        if accept_time.is_none() && silent.is_none() && self.status.phase == RolloutPhase::Paused {
+            stage.start_time = self.now;
+        }
         stage.accept_time = accept_time.or(has_accepted.then_some(self.now));
         for (policy, calls) in self.status.policies.iter_mut().zip(&all.evidence) {
             if accept_time.is_some() && *calls >= EVIDENCE_CALLS {
                 policy.evidence = RolloutEvidence::Seen;
             }
         }
-        if self.spec.promoted.is_some_and(|promoted| promoted as usize >= number) {
-            return Step::Begin(number);
+        if self.is_promoted() {
+            return Step::Begin(self.status.stages.len());
         }
-        let (age_s, pause_s) = (self.age_s(accept_time.unwrap_or(start_time)), self.find_pause_s());
-        let is_overdue = age_s > ANSWER_TIMEOUT_S.saturating_add(accept_time.map_or(0, |_| pause_s));
-        let waiting = if is_overdue { RolloutPhase::Paused } else { RolloutPhase::Progressing };
+        let waiting = self.choose_waiting_phase();
         match (silent, all.pending.first().filter(|_| !has_accepted)) {
-            (Some((zone, why)), _) => self.set(waiting, format!("waiting for zone {zone}: {why:.300}")),
-            (None, Some(_)) if is_overdue && accept_time.is_none() => {
+            (Some(message), _) => self.set(waiting, message),
+            (None, Some(_)) if waiting == RolloutPhase::Paused && accept_time.is_none() => {
                 let describe = |name| format!("proxy {name} has not accepted the change in {ANSWER_TIMEOUT_S}s");
                 self.revert(all.pending.iter().map(describe).collect())
             }
             (None, Some(name)) => self.set(waiting, format!("waiting for proxy {name}")),
-            (None, None) => self.judge_calls(&all, accept_time.map(|_| age_s), waiting),
+            (None, None) => self.judge_calls(&all, accept_time.map(|time| self.age_s(time)), waiting),
         }
     }
 
@@ -167,22 +192,25 @@ impl Progress<'_> {
     }
 }
 
-fn merge(zones: &ZoneResults<StageObservation>, policies: usize) -> StageObservation {
-    let mut all = StageObservation { evidence: vec![0; policies], ..StageObservation::default() };
+fn merge(zones: &ZoneResults<StageObservation>, status: &RolloutStatus) -> StageObservation {
+    let mut all = StageObservation { evidence: vec![0; status.policies.len()], ..StageObservation::default() };
     let mut remote = Vec::new();
     for (zone, own) in &zones.answers {
         let has_several = zones.answers.len() + zones.missing.len() > 1;
         let locate = |text: &String| if has_several { format!("In zone {zone}, {text}") } else { text.clone() };
+        for (other, problems) in &own.remote_problems {
+            let is_staged = |service: &String| zones.answers.get(other).is_some_and(|it| it.served.contains(service));
+            remote.extend(problems.iter().filter(|(service, _)| is_staged(service)).map(|(_, text)| locate(text)));
+        }
+        if !status.members.contains_key(zone) {
+            continue;
+        }
         all.running = all.running.saturating_add(own.running);
         all.pending.extend(own.pending.iter().cloned());
         all.problems.extend(own.problems.iter().map(locate));
         all.doubt = all.doubt.or(own.doubt.as_ref().map(|doubt| model::shortened(locate(doubt))));
         add_counts(&mut all.calls, own.calls);
         all.evidence.iter_mut().zip(&own.evidence).for_each(|(sum, calls)| *sum = sum.saturating_add(*calls));
-        for (other, problems) in &own.remote_problems {
-            let is_staged = |service: &String| zones.answers.get(other).is_some_and(|it| it.served.contains(service));
-            remote.extend(problems.iter().filter(|(service, _)| is_staged(service)).map(|(_, text)| locate(text)));
-        }
     }
     all.problems.extend(remote);
     all

@@ -206,14 +206,14 @@ impl World {
                 Arc::new(WorkloadIdentity { mesh_identity: model::Kri::from_resource(resource), spiffe_id, source })
             });
         }
-        generate(&self.view, inputs, cache)
+        generate(self.view.staged_for(dataplane).map_or(&self.view, |staged| &staged.view), inputs, cache)
     }
 
     /// The configuration generated without caches.
     pub(crate) fn config_anew(&self, dataplane: &str) -> Option<Arc<ProxyConfig>> {
         let (inputs, _) = self.caches.get(dataplane)?;
         generate(
-            &self.view.rebuilt(),
+            Arc::new(self.view.rebuilt()).for_proxy(dataplane),
             &ProxyInputs { shadow: Shadow::Excluded, ..inputs.clone() },
             &mut ProxyCache::default(),
         )

@@ -142,6 +142,7 @@
       <PreviewAndSave
         write={{ verb: "apply", ...named, document: previewed.text, create, base: create ? undefined : previewed.base }}
         {onsaved}
+        onstaged={() => draft.markSaved()}
         {onconflict}
       />
     </Card>

@@ -7,17 +7,20 @@
   import { toJson } from "../manifest/yaml-text";
   import { links } from "../routing/links";
   import { navigate } from "../routing/route.svelte";
+  import Code from "../text/Code.svelte";
   import Diff from "../text/Diff.svelte";
   import KubectlSteps from "./KubectlSteps.svelte";
   import PreviewReport from "./PreviewReport.svelte";
   import { sameConsequences } from "./summary";
-  import { previewWrite, requestPreview, saveWrite, WriteConflict, type PreviewedWrite, type Write } from "./write";
+  import { previewWrite, requestPreview, saveWrite, stageWrite, toRolloutObject, WriteConflict, type PreviewedWrite, type Write } from "./write";
 
   interface Props {
     write: Write;
     saveLabel?: string;
-    /** By default, it goes to the rollout of the change. */
+    /** By default, it goes to the page of the change. */
     onsaved?: (revision: number) => void;
+    /** Called before it goes to the new rollout. */
+    onstaged?: () => void;
     oncancel?: () => void;
     onconflict?: () => void;
   }
@@ -25,6 +28,7 @@
     write,
     saveLabel,
     onsaved = (revision) => navigate(links.change(revision)),
+    onstaged,
     oncancel,
     onconflict,
   }: Props = $props();
@@ -33,6 +37,7 @@
   let previewed = $state.raw<PreviewedWrite>();
   let error = $state.raw<unknown>();
   let saving = $state(false);
+  let showsRollout = $state(false);
   let revised = $state(false);
   /** Counts previews, so that the answer to an earlier one is ignored. */
   let round = 0;
@@ -58,7 +63,7 @@
     }
   }
 
-  async function save() {
+  async function save({ inStages = false } = {}) {
     const [shown, own, done] = [previewed, round, onsaved];
     if (!shown?.report) return;
     [saving, error] = [true, undefined];
@@ -68,7 +73,11 @@
       if (own !== round) return;
       revised = !sameConsequences(shown.report, report);
       if (revised) previewed = { ...shown, report };
-      else done(await saveWrite(shown));
+      else if (inStages) {
+        const rollout = await stageWrite(shown);
+        onstaged?.();
+        navigate(links.changes({ rollout }));
+      } else done(await saveWrite(shown));
     } catch (thrown) {
       fail(thrown);
     } finally {
@@ -96,7 +105,17 @@
           after={verb === "apply" ? yamlForPlatform(body, current) : ""}
         />
       </details>
-      {#if current.kubernetes}<KubectlSteps {previewed} onarrived={onsaved} retry={preview} />{/if}
+      {#if current.kubernetes}<KubectlSteps {previewed} onarrived={onsaved} retry={preview} />
+        {#if current.stageable}
+          <details bind:open={showsRollout}>
+            <summary>Roll it out in stages instead</summary>
+            {#if showsRollout}
+              <p class="muted">Create this object with kubectl, and follow it in <a href={links.changes()}>Changes</a>.</p>
+              <Code text={toRolloutObject(previewed)} label="the rollout" />
+            {/if}
+          </details>
+        {/if}
+      {/if}
     {/if}
   {:else if previewed}
     <Notice tone="info" title="This cannot be changed here">{previewed.current.readOnly}</Notice>
@@ -118,9 +137,13 @@
 
   <div class="row">
     {#if writes && !previewed?.current.kubernetes}
-      <button class={write.verb === "delete" ? "danger" : "primary"} disabled={saving} onclick={save}>
+      <button class={write.verb === "delete" ? "danger" : "primary"} disabled={saving} onclick={() => save()}>
         {saveLabel ?? (write.verb === "delete" ? "Delete" : "Save")}
       </button>
+      {#if previewed?.current.stageable}
+        <button disabled={saving} onclick={() => save({ inStages: true })}>Roll out in stages</button>
+        <span class="muted">One proxy, a tenth, one zone, then all. It is reverted if calls fail.</span>
+      {/if}
     {:else if error}
       <button onclick={preview}>Preview again</button>
     {/if}

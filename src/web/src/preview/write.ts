@@ -1,13 +1,14 @@
 // Previews a write, and saves the same bytes if the resource is still the one that was previewed.
 
 import { ApiError, TIMEOUT_MS, json, send, type Schema } from "../api/client";
-import { forPlatform, nameOf, type ResourceName } from "../manifest/forms";
+import { valueAt } from "../manifest/field-path";
+import { forPlatform, nameOf, objectName, type ResourceName } from "../manifest/forms";
 import { readManifest, resourcePath } from "../manifest/stored";
 import { parseManifest, toJson, toYaml } from "../manifest/yaml-text";
 
 /** Each new status of the resource costs an attempt. After the last one, the user sees the error and can save again. */
 const MAX_ATTEMPTS = 4;
-const JSON_BODY = { "content-type": "application/json" };
+export const JSON_BODY = { "content-type": "application/json" };
 
 export interface Write extends ResourceName {
   verb: "apply" | "delete";
@@ -91,8 +92,29 @@ export async function saveWrite({ verb, resource, body, current }: PreviewedWrit
       if (error.status === 0) error.message = "It may or may not have been saved. Look in Changes, or save again.";
       if (error.status !== 412 || attempt === MAX_ATTEMPTS) throw error;
     }
-    ({ stored } = await readManifest(resource, signal, true));
-    if (stored?.manifest !== current.stored?.manifest)
-      throw new WriteConflict(`${resource.type} ${resource.name} was changed after the preview.`);
+    stored = await readUnchanged({ resource, current }, signal);
   }
+}
+
+async function readUnchanged({ resource, current }: Pick<PreviewedWrite, "resource" | "current">, signal: AbortSignal) {
+  const { stored } = await readManifest(resource, signal, true);
+  if (stored?.manifest !== current.stored?.manifest)
+    throw new WriteConflict(`${resource.type} ${resource.name} was changed after the preview.`);
+  return stored;
+}
+
+/** Starts a rollout with the default stages, and returns its name. Throws `WriteConflict` or `ApiError`. */
+export async function stageWrite(write: PreviewedWrite): Promise<string | undefined> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  await readUnchanged(write, signal);
+  const body = `{"${write.verb}":[${write.body}],"rollout":{}}`;
+  return (await json<Schema<"ApplyReport">>("/apply", { method: "POST", headers: JSON_BODY, body, signal })).rollout?.name;
+}
+
+/** The same rollout as YAML for kubectl. */
+export function toRolloutObject({ verb, resource: { type, mesh, name }, body, current }: PreviewedWrite): string {
+  const [object, place] = [parseManifest(body).fields ?? {}, objectName(name, current)];
+  const version = verb === "delete" ? { delete: true } : { labels: valueAt(object, ["metadata", "labels"]), spec: object.spec };
+  const rollout = { type: "MeshRollout", mesh, name: `${place.name}-${Date.now().toString(36)}.${current.systemNamespace}` };
+  return toYaml(forPlatform({ ...rollout, spec: { policies: [{ type, ...place, ...version }] } }, current));
 }

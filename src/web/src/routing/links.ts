@@ -36,6 +36,7 @@ export const links = {
   resource({ type, mesh, name }: { type: string; mesh?: string | null; name: string }): string {
     if (type === "Zone" || type === "ZoneInsight") return links.zone(name);
     if (type === "Dataplane" || type === "DataplaneInsight") return links.proxy(mesh ?? "", name);
+    if (type === "MeshRollout") return links.changes({ rollout: name });
     if (SERVICE_KINDS.includes(type)) return links.service(mesh ?? "", name, type);
     return links.policy(mesh ?? "", type, name);
   },

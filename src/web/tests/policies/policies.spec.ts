@@ -1,7 +1,7 @@
 // Whom does a policy touch, and what would my edit do?
 
 import { expect, test } from "../support/fixtures";
-import { maglevPatch } from "../support/rollout";
+import { maglevPatch } from "../support/propagation";
 import { button, EDIT_TIMEOUT, field, IDLE, timeout, TIMEOUT_PATH } from "./editing";
 
 test("the list shows what is not in effect, and a rejected policy is deleted with a preview", async ({

@@ -18,5 +18,6 @@ mod new_replicas;
 mod own_ca;
 mod replicas;
 mod restore;
+mod rollouts;
 mod traffic;
 mod zone_join;

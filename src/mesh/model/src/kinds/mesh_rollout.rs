@@ -114,7 +114,6 @@ pub fn check_update(stored: &Spec, new: &Spec) -> Violations {
     for (field, has_changed) in [
         ("spec.policies", stored.policies != new.policies),
         ("spec.strategy.stages", stored.strategy.stages != new.strategy.stages),
-        ("spec.abort", stored.abort && !new.abort),
     ] {
         if has_changed {
             violations.add(field, "is immutable: create a MeshRollout with another name");

@@ -103,7 +103,7 @@ fn read_stage(
             |key: &Key| has_answered && staged.changes.iter().any(|it| it.key == *key && it.alters_content());
         let rejected = proxy.rejections.iter().filter(|it| {
             it.causes.iter().any(is_staged)
-                || proxy.rejected_at.get(&it.rejection.name).is_some_and(|time| *time >= start)
+                || it.causes.is_empty() && proxy.rejected_at.get(&it.rejection.name).is_some_and(|time| *time >= start)
         });
         let rejected =
             rejected.map(|it| format!("proxy {name} rejected the change: {}", short_reason(&it.rejection.message)));

@@ -5,6 +5,7 @@ mod cost;
 mod listed;
 mod reasons;
 mod replicated;
+mod staged;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ const PROXIES: [&str; 5] = ["web", "named", "narrow", "egress", "ingress"];
 
 /// The variants of each resource of the small mesh that tests play with; the first is how it begins.
 fn universe() -> Vec<Vec<Value>> {
-    [callers(), zone_proxies(), backends(), destinations(), trusts(), policies(), scopes()].concat()
+    [callers(), zone_proxies(), backends(), destinations(), trusts(), policies(), scopes(), staged::rollouts()].concat()
 }
 
 fn callers() -> Vec<Vec<Value>> {

@@ -53,7 +53,7 @@ settings! {
     TRAFFIC_SLOW_MARGIN: Duration = "100ms", "traffic.slowMargin", "TRAFFIC_SLOW_MARGIN";
     /// Services whose failed calls are only a warning in `kumactl check`, such as long polls that clients cancel. Name them as for `kumactl top service`.
     TRAFFIC_TOLERATED_SERVICES: Strings = &[], "traffic.toleratedServices", "TRAFFIC_TOLERATED_SERVICES";
-    /// For how many callers and instances of services a replica keeps the calls of the last hour, in about 1.5 KiB each. Further ones count only in the totals of their services, and answers say so.
+    /// For how many callers and instances of services a replica keeps the calls of the last hour, in about 3 KiB each. Further ones count only in the totals of their services, and answers say so.
     TRAFFIC_MAX_SERIES: usize = 150000, "traffic.maxSeries", "TRAFFIC_MAX_SERIES";
     DNS_SERVER_DOMAIN: str = "mesh", "dnsServer.domain", "DNS_SERVER_DOMAIN";
     DNS_SERVER_SERVICE_VIP_PORT: u16 = 80, "dnsServer.serviceVipPort", "DNS_SERVER_SERVICE_VIP_PORT";

@@ -8,9 +8,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use api_types::PromoteRequest;
 use jiff::Timestamp;
-use model::Key;
 use model::kinds::mesh_rollout::RolloutPhase;
 use model::registry::MESH_ROLLOUT;
+use model::{Key, Spec};
+use serde_json::Value;
 use tokio::time::Instant;
 
 use self::text::Rollout;
@@ -99,16 +100,34 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
 /// Follows the rollouts among these resources, and those that are changing one of them.
 pub(super) async fn follow_changes_of(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
     let mut followed = Vec::from_iter(keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned());
-    if keys.iter().any(|key| key.kind.is_policy)
-        && let Some((_, all)) = list(None, client).await?
-    {
-        let open = all.iter().filter(|it| !it.status.phase.has_ended() && keys.iter().any(|key| it.changes(key)));
-        followed.extend(open.map(Rollout::key));
-    }
+    let changing = list_changing(keys.iter(), client).await?;
+    followed.extend(changing.iter().filter(|it| !it.status.phase.has_ended()).map(Rollout::key));
     for key in &followed {
         follow(key, Some(timeout), Format::Table, client).await?;
     }
     Ok(())
+}
+
+/// Fails if one of these versions is not stored, and the newest rollout of its policy has ended without a write.
+pub(super) async fn require_not_reverted(versions: &[(Key, Spec)], client: &Client) -> Result<()> {
+    let all = list_changing(versions.iter().map(|(key, _)| key), client).await?;
+    for (key, spec) in versions {
+        let newest = all.iter().find(|rollout| rollout.changes(key));
+        let Some(ended) = newest.filter(|it| it.status.phase.has_ended()) else { continue };
+        let answer = client.send(reqwest::Method::GET, &item_path(key.kind, &key.mesh, &key.name), None).await?;
+        let mut stored = if answer.status == 404 { Value::Null } else { answer.json()?.decode()? };
+        if !key.kind.codec.admit(stored["spec"].take()).is_ok_and(|stored| stored == *spec) {
+            to_result(ended)?;
+        }
+    }
+    Ok(())
+}
+
+/// The rollouts of these resources, with the newest first.
+async fn list_changing(keys: impl Iterator<Item = &Key>, client: &Client) -> Result<Vec<Rollout>> {
+    let policies = Vec::from_iter(keys.filter(|key| key.kind.is_policy));
+    let all = if policies.is_empty() { None } else { list(None, client).await? };
+    Ok(all.into_iter().flat_map(|(_, all)| all).filter(|it| policies.iter().any(|key| it.changes(key))).collect())
 }
 
 /// Prints the progress of a rollout until it ends or needs an operator.

@@ -35,7 +35,11 @@ const OPEN_CONNECTIONS: &str = "note: on connections that are already open, deni
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
     let keys = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
         (Some(revision), ..) => return for_revision(revision, flags.timeout, client).await,
-        (None, Some(file), _) => manifests::stored_keys(file, client).await?,
+        (None, Some(file), _) => {
+            let versions = manifests::locate_stored(file, client).await?;
+            rollout::require_not_reverted(&versions, client).await?;
+            versions.into_iter().map(|(key, _)| key).collect()
+        }
         (None, None, Some((kind, name))) => {
             vec![resources::require(names::parse_resource_type(kind)?, &flags.mesh, name, client).await?]
         }

@@ -8,4 +8,4 @@ mod stored;
 pub(crate) use kubernetes::SYSTEM_NAMESPACE;
 pub(crate) use parse::{Manifest, documents, parse_all};
 pub(crate) use source::{Subdirectories, read, read_tree};
-pub(crate) use stored::stored_keys;
+pub(crate) use stored::locate_stored;

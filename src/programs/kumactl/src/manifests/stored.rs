@@ -1,14 +1,14 @@
 //! Finds the resources of a file in a control plane.
 
 use anyhow::Result;
-use model::Key;
+use model::{Key, Spec};
 
 use super::{Manifest, parse_all, read};
 use crate::client::Client;
 use crate::resources::item_path;
 
-/// The keys of the resources in a file. An object is stored as `NAME.NAMESPACE` on Kubernetes, and as `NAME` elsewhere.
-pub(crate) async fn stored_keys(file: &str, client: &Client) -> Result<Vec<Key>> {
+/// The stored keys of the resources in a file, with their specs in it. An object is stored as `NAME.NAMESPACE` on Kubernetes, and as `NAME` elsewhere.
+pub(crate) async fn locate_stored(file: &str, client: &Client) -> Result<Vec<(Key, Spec)>> {
     let mut keys = Vec::new();
     for Manifest { resource, namespace, .. } in parse_all(&read(file).await?, &[].into())? {
         let mut key = resource.key;
@@ -18,7 +18,7 @@ pub(crate) async fn stored_keys(file: &str, client: &Client) -> Result<Vec<Key>>
                 key.name = name.into();
             }
         }
-        keys.push(key);
+        keys.push((key, resource.spec));
     }
     Ok(keys)
 }

@@ -17,12 +17,13 @@
   import { changeTitle, ON_NEW_RECORD } from "./history";
   import LastChange from "./LastChange.svelte";
   import RollbackDialog from "./RollbackDialog.svelte";
-  import Rollout from "./rollout/Rollout.svelte";
+  import Propagation from "./propagation/Propagation.svelte";
 
   const revision = route.param("revision");
   const zone = $derived(route.get("zone") || undefined);
+  const wanted = $derived({ zone, type: route.get("type"), mesh: route.get("mesh"), name: route.get("name") });
   const change = query(
-    (signal) => data(api.GET("/history/{revision}", { params: { path: { revision }, query: { zone } }, signal })),
+    (signal) => data(api.GET("/history/{revision}", { params: { path: { revision }, query: wanted }, signal })),
     ON_NEW_RECORD,
   );
   const yaml = (document: unknown) => (document ? toYaml(document) : "");
@@ -45,7 +46,7 @@
 
 {#if change.error?.status === 404}
   <Notice tone="info" title="There is no record of this revision">{change.error.message}</Notice>
-  <Rollout />
+  <Propagation />
 {:else}
   <Loaded query={change}>
     {#snippet children(found)}
@@ -58,9 +59,9 @@
           <LastChange resource={entry} />
         </Answer>
       {:else if entry.propagationRevision}
-        <Rollout revision={entry.propagationRevision} />
+        <Propagation revision={entry.propagationRevision} />
       {:else}
-        <Rollout resource={exists ? entry : undefined} />
+        <Propagation resource={exists ? entry : undefined} />
       {/if}
       <div class="columns">
         <Card title="Difference">
@@ -89,6 +90,8 @@
               <dd><a href={links.zone(zone)}>{zone}</a></dd>{/if}
             {#if entry.via}<dt>Through</dt>
               <dd class="mono">{entry.via}</dd>{/if}
+            {#if found.others?.length}<dt>Written with</dt>
+              <dd>{#each found.others as other}<div><a href={links.change(revision, { zone, ...other })}>{other.type} {other.name}</a></div>{/each}</dd>{/if}
             {#each entry.also ?? [] as other}<dt>Also {other.action}</dt>
               <dd>{other.count} × {other.type}</dd>{/each}
             {#if found.undo.refused}<dt>Rollback</dt>

@@ -13,6 +13,7 @@
   import { kumactl } from "../../text/kumactl";
   import ChangeTable from "./ChangeTable.svelte";
   import { historyQuery } from "./history";
+  import Rollouts from "./Rollouts.svelte";
 
   const filters = $derived(
     Object.fromEntries(
@@ -28,6 +29,7 @@
 </script>
 
 <PageHeader title="Changes" question="Who changed what? Is it everywhere?" {command} />
+<Rollouts />
 <div class="row">
   <Choice param="mesh" label="Filter by mesh" all="All meshes" values={session.meshes} />
   <Choice

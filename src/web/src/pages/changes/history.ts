@@ -22,8 +22,8 @@ export function historyQuery(filters: () => paths["/history"]["get"]["parameters
   );
 }
 
-export function changeLink({ revision, zone }: Schema<"HistoryEntry">): string {
-  return links.change(revision, { zone });
+export function changeLink({ revision, zone, type, mesh, name }: Schema<"HistoryEntry">): string {
+  return links.change(revision, { zone, type, mesh, name });
 }
 
 /** "Updated MeshTimeout slow". */

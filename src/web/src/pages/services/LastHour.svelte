@@ -41,7 +41,7 @@
     changes.map(({ time, description, resource, revision, zone }) => ({
       time: Date.parse(time),
       description,
-      href: revision ? links.change(revision, { zone }) : links.resource(resource),
+      href: revision ? links.change(revision, { zone, ...resource }) : links.resource(resource),
     })),
   );
 </script>

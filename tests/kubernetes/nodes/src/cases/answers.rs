@@ -1,4 +1,4 @@
-//! `kumactl diff`, `explain`, `check`, `top`, `get -w`, `history` and `rollback`, compared with what real Pods do.
+//! `kumactl diff`, `explain`, `check`, `top`, `get -w`, `history`, `rollback` and `rollout`, compared with what real Pods do.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -31,6 +31,7 @@ pub(super) async fn all(cluster: &Cluster) -> Result<()> {
         ("the passthrough", operator.passthrough().await),
         ("get -w", operator.watch().await),
         ("history and rollback", operator.roll_back().await),
+        ("rollout", operator.roll_out().await),
     ];
     let failed = results.into_iter().filter_map(|(step, result)| Some(format!("{step}: {:#}", result.err()?)));
     let failed = Vec::from_iter(failed);
@@ -55,6 +56,51 @@ impl Operator<'_> {
         self.agree("http://web", "503", "Failed").await?;
         self.ns.sh("web", "rm /tmp/unready").await?;
         self.until_json("check", |report| report["findings"] == json!([])).await.map(drop)
+    }
+
+    async fn roll_out(&self) -> Result<()> {
+        self.ns.kubectl(&["delete", "meshtrafficpermission", "test"]).await?;
+        self.agree("http://web", "200", "Allowed").await?;
+        let _load = self.ns.load("client", "--keep-alive http://web/").await?;
+        self.until_json("top service web", |report| report["callers"][0]["traffic"]["requests"].as_f64() > Some(2.0))
+            .await?;
+        let create = async |policy: Value, stages: &str| {
+            let manifest =
+                self.user.kumactl(&format!("apply -f {} --dry-run --stages {stages}", self.manifest(policy)?)).await?;
+            let arguments =
+                ["create", "-n", "kuma-system", "-f", "-", "-o", "name", "--as=alice", "--as-group=system:masters"];
+            let created = self.ns.cluster.kubectl(&arguments, &manifest).await?;
+            anyhow::Ok(created.trim().rsplit('/').next().unwrap_or_default().to_owned())
+        };
+        let name = create(deny_all(), "1,all").await?;
+        self.user.fails(&format!("rollout status {name} --timeout 50s"), "fail (denied)").await?;
+        self.agree("http://web", "200", "Allowed").await?;
+        self.refuse_half_a_rollout().await?;
+
+        let limits =
+            json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": {"connectionLimits": {"maxRequests": 777}}}]});
+        let name = create(policy("MeshCircuitBreaker", &limits), "1:5s:manual,all").await?;
+        self.user.fails(&format!("rollout status {name}"), "waiting for approval").await?;
+        self.user.gets("explain dataplane client", "777").await?;
+        let (patch, command) =
+            (r#"{"spec":{"promoted":1}}"#, format!("-n kuma-system patch meshrollout {name} --type merge -p"));
+        self.user.fails("rollout promote", &format!("kubectl {command} '{patch}'")).await?;
+        self.ns.cluster.kubectl(&Vec::from_iter(command.split(' ').chain([patch])), "").await?;
+        self.until_json("history meshcircuitbreaker test", |page| page["items"][0]["author"] == "alice").await?;
+        self.user.gets(&format!("rollout status {name}"), "is completed").await?;
+        self.user
+            .gets(&format!("diff -f {}", self.manifest(policy("MeshCircuitBreaker", &limits))?), "is unchanged")
+            .await
+    }
+
+    /// Kubernetes stores the first policy, and refuses the second.
+    async fn refuse_half_a_rollout(&self) -> Result<()> {
+        let spec = json!({"rules": [{"default": {"idleTimeout": "7h"}}]});
+        let policies = ["kuma-system", "typo"].map(|it| json!({"type": "MeshTimeout", "name": "half", "namespace": it, "spec": spec}));
+        let rollout = policy("MeshRollout", &json!({"policies": policies, "promoted": 9}));
+        self.ns.cluster.kubectl(&["create", "-n", "kuma-system", "-f", "-"], &rollout.to_string()).await?;
+        self.until_json("rollout list", |list| list.to_string().contains("the store refused a policy")).await?;
+        self.until_json("get meshtimeouts", |list| !list.to_string().contains("half")).await.map(drop)
     }
 
     async fn deny(&self) -> Result<()> {

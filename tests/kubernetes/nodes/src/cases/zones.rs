@@ -96,7 +96,8 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     shop.cluster.say("without a permission, both directions are denied");
 
     let of_machine = "spiffe://default.vms.mesh.local/workload/teller";
-    global.apply(&[permission([of_machine, &format!("spiffe://default.k8s.mesh.local/ns/{}/sa/default", shop.name)])]);
+    let of_pods = format!("spiffe://default.k8s.mesh.local/ns/{}/sa/default", shop.name);
+    global.apply(&[permission([of_machine, &of_pods])]);
     runtime.block_on(shop.curl_until("client", LEDGER, "200 ledger"))?;
     until("the Pods see the machine's identity", || (0..20).all(|_| identity().ends_with(of_machine)));
     shop.cluster.say("with a permission, a Pod and a machine call each other");
@@ -107,6 +108,11 @@ fn call_both_ways(fleet: &Fleet, shop: &Namespace, runtime: &Handle) -> Result<(
     let tally = traffic.assert_lossless("a rolling update", started, started.elapsed() + seconds(10));
     ensure!(!tally.answered.contains_key("legacy"), "a Pod without a sidecar got calls of another zone");
     shop.cluster.say(format!("rolling update: 0 of {} calls failed", tally.answered.values().sum::<usize>()));
+
+    global.write("typo.json", &permission([&of_machine.replace("teller", "tellr"), &of_pods]).to_string());
+    let rollout = global.run("kumactl apply -f typo.json --stages --timeout 50s").text;
+    ensure!(rollout.contains("stage 1 failed") && rollout.contains("Taken back from: web-"), "{rollout}");
+    shop.cluster.say("a permission with a typo, from the global control plane, stops at one Pod");
 
     runtime.block_on(shop.kubectl(&["delete", "pod", "legacy"]))?;
     until("kumactl check passes", || global.run("kumactl check").code == 0);

@@ -1,4 +1,4 @@
-<!-- @component The proxies of a rollout, as cells by zone or as a table. -->
+<!-- @component The proxies of a change, as cells by zone or as a table. -->
 <script lang="ts">
   import Badge from "../../../components/Badge.svelte";
   import Filter from "../../../list/Filter.svelte";

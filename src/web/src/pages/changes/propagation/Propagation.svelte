@@ -17,7 +17,7 @@
 
   const props: { revision?: number; resource?: Schema<"NamedResource"> } = $props();
   const { revision, type, mesh, name } = $derived({ ...props.resource, revision: props.revision });
-  const rollout = promptQuery(
+  const propagation = promptQuery(
     (timeout, signal) =>
       data(
         api.GET("/propagation", { params: { query: { revision, type, mesh, name, timeout, proxies: true } }, signal }),
@@ -28,7 +28,7 @@
   );
 </script>
 
-<Loaded query={rollout.best}>
+<Loaded query={propagation.best}>
   {#snippet children(report)}
     {const isExact = $derived((revision || type) && !report.unfiltered)}
     {const [tone, title, advice] = $derived(verdict(report, isExact ? "this change" : "the current configuration"))}
@@ -54,7 +54,7 @@
     {/each}
     <Faults tone="bad" items={report.unapplied?.filter((item) => !item.dataplane)} />
     {#if cells.length}
-      <Card title="Rollout">
+      <Card title="Propagation">
         {#snippet actions()}
           <Command
             command={revision ? `kumactl wait --revision=${revision}` : type ? "kumactl wait -f FILE" : "kumactl check"}

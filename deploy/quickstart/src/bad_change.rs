@@ -1,0 +1,47 @@
+//! Rolls out a permission with a typo, and shows how its first stage stops it.
+
+use anyhow::{Context, Result, ensure};
+use sandbox::{ControlPlaneProcess, Proxy, Sandbox};
+use serde_json::Value;
+use tokio::process::Command;
+use tokio::task::JoinSet;
+
+use crate::demo::{CHANGE_LIMIT, Steps};
+use crate::explore::{configure_kumactl, send_requests};
+
+/// The exit code of a rollout that has not written its policies.
+const REVERTED: i32 = 2;
+/// So many callers give a stage enough calls within seconds.
+const CALLERS: usize = 5;
+
+/// Leaves the policies as they were.
+pub(crate) async fn show(
+    sandbox: &Sandbox,
+    control_plane: &ControlPlaneProcess,
+    client: &Proxy,
+    mistyped: &Value,
+    steps: &Steps,
+) -> Result<()> {
+    let (file, mut tasks) = (sandbox.dir().join("permission.json"), JoinSet::new());
+    std::fs::write(&file, mistyped.to_string())?;
+    for _ in 0..CALLERS {
+        tasks.spawn(send_requests(sandbox::http_client().build()?, client.outbound_port(0).context("no outbound")?));
+    }
+    steps.say("applying the permission again with a typo, \"clinet\": kumactl apply -f permission.json --stages");
+    let flag = configure_kumactl(sandbox, &control_plane.api()).await?;
+    let mut kumactl = Command::new(sandbox.bin("kumactl"));
+    let output = kumactl
+        .args([&flag, "apply", "--stages", "--timeout=1m", "-f"])
+        .arg(file)
+        .output()
+        .await
+        .context("could not run kumactl")?;
+    let [report, errors] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(output.status.code() == Some(REVERTED), "the rollout was not reverted:\n{report}{errors}");
+    steps.say(format!("the first stage stops it:\n\n{report}"));
+    client.call_until(CHANGE_LIMIT, |status, _| status == 200).await.context("calls still fail")?;
+    let passes = |report: &Value| report["findings"][0]["severity"] != "error";
+    control_plane.until("/check", CHANGE_LIMIT, passes).await.context("check still fails")?;
+    steps.say("client -> backend works again, and the typo was never stored");
+    Ok(())
+}

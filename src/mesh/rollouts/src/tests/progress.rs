@@ -1,0 +1,96 @@
+//! The verdict on the only stage before `all`, of two policies with one proxy each in the zone `east`.
+
+use model::Timestamp;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutStatus};
+use serde_json::{Value, json};
+
+use super::selection::zone;
+use crate::ZoneResults;
+use crate::progress::Progress;
+
+/// The zones give the same answers when the stage begins and after so many seconds. A zone without one is offline.
+fn judge(edit: fn(&mut Value), answers: &Value, seconds: i64) -> String {
+    let policies = ["a", "b"].map(|name| json!({"type": "MeshTimeout", "name": name}));
+    let mut spec =
+        json!({"policies": policies, "strategy": {"pause": "10s", "stages": [{"proxies": 1}, {"proxies": "all"}]}});
+    edit(&mut spec);
+    let spec: MeshRollout = serde_json::from_value(spec).unwrap();
+    let status = RolloutStatus { policies: vec![Default::default(); 2], ..RolloutStatus::default() };
+    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH };
+    let candidates = [("east".to_owned(), zone(&[("web-1", 99, 0), ("db-1", 99, 1)]))].into();
+    progress.begin(
+        0,
+        &ZoneResults { answers: candidates, missing: [("kuma".into(), "it runs Kuma".into())].into() },
+        |_| true,
+    );
+    assert_eq!(
+        Vec::from_iter(&progress.status.notes),
+        ["Zone kuma is in no stage, and gets the policies untested: it runs Kuma."]
+    );
+    let missing =
+        ["east", "west"].into_iter().filter(|zone| answers[zone].is_null()).map(|it| (it.into(), "offline".into()));
+    let zones = ZoneResults { answers: serde_json::from_value(answers.clone()).unwrap(), missing: missing.collect() };
+    progress.judge(&zones);
+    progress.now = Timestamp::from_second(seconds).unwrap();
+    let step = progress.judge(&zones);
+    let RolloutStatus { phase, message, problems, .. } = progress.status;
+    if step == crate::progress::Step::Begin(1) {
+        "passed".to_owned()
+    } else {
+        format!("{step:?}, {phase:?}: {}", problems.first().unwrap_or(&message))
+    }
+}
+
+#[test]
+fn a_stage_passes_only_with_evidence() {
+    let east = |evidence: [u64; 2]| {
+        let counts = json!({"total": evidence[0], "failed": 0});
+        let calls = json!({"staged": counts, "before": counts, "others": counts});
+        json!({"east": {"running": 2, "evidence": evidence, "calls": calls, "served": ["db"]}})
+    };
+    let from_west = |service: &str| json!({"east": east([20; 2])["east"], "west": {"remoteProblems": {"east": {service: "calls fail"}}}});
+    let plain: fn(&mut Value) = |_| {};
+    let lines = [
+        ("during the pause", plain, east([20; 2]), 9),
+        ("after it", plain, east([20; 2]), 10),
+        ("manual", |it| it["strategy"]["stages"][0]["manual"] = json!(true), east([20; 2]), 10),
+        ("few calls", plain, east([19; 2]), 29),
+        ("few calls for long", plain, east([19; 2]), 30),
+        ("none for one policy", plain, east([999, 0]), 30),
+        ("idle", plain, east([0; 2]), 10),
+        ("idle, continue", |it| it["strategy"]["withoutTraffic"] = json!("Continue"), east([0; 2]), 10),
+        ("promoted", |it| it["promoted"] = json!(1), east([0; 2]), 0),
+        ("promoted too late", |it| it["promoted"] = json!(1), json!({"east": {"problems": ["calls fail"]}}), 0),
+        ("its proxies have left", plain, json!({"east": {}}), 30),
+        ("a proxy hangs", plain, json!({"east": {"running": 1, "pending": ["db-1"], "evidence": [99, 99]}}), 61),
+        ("its zone is offline", |it| it["strategy"]["withoutTraffic"] = json!("Continue"), json!({"west": {}}), 61),
+        (
+            "a zone in no stage claims evidence",
+            plain,
+            json!({"east": east([0; 2])["east"], "west": east([99; 2])["east"]}),
+            30,
+        ),
+        ("callers in another zone", plain, from_west("db"), 10),
+        ("their calls to another service", plain, from_west("mail"), 10),
+    ]
+    .map(|(what, edit, answers, seconds)| format!("{what}: {}\n", judge(edit, &answers, seconds)));
+    expect_test::expect![[""]].assert_eq(&lines.concat());
+}
+
+#[test]
+fn a_zone_that_does_not_answer_neither_skips_a_stage_nor_fails_it() {
+    let spec = MeshRollout { policies: vec![Default::default()], ..MeshRollout::default() };
+    let status = RolloutStatus { policies: vec![Default::default()], ..RolloutStatus::default() };
+    let mut progress = Progress { spec: &spec, status, now: Timestamp::UNIX_EPOCH };
+    let offline = || [("east".to_owned(), "offline".to_owned())].into();
+    let answers = [("east".to_owned(), zone(&[("web-1", 99, 0), ("web-2", 99, 0)]))].into();
+    progress.begin(0, &ZoneResults { answers, missing: [].into() }, |_| true);
+    progress.begin(1, &ZoneResults { answers: [].into(), missing: offline() }, |_| true);
+    assert_eq!((progress.status.stages.len(), &*progress.status.message), (1, "waiting for zone east: offline"));
+
+    progress.now = Timestamp::from_second(600).unwrap();
+    progress.judge(&ZoneResults { answers: [].into(), missing: offline() });
+    let answers = serde_json::from_value(json!({"east": {"pending": ["web-1"]}})).unwrap();
+    progress.judge(&ZoneResults { answers, missing: [].into() });
+    assert_eq!(progress.status.message, "waiting for proxy web-1");
+}

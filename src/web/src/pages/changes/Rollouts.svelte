@@ -1,0 +1,39 @@
+<!-- @component The rollouts that have not ended, and the one that ended last. Earlier ones are folded away. -->
+<script lang="ts">
+  import { api, data } from "../../api/client";
+  import { query } from "../../api/query.svelte";
+  import Loaded from "../../components/Loaded.svelte";
+  import { route } from "../../routing/route.svelte";
+  import { count } from "../../text/format";
+  import RolloutCard from "./RolloutCard.svelte";
+  import { isOpen } from "./rollouts";
+
+  const list = query((signal) => data(api.GET("/meshrollouts", { params: { query: { size: 1000 } }, signal })), {
+    kinds: ["MeshRollout"],
+  });
+  const all = $derived(
+    (list.data?.items ?? [])
+      .filter(({ mesh }) => [mesh, ""].includes(route.get("mesh")))
+      .sort((a, b) => Date.parse(b.creationTime ?? "") - Date.parse(a.creationTime ?? "")),
+  );
+  const shown = $derived(all.filter((it, index) => isOpen(it) || !index || it.name === route.get("rollout")));
+  const earlier = $derived(all.filter((it) => !shown.includes(it)));
+</script>
+
+{#if all.length || list.error}
+  <Loaded query={list}>
+    {#each shown as rollout (`${rollout.mesh} ${rollout.name}`)}<RolloutCard {rollout} />{/each}
+    {#if earlier.length}
+      <details>
+        <summary>{count(earlier.length, "earlier rollout")}</summary>
+        <div class="stack">{#each earlier as rollout}<RolloutCard {rollout} />{/each}</div>
+      </details>
+    {/if}
+  </Loaded>
+{/if}
+
+<style>
+  details[open] summary {
+    margin-bottom: 8px;
+  }
+</style>
