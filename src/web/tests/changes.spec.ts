@@ -60,7 +60,12 @@ test("only altered proxies count, and a stopped Envoy waits until it continues",
   await expect(page.getByRole("region", { name: "Difference" }).getByRole("insertion")).toContainText("1009");
 });
 
-test("a policy is saved in stages, shows its error rates, and is aborted", async ({ page, api, expectAccessible, picture }) => {
+test("a policy is saved in stages, shows its error rates, and is aborted", async ({
+  page,
+  api,
+  expectAccessible,
+  picture,
+}) => {
   await api.put(TIMEOUT_PATH, timeout({ idleTimeout: "1h" }));
   await page.goto(EDIT_TIMEOUT);
   await field(page, IDLE).fill("2h");

@@ -5111,6 +5111,128 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: meshrollouts.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshRollout
+    listKind: MeshRolloutList
+    plural: meshrollouts
+    shortNames:
+    - mrollout
+    singular: meshrollout
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Gives new, changed and deleted policies to more and more proxies, and reverts them if calls fail. Not in Kuma.
+            properties:
+              abort:
+                description: Ends the rollout, and gives all proxies the stored policies again.
+                type: boolean
+              policies:
+                description: The policies that change. Required, and immutable.
+                items:
+                  description: The new version of a policy, or its deletion.
+                  properties:
+                    delete:
+                      description: Deletes the policy. Set either this or `spec`.
+                      type: boolean
+                    labels:
+                      additionalProperties:
+                        type: string
+                      description: Its labels.
+                      type: object
+                    name:
+                      description: The name of the policy.
+                      type: string
+                    namespace:
+                      description: 'On Kubernetes, its namespace. Default: the system namespace.'
+                      type: string
+                    spec:
+                      description: Its new spec.
+                      x-kubernetes-preserve-unknown-fields: true
+                    type:
+                      description: The kind of the policy, such as `MeshTimeout`.
+                      type: string
+                  required:
+                  - type
+                  - name
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              promoted:
+                description: The stages up to this number, counted from 1, end without waiting for their pause, calls or approval.
+                format: int32
+                type: integer
+              strategy:
+                description: The stages, and when the next one begins.
+                properties:
+                  pause:
+                    default: 1m0s
+                    description: How long the calls of each stage are observed.
+                    type: string
+                  stages:
+                    description: 'Each stage includes those before it. The last one is `all`, and writes the policies. Default: `1`, `10%`, `zone`, `all`.'
+                    items:
+                      description: One stage of a rollout.
+                      properties:
+                        manual:
+                          description: Whether the next stage needs an approval.
+                          type: boolean
+                        pause:
+                          description: Replaces the pause of the strategy for this stage.
+                          type: string
+                        proxies:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          description: 'Which of the affected proxies get the change: a number, a share such as `10%`, one more `zone`, `zone=NAME`, or `all`.'
+                          x-kubernetes-int-or-string: true
+                      required:
+                      - proxies
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  withoutTraffic:
+                    default: Hold
+                    description: Whether a stage with too few calls to judge must `Hold` the rollout, or may `Continue`.
+                    enum:
+                    - Hold
+                    - Continue
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: meshscopes.kuma.io
 spec:
   group: kuma.io

@@ -19,8 +19,9 @@ const TITLE: &str = "Could not delete a resource";
 /// `DELETE` of a resource. Permissions were already checked.
 pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
-    let (_, revision) = write::commit(&call, &key, |state| std::future::ready(checked(&call, &key, &state))).await?;
-    Ok(with_revision(write_result::done(&[]), revision))
+    let (checked, revision) =
+        write::commit(&call, &key, |state| std::future::ready(checked(&call, &key, &state))).await?;
+    Ok(with_revision(write_result::done(&checked.warnings), revision))
 }
 
 /// Checks a deletion against a state, and makes its transaction.

@@ -1,7 +1,7 @@
 //! Commits the write of a user. What its checks have read must still be true when it is applied.
 
 use model::{Key, registry};
-use store::{CommitError, GuardFailure, Revision, Snapshot, State, Txn};
+use store::{CommitError, GuardFailure, Revision, Snapshot, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;

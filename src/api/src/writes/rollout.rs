@@ -12,9 +12,11 @@ use model::registry::{MESH, MESH_ROLLOUT};
 use model::{Change, Key, Spec, Timestamp};
 use store::{DraftState, State, Txn};
 
+use crate::openapi::operation::Payload;
 use crate::request::call::Call;
 use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
+use crate::resources::list;
 use crate::resources::put::{check_rollout, with_revision};
 use crate::resources::writable::is_read_only;
 use crate::resources::write::{self, Checked};
@@ -27,6 +29,11 @@ const SPEC_BYTES_MAX: usize = 512 << 10;
 
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
+    routes
+        .get("/meshrollouts", Needs::Read(MESH_ROLLOUT), |call| list::list(call, MESH_ROLLOUT))
+        .summary("List the rollouts of all meshes")
+        .paged()
+        .responds(Payload::Page(MESH_ROLLOUT));
     routes
         .post("/meshes/{mesh}/meshrollouts/{name}/_promote", Needs::Write(MESH_ROLLOUT), promote)
         .summary("End a stage of a rollout without waiting for its pause, calls or approval")

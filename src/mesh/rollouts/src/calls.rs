@@ -164,13 +164,15 @@ impl CallRow<'_> {
         let staged = Some(measure.count(&self.calls.staged)).filter(|it| it.bad > 0.0)?;
         let references = [("before", &self.calls.before), ("at other proxies", self.others)];
         let mut references = Vec::from(references.map(|(name, tally)| (name, measure.count(tally))));
+        let is_better = |reference: &Sample| staged.share() >= 1.1 * reference.share() + measure.rise_min();
+        // Even a few calls can show that the change may not be the cause.
+        let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));
         references.retain(|(_, sample)| sample.all >= REFERENCE_CALLS_MIN);
         if references.is_empty() && matches!(measure, Measure::Failed) {
             references.push(("tolerated", Sample { bad: thresholds.failure_percent * 100.0, all: 10_000.0 }));
         }
         let weigh = |(_, reference): &(_, Sample)| {
-            let matters = staged.share() >= 1.1 * reference.share() + measure.rise_min();
-            if matters { staged.log_ratio(*reference) - (rows as f64).ln() } else { 0.0 }
+            if is_better(reference) { staged.log_ratio(*reference) - (rows as f64).ln() } else { 0.0 }
         };
         let log_ratio = references.iter().map(weigh).reduce(f64::min).filter(|it| *it > LOG_RATIO_MIN / 2.0)?;
         let compared = references.iter().map(|(name, it)| format!("{:.0}% {name}", 100.0 * it.share()));
@@ -184,7 +186,7 @@ impl CallRow<'_> {
                 staged.all,
                 Vec::from_iter(compared).join(" and ")
             ),
-            is_certain: log_ratio > LOG_RATIO_MIN && staged.bad >= f64::from(thresholds.calls_min),
+            is_certain: is_alone && log_ratio > LOG_RATIO_MIN && staged.bad >= f64::from(thresholds.calls_min),
         })
     }
 

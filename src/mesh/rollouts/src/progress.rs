@@ -14,6 +14,8 @@ use crate::selection::{ZoneCandidates, add_members};
 const ANSWER_TIMEOUT_S: u32 = 60;
 /// However short the pause is, calls get this long to be reported. Proxies that have all left are replaced after the same time.
 const EVIDENCE_WAIT_S: u32 = 2 * traffic::REPORT_INTERVAL_MAX_S;
+/// The same for proxies without any recent calls.
+const IDLE_WAIT_S: u32 = 10;
 
 /// What follows from an observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,7 +170,7 @@ impl Progress<'_> {
         };
         if let Some(lack) = lack {
             let is_idle = all.running > 0 && all.calls == StageCounts::default();
-            if observed_s < EVIDENCE_WAIT_S && !is_idle {
+            if observed_s < if is_idle { IDLE_WAIT_S } else { EVIDENCE_WAIT_S } {
                 return self.set(RolloutPhase::Progressing, "waiting for more calls");
             } else if strategy.without_traffic != WithoutTraffic::Continue {
                 self.set(RolloutPhase::Paused, format!("there is no evidence: {lack}"));

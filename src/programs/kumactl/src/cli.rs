@@ -27,7 +27,8 @@ pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
-    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, WaitFlags,
+    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,
+    WaitFlags,
 };
 pub(crate) use rollout::{RolloutCommand, RolloutName};
 pub(crate) use rotate::{RotateCommand, RotateFlags};

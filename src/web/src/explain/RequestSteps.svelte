@@ -31,7 +31,8 @@
     if (tone !== "ok") return [tone, result];
     if (observed) {
       const { traffic, problems } = observed;
-      const alarm = severity(traffic) === SEVERITY.failing || problems.some((it) => it.severity === "error") ? "bad" : "warn";
+      const alarm =
+        severity(traffic) === SEVERITY.failing || problems.some((it) => it.severity === "error") ? "bad" : "warn";
       if (traffic.errors) return [alarm, `${result}, but ${traffic.successPercent ? "some " : ""}calls fail`];
       if (traffic.denied) return [alarm, `${result}, but recent calls were denied`];
       if (problems.length) return [alarm, `${result}, but calls have problems`];

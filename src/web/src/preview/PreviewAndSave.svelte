@@ -12,7 +12,16 @@
   import KubectlSteps from "./KubectlSteps.svelte";
   import PreviewReport from "./PreviewReport.svelte";
   import { sameConsequences } from "./summary";
-  import { previewWrite, requestPreview, saveWrite, stageWrite, toRolloutObject, WriteConflict, type PreviewedWrite, type Write } from "./write";
+  import {
+    previewWrite,
+    requestPreview,
+    saveWrite,
+    stageWrite,
+    toRolloutObject,
+    WriteConflict,
+    type PreviewedWrite,
+    type Write,
+  } from "./write";
 
   interface Props {
     write: Write;
@@ -110,7 +119,9 @@
           <details bind:open={showsRollout}>
             <summary>Roll it out in stages instead</summary>
             {#if showsRollout}
-              <p class="muted">Create this object with kubectl, and follow it in <a href={links.changes()}>Changes</a>.</p>
+              <p class="muted">
+                Create this object with kubectl, and follow it in <a href={links.changes()}>Changes</a>.
+              </p>
               <Code text={toRolloutObject(previewed)} label="the rollout" />
             {/if}
           </details>

@@ -108,13 +108,19 @@ export async function stageWrite(write: PreviewedWrite): Promise<string | undefi
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   await readUnchanged(write, signal);
   const body = `{"${write.verb}":[${write.body}],"rollout":{}}`;
-  return (await json<Schema<"ApplyReport">>("/apply", { method: "POST", headers: JSON_BODY, body, signal })).rollout?.name;
+  return (await json<Schema<"ApplyReport">>("/apply", { method: "POST", headers: JSON_BODY, body, signal })).rollout
+    ?.name;
 }
 
 /** The same rollout as YAML for kubectl. */
 export function toRolloutObject({ verb, resource: { type, mesh, name }, body, current }: PreviewedWrite): string {
   const [object, place] = [parseManifest(body).fields ?? {}, objectName(name, current)];
-  const version = verb === "delete" ? { delete: true } : { labels: valueAt(object, ["metadata", "labels"]), spec: object.spec };
-  const rollout = { type: "MeshRollout", mesh, name: `${place.name}-${Date.now().toString(36)}.${current.systemNamespace}` };
+  const version =
+    verb === "delete" ? { delete: true } : { labels: valueAt(object, ["metadata", "labels"]), spec: object.spec };
+  const rollout = {
+    type: "MeshRollout",
+    mesh,
+    name: `${place.name}-${Date.now().toString(36)}.${current.systemNamespace}`,
+  };
   return toYaml(forPlatform({ ...rollout, spec: { policies: [{ type, ...place, ...version }] } }, current));
 }

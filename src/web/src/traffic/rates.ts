@@ -6,7 +6,10 @@ import { count } from "../text/format";
 
 type Rates = Schema<"TrafficRates">;
 /** The rates that can be added up. */
-export type Totals = Pick<Rates, "requests" | "connections" | "errors" | "denied" | "errorThreshold" | "clientErrors" | "waiting">;
+export type Totals = Pick<
+  Rates,
+  "requests" | "connections" | "errors" | "denied" | "errorThreshold" | "clientErrors" | "waiting"
+>;
 
 /** Current rates are averages over this time. */
 export const WINDOW_SECONDS = 30;

@@ -70,7 +70,7 @@ async fn resources_are_applied_shown_and_deleted() -> Result<()> {
          name=\"t\" Created\n"
     );
     let again = kumactl.ok(&["apply", "-f", "-", "-v", "mesh=shop"], documents).await?;
-    assert_eq!(again.matches("Updated").count(), 2);
+    assert_eq!(again.matches("Unchanged").count(), 2);
 
     let shown = kumactl.ok(&["get", "meshtimeout", "t", "-m", "shop", "-o", "yaml"], "").await?;
     assert!(shown.contains("connectionTimeout: 1m30s"), "{shown}");

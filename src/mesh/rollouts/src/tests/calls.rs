@@ -80,6 +80,7 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         ("a fix", [bad(), good(), bad()]),
         ("an older outage", [bad(), bad(), none()]),
         ("an outage everywhere", [good(), bad(), bad()]),
+        ("its first second", [good(), calls(9, 9, 5), calls(5, 5, 5)]),
         ("no calls", [good(), none(), good()]),
     ]
     .map(|(what, tallies)| {
@@ -90,7 +91,22 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
         let verdict = problems.first().cloned().or(doubt.map(|_| "doubt".to_owned()));
         format!("{what}: {}\n", verdict.unwrap_or_else(|| format!("{} calls speak for it", evidence[0])))
     });
-    expect_test::expect![[""]].assert_eq(&lines.concat());
+    expect_test::expect![[r#"
+        all fail: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before and 2% at other proxies
+        a quarter fails: 25% of the calls from web to orders:80 fail (timeout): 25 of 100, against 2% before and 2% at other proxies
+        the only caller: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before
+        nothing to compare with: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 5% tolerated
+        slow: 100% of the calls from web to orders:80 are slow (over 106ms): 98 of 98, against 0% before and 0% at other proxies
+        hanging: 100% of the calls from web to orders:80 wait for a response: 20 of 20, against 0% before and 0% at other proxies
+        404: 98% of the calls from web to orders:80 get a client error: 98 of 100, against 0% before and 0% at other proxies
+        three of three: doubt
+        background errors: 94 calls speak for it
+        a fix: 98 calls speak for it
+        an older outage: 0 calls speak for it
+        an outage everywhere: 0 calls speak for it
+        its first second: doubt
+        no calls: 0 calls speak for it
+    "#]].assert_eq(&lines.concat());
 }
 
 #[test]

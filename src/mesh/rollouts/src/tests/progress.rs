@@ -74,7 +74,24 @@ fn a_stage_passes_only_with_evidence() {
         ("their calls to another service", plain, from_west("mail"), 10),
     ]
     .map(|(what, edit, answers, seconds)| format!("{what}: {}\n", judge(edit, &answers, seconds)));
-    expect_test::expect![[""]].assert_eq(&lines.concat());
+    expect_test::expect![[r#"
+        during the pause: Stay, Progressing: observing its calls for 10s
+        after it: passed
+        manual: Stay, Paused: waiting for approval
+        few calls: Stay, Progressing: waiting for more calls
+        few calls for long: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
+        none for one policy: Stay, Paused: there is no evidence: too few calls have tested MeshTimeout b
+        idle: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
+        idle, continue: passed
+        promoted: passed
+        promoted too late: Stay, Reverted: In zone east, calls fail
+        its proxies have left: Begin(0), Paused: there is no evidence: no proxy of this stage is connected
+        a proxy hangs: Stay, Reverted: proxy db-1 has not accepted the change in 60s
+        its zone is offline: Stay, Paused: waiting for zone east: offline
+        a zone in no stage claims evidence: Stay, Paused: there is no evidence: fewer than 20 calls that the change applies to have succeeded
+        callers in another zone: Stay, Reverted: In zone west, calls fail
+        their calls to another service: passed
+    "#]].assert_eq(&lines.concat());
 }
 
 #[test]

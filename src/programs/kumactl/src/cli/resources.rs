@@ -7,7 +7,6 @@ use clap::{ArgAction, Args};
 
 use super::rollout::StageFlags;
 use super::values::{Format, duration};
-use crate::manifests::Subdirectories;
 
 /// `apply`.
 #[derive(Debug, Args)]
@@ -46,6 +45,15 @@ pub(crate) struct DirectoryFlags {
     /// delete the resources of that set that the files no longer have; never a Mesh, Zone or Dataplane
     #[arg(long, requires = "set")]
     prune: bool,
+}
+
+/// What to do if a directory has subdirectories.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subdirectories {
+    Warn,
+    Read,
+    /// Their resources would be pruned.
+    Refuse,
 }
 
 impl DirectoryFlags {

@@ -7,5 +7,5 @@ mod stored;
 
 pub(crate) use kubernetes::SYSTEM_NAMESPACE;
 pub(crate) use parse::{Manifest, documents, parse_all};
-pub(crate) use source::{Subdirectories, read, read_tree};
+pub(crate) use source::{read, read_tree};
 pub(crate) use stored::locate_stored;

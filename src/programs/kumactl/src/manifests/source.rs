@@ -7,17 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use identity::client_tls::{Trust, client_config};
 
+use crate::cli::Subdirectories;
+
 /// Timeout for fetching a URL.
 const URL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// What to do if a directory has subdirectories.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Subdirectories {
-    Warn,
-    Read,
-    /// Their resources would be pruned.
-    Refuse,
-}
 
 /// Reads a file, a directory, a URL or standard input.
 pub(crate) async fn read(source: &str) -> Result<String> {

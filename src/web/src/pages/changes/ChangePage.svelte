@@ -91,7 +91,11 @@
             {#if entry.via}<dt>Through</dt>
               <dd class="mono">{entry.via}</dd>{/if}
             {#if found.others?.length}<dt>Written with</dt>
-              <dd>{#each found.others as other}<div><a href={links.change(revision, { zone, ...other })}>{other.type} {other.name}</a></div>{/each}</dd>{/if}
+              <dd>
+                {#each found.others as other}<div>
+                    <a href={links.change(revision, { zone, ...other })}>{other.type} {other.name}</a>
+                  </div>{/each}
+              </dd>{/if}
             {#each entry.also ?? [] as other}<dt>Also {other.action}</dt>
               <dd>{other.count} × {other.type}</dd>{/each}
             {#if found.undo.refused}<dt>Rollback</dt>

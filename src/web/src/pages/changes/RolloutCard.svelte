@@ -16,11 +16,22 @@
 
   let { rollout }: { rollout: Rollout } = $props();
   const { type, mesh = "", name, spec } = $derived(rollout);
-  const { phase = "Pending", message, problems = [], notes = [], stages = [], members = {} } = $derived(rollout.status ?? {});
-  const rows = $derived((spec.strategy?.stages ?? []).map((planned, index) => ({ planned, index, stage: stages[index] })));
+  const {
+    phase = "Pending",
+    message,
+    problems = [],
+    notes = [],
+    stages = [],
+    members = {},
+  } = $derived(rollout.status ?? {});
+  const rows = $derived(
+    (spec.strategy?.stages ?? []).map((planned, index) => ({ planned, index, stage: stages[index] })),
+  );
   const list = (items: string[]) => someOf({ items, total: items.length }, 3);
   const places = $derived(
-    Object.entries(members).map(([zone, { all, proxies = [] }]) => `${all ? "all proxies" : list(proxies)} in zone ${zone}`),
+    Object.entries(members).map(
+      ([zone, { all, proxies = [] }]) => `${all ? "all proxies" : list(proxies)} in zone ${zone}`,
+    ),
   );
   const numbers = ["Proxies", "Failed calls", "Before", "Other proxies"].map((label) => ({ label, number: true }));
   let error = $state.raw<unknown>();
@@ -43,12 +54,18 @@
     <p role="status"><Badge tone={TONES[phase]} label={phase} /> {capitalize(message ?? "")}</p>
     {#if error}<Failure {error} />{/if}
     {#if problems.length}
-      <Notice tone="bad" title="The policies were not written">{#each problems as problem}<p>{capitalize(problem)}</p>{/each}</Notice>
+      <Notice tone="bad" title="The policies were not written">
+        {#each problems as problem}<p>{capitalize(problem)}</p>{/each}
+      </Notice>
     {/if}
-    {#if notes.length}<Notice title="Not everything is tested">{#each notes as note}<p>{note}</p>{/each}</Notice>{/if}
+    {#if notes.length}<Notice title="Not everything is tested">
+        {#each notes as note}<p>{note}</p>{/each}
+      </Notice>{/if}
     <dl class="facts">
       <dt>Policies</dt>
-      <dd>{list((spec.policies ?? []).map((it) => `${it.type} ${it.name}${it.delete ? " (deleted)" : ""}`))} in mesh {mesh}</dd>
+      <dd>
+        {list((spec.policies ?? []).map((it) => `${it.type} ${it.name}${it.delete ? " (deleted)" : ""}`))} in mesh {mesh}
+      </dd>
       <dt>Started</dt>
       <dd><Time at={rollout.creationTime} /></dd>
       {#if places.length && phase !== "Completed"}
@@ -58,7 +75,10 @@
     </dl>
     <Table label="Stages of {name}" columns={["Stage", "Size", ...numbers]} {rows}>
       {#snippet row({ planned, index, stage })}
-        <td>{index + 1} {#if isOpen(rollout) && index + 1 === stages.length}<Badge tone="info" label="Current" />{/if}</td>
+        <td>
+          {index + 1}
+          {#if isOpen(rollout) && index + 1 === stages.length}<Badge tone="info" label="Current" />{/if}
+        </td>
         <td>{planned.proxies}{planned.manual ? ", then an approval" : ""}</td>
         <td class="number">{stage?.proxies ?? "–"}</td>
         {#each [stage?.calls.staged, stage?.calls.before, stage?.calls.others] as calls}

@@ -26,7 +26,9 @@
     {#if earlier.length}
       <details>
         <summary>{count(earlier.length, "earlier rollout")}</summary>
-        <div class="stack">{#each earlier as rollout}<RolloutCard {rollout} />{/each}</div>
+        <div class="stack">
+          {#each earlier as rollout}<RolloutCard {rollout} />{/each}
+        </div>
       </details>
     {/if}
   </Loaded>

@@ -32,7 +32,10 @@
         worst && !shared
           ? `from ${worst.caller}${worst.zone === service.zone ? "" : ` in ${worst.zone}`} to ${worst.service.displayName}`
           : `to ${worst?.service.displayName ?? name}`;
-      return [isError ? "bad" : severityTone(level), `Calls ${which} ${level === SEVERITY.failing ? "fail" : "are denied"}`];
+      return [
+        isError ? "bad" : severityTone(level),
+        `Calls ${which} ${level === SEVERITY.failing ? "fail" : "are denied"}`,
+      ];
     }
     if (status.tone !== "bad" && problems.length)
       return [isError ? "bad" : "warn", `The calls of ${name} have ${count(problems.length, "problem")}`];

@@ -63,7 +63,10 @@
             <small class="muted">{service.addresses[0]}</small>
           </td>
           <td class="details">
-            {#if level}<Badge tone={severityTone(level)} label={level === SEVERITY.failing ? "Calls fail" : "Calls denied"} />{/if}
+            {#if level}<Badge
+                tone={severityTone(level)}
+                label={level === SEVERITY.failing ? "Calls fail" : "Calls denied"}
+              />{/if}
             {#if !level || (service.status !== "Available" && service.status !== "External")}<Badge
                 {...SERVICE_STATUS[service.status]}
               />{/if}

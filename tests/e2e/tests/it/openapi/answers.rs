@@ -14,10 +14,13 @@ use crate::world::{SOON, World};
 /// Resources of the kinds that neither the manual's tasks nor the control plane create.
 const OTHER_KINDS: &str = "
 - {type: MeshOpenTelemetryBackend, mesh: default, name: other, spec: {endpoint: {address: 10.0.0.1}}}
+- {type: MeshRollout, mesh: default, name: other, spec: {strategy: {stages: [{proxies: 1, manual: true}, {proxies: all}]},
+   policies: [{type: MeshTimeout, name: staged, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}}
 - {type: MeshZoneAddress, mesh: default, name: other, spec: {address: 10.0.0.1, port: 10001}}";
 
 /// The bodies for `POST`.
 const BODIES: &str = "
+/apply: {apply: [{type: MeshTimeout, mesh: default, name: applied, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}
 /control-plane-ca/advance: {from: {rotation: 9, stage: done}}
 /meshes/{mesh}/_ca-rotation: {}
 /preview: {delete: [{type: MeshTrafficPermission, mesh: default, name: block-client}]}
@@ -71,6 +74,20 @@ impl Checker {
         paths.filter(|(_, item)| item.get(method).is_some()).map(|(path, _)| path.clone()).collect()
     }
 
+    async fn write_examples(&mut self, zone: &ControlPlaneProcess) -> Result<()> {
+    for resource in examples()? {
+        let kind = resource["type"].as_str().and_then(registry::by_name).filter(|kind| kind.scope == Scope::Mesh);
+        let (Some(kind), Some(name)) = (kind, resource["name"].as_str()) else { continue };
+        let url = format!("{}/meshes/default/{}/{name}", zone.api(), kind.path);
+        self.call("put", &format!("/meshes/{{mesh}}/{}/{{name}}", kind.path), &url, Some(&resource)).await?;
+    }
+    for (verb, body) in [("_promote", Some(json!({"stage": 0}))), ("_abort", None)] {
+        let url = format!("{}/meshes/default/meshrollouts/other/{verb}", zone.api());
+        self.call("post", &format!("/meshes/{{mesh}}/meshrollouts/{{name}}/{verb}"), &url, body.as_ref()).await?;
+    }
+Ok(())
+}
+
     /// Calls every `GET`, for every resource that its path can name.
     async fn read_all(&mut self, control_plane: &ControlPlaneProcess, values: &[(&str, &str)]) -> Result<()> {
         for template in self.templates("get") {
@@ -108,12 +125,7 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     let (http, document) = (sandbox::http_client().build()?, zone.get("/openapi.json").await?);
     let mut checker = Checker { http, document, problems: BTreeSet::new(), succeeded: BTreeSet::new() };
 
-    for resource in examples()? {
-        let kind = resource["type"].as_str().and_then(registry::by_name).filter(|kind| kind.scope == Scope::Mesh);
-        let (Some(kind), Some(name)) = (kind, resource["name"].as_str()) else { continue };
-        let url = format!("{}/meshes/default/{}/{name}", zone.api(), kind.path);
-        checker.call("put", &format!("/meshes/{{mesh}}/{}/{{name}}", kind.path), &url, Some(&resource)).await?;
-    }
+    checker.write_examples(zone).await?;
     let kri = async |path: &str, pointer| {
         let found = zone.until(&format!("/meshes/default/{path}"), SOON, |it| it.pointer(pointer).is_some()).await?;
         found.pointer(pointer).and_then(Value::as_str).map(str::to_owned).context("no KRI")

@@ -96,7 +96,8 @@ impl Operator<'_> {
     /// Kubernetes stores the first policy, and refuses the second.
     async fn refuse_half_a_rollout(&self) -> Result<()> {
         let spec = json!({"rules": [{"default": {"idleTimeout": "7h"}}]});
-        let policies = ["kuma-system", "typo"].map(|it| json!({"type": "MeshTimeout", "name": "half", "namespace": it, "spec": spec}));
+        let policies = ["kuma-system", "typo"]
+            .map(|it| json!({"type": "MeshTimeout", "name": "half", "namespace": it, "spec": spec}));
         let rollout = policy("MeshRollout", &json!({"policies": policies, "promoted": 9}));
         self.ns.cluster.kubectl(&["create", "-n", "kuma-system", "-f", "-"], &rollout.to_string()).await?;
         self.until_json("rollout list", |list| list.to_string().contains("the store refused a policy")).await?;

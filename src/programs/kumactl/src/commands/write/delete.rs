@@ -46,7 +46,7 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
         let hint = resources::suggest(subject, &flags.mesh, &flags.name, client).await;
         bail!("there is no {kind} with name {:?}{hint}", flags.name);
     }
-    answer.success()?;
+    send::read_warnings(&answer.json()?)?.iter().for_each(|warning| eprintln!("Warning: {warning}"));
     println!("deleted {kind} {:?}", flags.name);
     Ok(())
 }

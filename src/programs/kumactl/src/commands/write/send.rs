@@ -10,7 +10,7 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use crate::cli::Format;
-use crate::client::{ApiError, Client, is_unknown_path};
+use crate::client::{ApiError, Client, Json, is_unknown_path};
 use crate::commands::rollout;
 use crate::output::variant_name;
 use crate::resources::item_path;
@@ -106,6 +106,12 @@ struct Written {
     warnings: Option<Vec<String>>,
 }
 
+/// The warnings in the response to `PUT` or `DELETE`.
+pub(super) fn read_warnings(body: &Json) -> Result<Vec<String>> {
+    let written: Written = if body.text.trim().is_empty() { Written::default() } else { body.decode()? };
+    Ok(written.warnings.unwrap_or_default())
+}
+
 async fn put(resource: &Resource, client: &Client) -> Result<WriteOutcome> {
     let key = &resource.key;
     let path = item_path(key.kind, &key.mesh, &key.name);
@@ -116,8 +122,7 @@ async fn put(resource: &Resource, client: &Client) -> Result<WriteOutcome> {
         _ => return Err(existing.error()),
     };
     let body = client.send(Method::PUT, &path, Some(render(resource))).await?.json()?;
-    let written: Written = if body.text.trim().is_empty() { Written::default() } else { body.decode()? };
-    Ok(WriteOutcome { warnings: written.warnings.unwrap_or_default(), ..WriteOutcome::new(key.into(), action) })
+    Ok(WriteOutcome { warnings: read_warnings(&body)?, ..WriteOutcome::new(key.into(), action) })
 }
 
 fn explain_failure(error: &anyhow::Error) -> anyhow::Error {

@@ -33,7 +33,9 @@
     return {
       name: group || count(new Set(members.map((it) => it.group)).size, `other ${by}`),
       place: services ? count(services, `${more}service`) : count(members.length, `${more}client`),
-      state: severity ? `${count(affected)} with ${severity === SEVERITY.failing ? "failing" : "denied"} calls` : volume(traffic),
+      state: severity
+        ? `${count(affected)} with ${severity === SEVERITY.failing ? "failing" : "denied"} calls`
+        : volume(traffic),
       href: opens ? route.with({ group, name: "", offset: "" }) : undefined,
     };
   }
