@@ -80,7 +80,7 @@ pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &Me
     for key in changes.iter().map(|change| &change.key) {
         call.may_write(key)?;
         if let Some(other) = home.list_writing(key).next().map(|other| &other.key.name) {
-            let remedy = format!("wait for it, or run `kumactl rollout abort {other}`");
+            let remedy = format!("to use another version or other options, first run `kumactl rollout abort {other}`");
             return Err(Problem::conflict(format!("rollout {other} already changes {key}: {remedy}")));
         }
     }

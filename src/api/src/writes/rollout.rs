@@ -27,6 +27,10 @@ const TITLE: &str = "Could not write the rollout";
 /// A rollout is one resource, which etcd and the link to a zone must be able to take.
 const SPEC_BYTES_MAX: usize = 512 << 10;
 
+/// It has no fields, but every `POST` must be JSON.
+#[derive(schemars::JsonSchema)]
+struct AbortRequest {}
+
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
     routes
@@ -42,6 +46,7 @@ pub(crate) fn add(routes: &mut Routes) {
     routes
         .post("/meshes/{mesh}/meshrollouts/{name}/_abort", Needs::Write(MESH_ROLLOUT), abort)
         .summary("End a rollout, and give all proxies the stored policies")
+        .body::<AbortRequest>()
         .returns::<WriteResult<'_>>();
 }
 

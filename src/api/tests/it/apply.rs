@@ -116,7 +116,7 @@ async fn only_valid_policies_are_staged_and_any_direct_write_ends_their_rollout(
         edited["spec"]["policies"][0]["name"] = json!("b");
         refuse(server, json!({"apply": [edited]}), "is immutable").await;
 
-        assert!(server.local(&request, body).await.text.contains("this write ends rollout"), "{request}");
+        assert!(server.local(&request, body).await.text.contains("this ends rollout"), "{request}");
         assert_eq!(server.local(&format!("GET {path}"), None).await.json()["status"]["phase"], "Superseded");
         assert_eq!(server.local(&format!("POST {path}/_promote"), Some(json!({"stage": 9}))).await.status, 409);
     }

@@ -162,8 +162,12 @@ impl CallRow<'_> {
 
     fn compare(&self, measure: Measure, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
         let staged = Some(measure.count(&self.calls.staged)).filter(|it| it.bad > 0.0)?;
-        let references = [("before", &self.calls.before), ("at other proxies", self.others)];
-        let mut references = Vec::from(references.map(|(name, tally)| (name, measure.count(tally))));
+        let mut others = measure.count(self.others);
+        // Another workload that is always denied does not explain timeouts.
+        if matches!(measure, Measure::Failed) {
+            others.bad = self.others.failed(|cause| self.calls.staged.failed(|own| own == cause) > 0.0);
+        }
+        let mut references = vec![("before", measure.count(&self.calls.before)), ("at other proxies", others)];
         let is_better = |reference: &Sample| staged.share() >= 1.1 * reference.share() + measure.rise_min();
         // Even a few calls can show that the change may not be the cause.
         let is_alone = references.iter().all(|(_, sample)| sample.all == 0.0 || is_better(sample));

@@ -41,8 +41,7 @@ impl<'a> RolloutHome<'a> {
 
     /// The warnings for a direct write of a resource.
     pub fn warn_of_superseded(self, key: &Key) -> impl Iterator<Item = String> {
-        self.list_writing(key)
-            .map(|it| format!("this write ends rollout {}, and reverts its other policies", it.key.name))
+        self.list_writing(key).map(|it| format!("this ends rollout {}, and takes back all its changes", it.key.name))
     }
 
     /// Adds the end of their rollouts to a direct write of these resources, even if it changes nothing.

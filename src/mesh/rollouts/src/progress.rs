@@ -34,8 +34,9 @@ pub(crate) struct Progress<'a> {
 }
 
 impl Progress<'_> {
+    /// It counts whole seconds, as the table of traffic does, so that a stage has the same first calls in each round.
     pub(crate) fn age_s(&self, time: Timestamp) -> u32 {
-        self.now.duration_since(time).as_secs().try_into().unwrap_or_default()
+        (self.now.as_second() - time.as_second()).try_into().unwrap_or_default()
     }
 
     pub(crate) fn set(&mut self, phase: RolloutPhase, message: impl Into<String>) -> Step {

@@ -67,9 +67,12 @@ fn observe(table: &TrafficTable, is_connected: bool) -> StageObservation {
 #[test]
 fn calls_must_be_worse_than_before_and_than_elsewhere() {
     let [good, bad, none] = [(100, 2), (100, 100), (0, 0)].map(|(all, failed)| move || calls(all, failed, 5));
+    let mut denied = CallTally { requests: 100, ..none() };
+    denied.add_failures(FailureCause::Denied, 100);
     let lines = [
         ("all fail", [good(), bad(), good()]),
         ("a quarter fails", [calls(500, 10, 5), calls(100, 25, 5), calls(500, 10, 5)]),
+        ("others are denied", [good(), bad(), denied]),
         ("the only caller", [good(), bad(), none()]),
         ("nothing to compare with", [none(), bad(), none()]),
         ("slow", [good(), calls(100, 2, 900), good()]),
@@ -94,6 +97,7 @@ fn calls_must_be_worse_than_before_and_than_elsewhere() {
     expect_test::expect![[r#"
         all fail: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before and 2% at other proxies
         a quarter fails: 25% of the calls from web to orders:80 fail (timeout): 25 of 100, against 2% before and 2% at other proxies
+        others are denied: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before and 0% at other proxies
         the only caller: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 2% before
         nothing to compare with: 100% of the calls from web to orders:80 fail (timeout): 100 of 100, against 5% tolerated
         slow: 100% of the calls from web to orders:80 are slow (over 106ms): 98 of 98, against 0% before and 0% at other proxies

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use model::kinds::duration::GoDuration;
-use model::kinds::mesh_rollout::{RolloutStage, RolloutStrategy, WithoutTraffic};
+use model::kinds::mesh_rollout::{RolloutStage, RolloutStrategy, StageSize, WithoutTraffic};
 
 use super::values::{Format, duration};
 
@@ -37,7 +37,7 @@ impl StageFlags {
     pub(crate) fn to_strategy(&self) -> anyhow::Result<Option<RolloutStrategy>> {
         let Some(stages) = &self.stages else { return Ok(None) };
         let default = RolloutStrategy::default();
-        let strategy = RolloutStrategy {
+        let mut strategy = RolloutStrategy {
             stages: if stages.is_empty() { default.stages } else { stages.clone() },
             pause: self.pause.unwrap_or(default.pause),
             without_traffic: match self.without_traffic {
@@ -45,6 +45,9 @@ impl StageFlags {
                 IdleStage::Continue => WithoutTraffic::Continue,
             },
         };
+        if strategy.stages.iter().all(|stage| stage.proxies != StageSize::All) {
+            strategy.stages.push(RolloutStage { proxies: StageSize::All, pause: None, manual: false });
+        }
         strategy.check().into_result().map_err(|violations| anyhow::anyhow!("--{violations}"))?;
         Ok(Some(strategy))
     }

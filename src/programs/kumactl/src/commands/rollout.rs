@@ -52,7 +52,7 @@ pub(crate) async fn run(command: &RolloutCommand, client: &Client, now: Timestam
         }
         RolloutCommand::Abort(rollout) => {
             let rollout = find(rollout, client).await?;
-            client.post(&format!("{}/_abort", path(&rollout.key())), &()).await?;
+            client.post(&format!("{}/_abort", path(&rollout.key())), &serde_json::json!({})).await?;
             println!("Rollout {} is aborted. Its proxies return to the stored policies.", rollout.name);
         }
     }
@@ -88,9 +88,10 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
     }
     match (found.pop(), name) {
         (Some(rollout), _) => Ok(rollout),
-        (None, Some(name)) => {
-            bail!("there is no rollout {name:?}{}", model::input::hint(name, None, others.iter().map(|it| &*it.name)))
-        }
+        (None, Some(name)) => match others.iter().find(|it| !it.status.phase.has_ended()) {
+            Some(open) => bail!("there is no rollout {name:?}, but {} has not ended", open.name),
+            None => bail!("there is no rollout {name:?}: see `kumactl rollout list`"),
+        },
         (None, None) => {
             others.into_iter().next().context("there is no rollout: start one with `kumactl apply --stages`")
         }

@@ -1,5 +1,6 @@
 //! `kumactl wait`: waits until all proxies that a change affects run it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -69,9 +70,14 @@ enum Awaited<'a> {
 
 async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> Result<()> {
     let deadline = Instant::now() + timeout;
-    let mut denies_calls = false;
+    let (mut denies_calls, mut shown) = (false, BTreeSet::new());
     for write in writes {
-        denies_calls |= until_everywhere(*write, deadline, timeout, client).await?;
+        let (text, denies) = until_everywhere(*write, deadline, timeout, client).await?;
+        denies_calls |= denies;
+        // The resources of one `apply` share a revision.
+        if shown.insert(text.clone()) {
+            println!("{text}");
+        }
     }
     if denies_calls {
         println!("{OPEN_CONNECTIONS}");
@@ -79,8 +85,13 @@ async fn for_all(writes: &[Awaited<'_>], timeout: Duration, client: &Client) -> 
     Ok(())
 }
 
-/// Waits until a write is in effect, and says so. Returns whether it denies calls.
-async fn until_everywhere(write: Awaited<'_>, deadline: Instant, timeout: Duration, client: &Client) -> Result<bool> {
+/// Waits until a write is in effect. Returns a text that says so, and whether it denies calls.
+async fn until_everywhere(
+    write: Awaited<'_>,
+    deadline: Instant,
+    timeout: Duration,
+    client: &Client,
+) -> Result<(String, bool)> {
     let query = match write {
         Awaited::Revision(revision) => format!("revision={revision}"),
         Awaited::Resource(key) => {
@@ -105,10 +116,7 @@ async fn until_everywhere(write: Awaited<'_>, deadline: Instant, timeout: Durati
             judge(&report)
         };
         match verdict {
-            Verdict::Everywhere(text) => {
-                println!("{text}");
-                return Ok(denies_calls);
-            }
+            Verdict::Everywhere(text) => return Ok((text, denies_calls)),
             Verdict::Refused(text) => return Err(NotEverywhere::Refused(text).into()),
             Verdict::Unapplied(text) => {
                 if left.is_zero() || unapplied_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {

@@ -11,6 +11,7 @@ use model::{Document, Key, Kind, Meta, Resource, Scope, Timestamp};
 use serde_json::Value;
 
 use super::kubernetes;
+use super::source::FILE_HEADER;
 
 /// A valid resource from a file.
 #[derive(Debug)]
@@ -24,13 +25,12 @@ pub(crate) struct Manifest {
 
 /// Parses all documents, and prints all errors to standard error.
 pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
-    let parsed = documents(text, variables).into_iter().map(|document| parse(document?));
     let (mut manifests, mut failed) = (Vec::new(), false);
-    for (i, outcome) in parsed.enumerate() {
-        match outcome {
+    for (place, document) in locate_documents(text, variables) {
+        match document.and_then(parse) {
             Ok(manifest) => manifests.push(manifest),
             Err(reason) => {
-                eprintln!("resource[{i}]: {reason}");
+                eprintln!("{place}: {reason}");
                 failed = true;
             }
         }
@@ -51,6 +51,20 @@ pub(crate) fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec
         Err(reason) => vec![Err(reason)],
     };
     split(text).into_iter().flat_map(of_part).collect()
+}
+
+/// The same, each with its index and, in a directory, its file.
+pub(crate) fn locate_documents(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+) -> Vec<(String, Result<Value, String>)> {
+    let mut all = Vec::new();
+    for (index, part) in text.split(FILE_HEADER).enumerate() {
+        let (path, content) = if index == 0 { ("", part) } else { part.split_once('\n').unwrap_or_default() };
+        let places = (0..).map(|index| format!("{path} resource[{index}]").trim_start().to_owned());
+        all.extend(places.zip(documents(content, variables)));
+    }
+    all
 }
 
 /// Splits at lines that start with `---`. The rest of such a line belongs to the next document.

@@ -9,6 +9,8 @@ use identity::client_tls::{Trust, client_config};
 
 use crate::cli::Subdirectories;
 
+/// In the text of a directory, each file begins with this comment and its path.
+pub(super) const FILE_HEADER: &str = "\n--- # file ";
 /// Timeout for fetching a URL.
 const URL_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,9 +30,12 @@ pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> R
         return fetch(source).await;
     }
     let path = Path::new(source);
-    let files = if path.is_dir() { list_files(path, subdirectories)? } else { vec![path.to_owned()] };
-    let texts = files.iter().map(|file| std::fs::read_to_string(file).with_context(|| describe_failure(file)));
-    Ok(texts.collect::<Result<Vec<_>>>()?.join("\n---\n"))
+    let read_file = |file: &Path| std::fs::read_to_string(file).with_context(|| describe_failure(file));
+    if !path.is_dir() {
+        return read_file(path);
+    }
+    let files = list_files(path, subdirectories)?;
+    files.iter().map(|file| Ok(format!("{FILE_HEADER}{file:?}\n---\n{}", read_file(file)?))).collect()
 }
 
 fn describe_failure(path: &Path) -> String {

@@ -11,9 +11,14 @@
   const list = query((signal) => data(api.GET("/meshrollouts", { params: { query: { size: 1000 } }, signal })), {
     kinds: ["MeshRollout"],
   });
+  const isWanted = ({ type, name }: { type: string; name?: string }) =>
+    [type, ""].includes(route.get("type")) && [name, ""].includes(route.get("name"));
   const all = $derived(
     (list.data?.items ?? [])
       .filter(({ mesh }) => [mesh, ""].includes(route.get("mesh")))
+      .filter((rollout) =>
+        [{ type: "MeshRollout", name: rollout.name }, ...(rollout.spec?.policies ?? [])].some(isWanted),
+      )
       .sort((a, b) => Date.parse(b.creationTime ?? "") - Date.parse(a.creationTime ?? "")),
   );
   const shown = $derived(all.filter((it, index) => isOpen(it) || !index || it.name === route.get("rollout")));

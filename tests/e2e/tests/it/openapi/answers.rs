@@ -75,18 +75,18 @@ impl Checker {
     }
 
     async fn write_examples(&mut self, zone: &ControlPlaneProcess) -> Result<()> {
-    for resource in examples()? {
-        let kind = resource["type"].as_str().and_then(registry::by_name).filter(|kind| kind.scope == Scope::Mesh);
-        let (Some(kind), Some(name)) = (kind, resource["name"].as_str()) else { continue };
-        let url = format!("{}/meshes/default/{}/{name}", zone.api(), kind.path);
-        self.call("put", &format!("/meshes/{{mesh}}/{}/{{name}}", kind.path), &url, Some(&resource)).await?;
+        for resource in examples()? {
+            let kind = resource["type"].as_str().and_then(registry::by_name).filter(|kind| kind.scope == Scope::Mesh);
+            let (Some(kind), Some(name)) = (kind, resource["name"].as_str()) else { continue };
+            let url = format!("{}/meshes/default/{}/{name}", zone.api(), kind.path);
+            self.call("put", &format!("/meshes/{{mesh}}/{}/{{name}}", kind.path), &url, Some(&resource)).await?;
+        }
+        for (verb, body) in [("_promote", json!({"stage": 0})), ("_abort", json!({}))] {
+            let url = format!("{}/meshes/default/meshrollouts/other/{verb}", zone.api());
+            self.call("post", &format!("/meshes/{{mesh}}/meshrollouts/{{name}}/{verb}"), &url, Some(&body)).await?;
+        }
+        Ok(())
     }
-    for (verb, body) in [("_promote", Some(json!({"stage": 0}))), ("_abort", None)] {
-        let url = format!("{}/meshes/default/meshrollouts/other/{verb}", zone.api());
-        self.call("post", &format!("/meshes/{{mesh}}/meshrollouts/{{name}}/{verb}"), &url, body.as_ref()).await?;
-    }
-Ok(())
-}
 
     /// Calls every `GET`, for every resource that its path can name.
     async fn read_all(&mut self, control_plane: &ControlPlaneProcess, values: &[(&str, &str)]) -> Result<()> {

@@ -36,7 +36,7 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
 
     let (busy, _load) = (&clients[1], [(); 3].map(|()| clients[1].traffic(CallKind::Post, 20001)));
     until("its calls are reported", || cp.api("/meshes/default/_traffic/orders")["callers"][0].is_object());
-    roll_out(cp, &timeout("33s"), "1:1s:manual,all", 4, "waiting for approval + In effect on: client-2");
+    roll_out(cp, &timeout("33s"), "1:1s:manual", 4, "waiting for approval + In effect on: client-2");
     busy.stop("dp");
     busy.start_again("dp");
     await_timeouts(["32s", "33s"]);
@@ -62,4 +62,10 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     expect(cp, "rollout status --timeout 30s", 2, "proxy client-2 crashed");
     await_timeouts(["35s", "35s"]);
     expect(cp, "rollout list", 0, "Reverted + Superseded + Completed + Aborted");
+
+    cp.sh("mkdir -p shop/team && cp policy.json shop/team && echo 'type: Typo' >shop/typo.yaml");
+    expect(cp, "apply -f shop --set shop --prune", 1, "add -R");
+    expect(cp, "apply -Rf shop --set shop --prune", 1, r#""shop/typo.yaml" resource[0]"#);
+    cp.sh("rm shop/typo.yaml");
+    expect(cp, "apply -Rf shop --set shop --prune", 0, "a-timeout + Updated");
 }

@@ -61,6 +61,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
     send::follow_rollout(&report, flags.staging.detach, flags.timeout, &client).await?;
     if flags.wait {
         let timeout = flags.timeout.unwrap_or(WAIT_TIMEOUT);
+        if report.rollout.is_some() {
+            println!("\nWaiting for the proxies that were in no stage:");
+        }
         let has_pruned =
             report.rollout.is_none() && report.resources.iter().any(|it| it.action == WriteAction::Deleted);
         if let Some(revision) = report.revision.filter(|_| has_pruned) {
