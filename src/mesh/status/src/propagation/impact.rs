@@ -91,13 +91,15 @@ pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
     }
 }
 
-/// Later permissions are undone too: of two writes that deny the same call, neither makes a difference alone.
+/// Permissions of the same and later revisions are undone too: of two that deny the same call, neither makes a difference alone.
 fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> bool {
     let is_permission = |it: &&Change| [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&it.key.kind);
     let own = undo.iter().filter(is_permission).filter_map(|it| written::last_change(state, &it.key, state.revision()));
-    let first = own.map(|(revision, _)| revision).min().unwrap_or(state.revision());
-    let later =
-        state.recent_batches().take_while(|batch| batch.revision > first).flat_map(|batch| batch.changes.iter());
+    let first = own.map(|(revision, _)| revision).min();
+    let later = state
+        .recent_batches()
+        .take_while(|batch| first.is_some_and(|first| batch.revision >= first))
+        .flat_map(|batch| batch.changes.iter());
     let mut former = BTreeMap::new();
     // The newest change comes first, so the oldest version stays.
     former.extend(later.filter(is_permission).map(|it| (&it.key, &it.before)));
