@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use api_types::{ApplyReport, NamedResource, RefusedWrite, WriteAction, WriteRequest, WriteViolation};
+use api_types::{ApplyReport, NamedResource, RefusedWrite, WriteAction, WriteRequest};
 use axum::response::Response;
 use http::Method;
 use model::registry::{DATAPLANE, MESH};
 use model::{Change, Key};
 use store::{CommitError, Revision, State, Txn};
 
-use super::draft::{DraftWrites, Purpose, read_request};
+use super::draft::{DraftWrites, Purpose, list_errors, read_request};
 use super::rollout;
 use crate::request::audit::{AuditedWrite, with_detail};
 use crate::request::body::BodyKind;
@@ -108,7 +108,7 @@ fn refuse(first: Problem, mut refused: Vec<(NamedResource, Problem)>) -> Respons
     let lines =
         Vec::from_iter(refused.iter().map(|(resource, problem)| audit(resource, "write", Some(problem.clone()))));
     let writes = refused.into_iter().map(|(resource, Problem { title, detail, violations, .. })| {
-        let errors = violations.into_iter().map(|it| WriteViolation { field: it.field, message: it.message }).collect();
+        let errors = list_errors(violations);
         RefusedWrite { resource, title, detail, errors }
     });
     let mut response = respond_refused(first, writes.collect());

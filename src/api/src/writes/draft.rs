@@ -229,9 +229,12 @@ pub(super) fn is_object(document: &Value) -> bool {
     document.get("kind").is_some()
 }
 
+pub(super) fn list_errors(violations: Vec<model::Violation>) -> Vec<WriteViolation> {
+    violations.into_iter().map(|it| WriteViolation { field: it.field, message: it.message }).collect()
+}
+
 fn refused_outcome(resource: NamedResource, Problem { title, detail, violations, .. }: Problem) -> WriteOutcome {
-    let mut errors: Vec<_> =
-        violations.into_iter().map(|it| WriteViolation { field: it.field, message: it.message }).collect();
+    let mut errors = list_errors(violations);
     if errors.is_empty() {
         errors.push(WriteViolation { field: String::new(), message: format!("{title}: {}", detail.trim_end()) });
     }

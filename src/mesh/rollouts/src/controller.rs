@@ -175,15 +175,11 @@ impl<Z: RolloutZones> Round<'_, Z> {
         mut progress: Progress<'_>,
         changes: &[Change],
     ) -> Result<(), RecordedCommitError> {
-        match progress.name_untested() {
-            Some(policies) => {
-                progress.status.notes.insert(format!("There is no evidence for {policies}: too few calls were seen."))
-            }
-            None if progress.status.members.is_empty() => {
-                progress.status.notes.insert("No proxy was in any stage.".to_owned())
-            }
-            None => false,
-        };
+        if let Some(policies) = progress.name_untested() {
+            progress.status.notes.insert(format!("There is no evidence for {policies}: too few calls were seen."));
+        } else if progress.status.members.is_empty() {
+            progress.status.notes.insert("No proxy was in any stage.".to_owned());
+        }
         progress.set(RolloutPhase::Completed, "the policies are written");
         let [mesh, kind, name] =
             [&*rollout.key.mesh, MESH_ROLLOUT.name, &rollout.key.name].map(|it| Some(it.to_owned()));

@@ -114,11 +114,11 @@ pub(super) async fn require_not_reverted(versions: &[(Key, Spec)], client: &Clie
     let all = list_changing(versions.iter().map(|(key, _)| key), client).await?;
     for (key, spec) in versions {
         let newest = all.iter().find(|rollout| rollout.changes(key));
-        let Some(ended) = newest.filter(|it| it.status.phase.has_ended()) else { continue };
+        let Some(Err(unwritten)) = newest.filter(|it| it.status.phase.has_ended()).map(to_result) else { continue };
         let answer = client.send(reqwest::Method::GET, &item_path(key.kind, &key.mesh, &key.name), None).await?;
         let mut stored = if answer.status == 404 { Value::Null } else { answer.json()?.decode()? };
         if !key.kind.codec.admit(stored["spec"].take()).is_ok_and(|stored| stored == *spec) {
-            to_result(ended)?;
+            return Err(unwritten.into());
         }
     }
     Ok(())

@@ -26,7 +26,7 @@ pub(crate) struct Manifest {
 /// Parses all documents, and prints all errors to standard error.
 pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
     let (mut manifests, mut failed) = (Vec::new(), false);
-    for (place, document) in locate_documents(text, variables) {
+    for LocatedDocument { place, document } in locate_documents(text, variables) {
         match document.and_then(parse) {
             Ok(manifest) => manifests.push(manifest),
             Err(reason) => {
@@ -53,16 +53,23 @@ pub(crate) fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec
     split(text).into_iter().flat_map(of_part).collect()
 }
 
-/// The same, each with its index and, in a directory, its file.
-pub(crate) fn locate_documents(
-    text: &str,
-    variables: &BTreeMap<String, String>,
-) -> Vec<(String, Result<Value, String>)> {
+/// A document that has not been validated.
+pub(crate) struct LocatedDocument {
+    /// Its index and, in a directory, its file.
+    pub(crate) place: String,
+    /// Its fields, or why it is malformed.
+    pub(crate) document: Result<Value, String>,
+}
+
+/// The [`documents`] of a text, with their places.
+pub(crate) fn locate_documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<LocatedDocument> {
     let mut all = Vec::new();
     for (index, part) in text.split(FILE_HEADER).enumerate() {
         let (path, content) = if index == 0 { ("", part) } else { part.split_once('\n').unwrap_or_default() };
         let places = (0..).map(|index| format!("{path} resource[{index}]").trim_start().to_owned());
-        all.extend(places.zip(documents(content, variables)));
+        all.extend(
+            places.zip(documents(content, variables)).map(|(place, document)| LocatedDocument { place, document }),
+        );
     }
     all
 }

@@ -99,7 +99,7 @@ pub(super) fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>
 /// The documents as `kubectl` would send them.
 fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
-    for (place, document) in manifests::locate_documents(text, variables) {
+    for manifests::LocatedDocument { place, document } in manifests::locate_documents(text, variables) {
         let mut object = document.map_err(|reason| anyhow!("{place}: {reason}"))?;
         if let Some((metadata, namespace)) = object.get_mut("metadata").and_then(Value::as_object_mut).zip(namespace) {
             metadata.entry("namespace").or_insert_with(|| namespace.into());
