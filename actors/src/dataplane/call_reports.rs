@@ -60,7 +60,7 @@ impl CallReports {
     pub(super) fn open(shared: &SharedContext, Admitted { slot, metadata, .. }: &Admitted, is_resumed: bool) -> Self {
         let (table, id) = (Arc::clone(&shared.traffic), slot.id.clone());
         if !slot.is_standby {
-            table.connect(&id.mesh, &id.name, metadata.reports_calls(), (!is_resumed).then(read_traffic_clock));
+            table.connect(&id.mesh, &id.name, metadata.reports_calls(), !is_resumed);
         }
         if shared.store.snapshot().get(&id.dataplane()).is_some_and(|it| it.meta.creation_time < START.1) {
             table.add_gap(to_table_time(Duration::ZERO), &id.mesh, TrafficGap::Restart);

@@ -4,8 +4,7 @@ use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
 use model::kinds::dataplane::{Dataplane, InboundState, Presence, Registration};
-use model::kinds::mesh_identity;
-use model::kinds::mesh_rollout::{self, MeshRollout};
+use model::kinds::mesh_rollout::MeshRollout;
 use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts_zones};
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
@@ -122,8 +121,7 @@ fn check(
         violations.add("labels[\"kuma.io/origin\"]", reason);
     }
     if let Some(stored) = stored {
-        violations.append(mesh_identity::check_update(&stored.spec, &body.spec));
-        violations.append(mesh_rollout::check_update(&stored.spec, &body.spec));
+        violations.append((key.kind.codec.validate_update)(&stored.spec, &body.spec));
         // An older file of the Mesh would otherwise cut all calls between zones.
         if key.kind == registry::MESH && trusts_zones(stored) && !labels.contains_key(TRUST_ZONES) {
             let remedy = "must be kept: set it to enabled, or to disabled to end all calls between zones";

@@ -104,7 +104,11 @@ fn respond(report: &ApplyReport) -> Response {
 }
 
 fn refuse(first: Problem, mut refused: Vec<(NamedResource, Problem)>) -> Response {
+    let omitted = refused.len().saturating_sub(model::VIOLATIONS_MAX);
     refused.truncate(model::VIOLATIONS_MAX);
+    if let Some((_, last)) = refused.last_mut().filter(|_| omitted > 0) {
+        last.detail += &format!("; {omitted} more resources were refused, and are not listed");
+    }
     let lines =
         Vec::from_iter(refused.iter().map(|(resource, problem)| audit(resource, "write", Some(problem.clone()))));
     let writes = refused.into_iter().map(|(resource, Problem { title, detail, violations, .. })| {

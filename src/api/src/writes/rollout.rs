@@ -9,7 +9,7 @@ use model::kinds::mesh_rollout::{
 };
 use model::labels::{self, LabelSubject};
 use model::registry::{MESH, MESH_ROLLOUT};
-use model::{Change, Key, Spec, Timestamp};
+use model::{Change, Document, Key, Spec, Timestamp};
 use store::{DraftState, State, Txn};
 
 use crate::openapi::operation::Payload;
@@ -24,8 +24,6 @@ use crate::response::errors::Problem;
 use crate::response::write_result::{self, WriteResult};
 
 const TITLE: &str = "Could not write the rollout";
-/// A rollout is one resource, which etcd and the link to a zone must be able to take.
-const SPEC_BYTES_MAX: usize = 512 << 10;
 
 /// It has no fields, but every `POST` must be JSON.
 #[derive(schemars::JsonSchema)]
@@ -75,13 +73,12 @@ pub(super) fn create(
     let key = Key::new(MESH_ROLLOUT, &first.mesh, &format!("{name}{}", suffix.unwrap_or_default()));
     call.may_write(&key)?;
     let spec = Spec::from_typed(rollout).map_err(|error| Problem::internal(TITLE, error))?;
-    if spec.json().len() > SPEC_BYTES_MAX {
-        let why = format!("the changed policies have more than {} KiB: roll out fewer at a time", SPEC_BYTES_MAX >> 10);
-        return Err(Problem::invalid_field(TITLE, "apply", why));
-    }
     let own = [(labels::MANAGED_BY.to_owned(), CREATED_BY_APPLY.to_owned())].into();
     let all = labels::compute(&own, &LabelSubject::new(MESH_ROLLOUT, &spec, &key.mesh, &name), home.site);
     let all = all.map_err(|error| Problem::internal(TITLE, error))?;
+    let violations =
+        (MESH_ROLLOUT.codec.validate)(&Document { mesh: &key.mesh, name: &name, labels: &all, spec: &spec });
+    violations.into_result().map_err(|violations| Problem::invalid(TITLE, violations))?;
     Ok((
         Some((&key).into()),
         Txn::new().require_absent(key.clone()).put_owned(key, all, spec, Key::global(MESH, &first.mesh)),

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_types::HistoryAction;
 use jiff::SignedDuration;
 use model::kinds::config::is_history;
-use model::registry::{CONFIG, DATAPLANE, MESH_SERVICE, WORKLOAD};
+use model::kinds::mesh_rollout::RolloutStatus;
+use model::registry::{CONFIG, DATAPLANE, MESH_ROLLOUT, MESH_SERVICE, WORKLOAD};
 use model::{Key, Timestamp};
 use store::{Event, ExpiredRecords, KindFilter, State, Store, Txn};
 
@@ -59,9 +61,18 @@ pub(crate) fn find_surplus(
     now: Timestamp,
 ) -> BTreeSet<Key> {
     let mut records = cache.read(state);
+    let needed = BTreeSet::from_iter(records.iter().filter(|it| has_created_open_rollout(state, it)).map(|it| it.key));
     let (newest, over_budget) = (records.first().map(|record| record.key), find_over_budget(&records));
     let expired = take_expired(&mut records, now).iter().map(|it| (it.key.clone(), it.key.clone())).collect();
-    over_budget.into_iter().chain(waiting.confirm(state, expired)).filter(|key| Some(key) != newest).collect()
+    let surplus = over_budget.into_iter().chain(waiting.confirm(state, expired));
+    surplus.filter(|key| Some(key) != newest && !needed.contains(key)).collect()
+}
+
+/// A rollout writes its policies in the name of the author of this record.
+fn has_created_open_rollout(state: &State, record: &StoredRecord<'_>) -> bool {
+    let rollout = record.entry.resource.key().filter(|key| key.kind == MESH_ROLLOUT).and_then(|key| state.get(&key));
+    record.entry.action == HistoryAction::Created
+        && rollout.is_some_and(|it| !RolloutStatus::from_rollout(it).phase.has_ended())
 }
 
 fn find_over_budget(records: &[StoredRecord<'_>]) -> Vec<Key> {

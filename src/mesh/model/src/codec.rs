@@ -48,6 +48,8 @@ pub struct Codec {
     pub restore_status: fn(&str) -> Result<Spec, DecodeError>,
     /// The kind's own rules, on a decoded spec. All violations are returned.
     pub validate: fn(&Document<'_>) -> Violations,
+    /// The rules for replacing a stored spec, which comes first, with a new one.
+    pub validate_update: fn(&Spec, &Spec) -> Violations,
     /// Deprecation warnings for a decoded spec.
     pub warn: fn(&Document<'_>) -> Vec<String>,
 }
@@ -161,6 +163,7 @@ pub const OPAQUE: Codec = Codec {
     restore: restore::<Value>,
     restore_status: restore::<Value>,
     validate: |_| Violations::new(),
+    validate_update: |_, _| Violations::new(),
     warn: |_| Vec::new(),
 };
 

@@ -87,7 +87,7 @@ impl<Z: RolloutZones> Round<'_, Z> {
             && let Step::Begin(index) = self.observe(rollout, &mut progress).await
         {
             let last = spec.strategy.stages.len() - 1;
-            if index >= last || spec.promoted.is_some_and(|promoted| promoted as usize >= last) {
+            if index >= last || spec.is_promoted(last) {
                 return self.complete(rollout, progress, &changes).await;
             }
             let zones = self.zones.list_candidates(&rollout.key.mesh, spec, &progress.status.policies).await;

@@ -15,7 +15,15 @@ const RECONNECT_S: u32 = 10;
 /// In a large stage, one in so many proxies may be missing or restart for reasons of its own.
 pub(crate) const TOLERATED_ONE_IN: usize = 20;
 /// A report names at most so many problems.
-pub(crate) const PROBLEMS_MAX: usize = 10;
+const PROBLEMS_MAX: usize = 10;
+
+/// Keeps the first problems, and says so if there were others.
+pub(crate) fn shorten_problems(problems: &mut Vec<String>) {
+    if problems.len() > PROBLEMS_MAX {
+        problems.truncate(PROBLEMS_MAX);
+        problems.push("There were more problems: see `kumactl top` and `kumactl check`.".to_owned());
+    }
+}
 
 /// The answers of the zones of a rollout.
 #[derive(Debug)]
@@ -86,7 +94,7 @@ impl StageFacts<'_> {
         let mut observation = StageObservation { problems, served, ..StageObservation::default() };
         self.observe_streams(&mut observation);
         self.observe_calls(&mut observation);
-        observation.problems.truncate(PROBLEMS_MAX);
+        shorten_problems(&mut observation.problems);
         observation
     }
 
@@ -96,10 +104,10 @@ impl StageFacts<'_> {
         let mut pending =
             BTreeSet::from_iter(self.query.proxies.keys().filter(|it| !is_running(it) && is_connected(it)));
         let (mut crashed, mut crashed_others) = (Vec::new(), 0);
-        for (name, ProxyActivity { start_age_s, end, .. }) in &self.traffic.proxies {
+        for (name, ProxyActivity { has_started, end, .. }) in &self.traffic.proxies {
             let Some((age_s, false)) = end.filter(|(age_s, _)| *age_s <= self.query.stage_age_s) else { continue };
             let is_back = is_connected(name);
-            match (self.members.contains(name), start_age_s.is_some() || (!is_back && age_s >= RECONNECT_S)) {
+            match (self.members.contains(name), *has_started || (!is_back && age_s >= RECONNECT_S)) {
                 (true, true) => crashed.push(name),
                 (true, false) => pending.extend((!is_back).then_some(name)),
                 (false, has_crashed) => crashed_others += usize::from(has_crashed || !is_back),

@@ -7,7 +7,7 @@ use model::kinds::mesh_rollout::{
 };
 
 use crate::calls::{EVIDENCE_CALLS, add_counts};
-use crate::observation::{PROBLEMS_MAX, StageObservation, TOLERATED_ONE_IN, ZoneResults};
+use crate::observation::{StageObservation, TOLERATED_ONE_IN, ZoneResults, shorten_problems};
 use crate::selection::{ZoneCandidates, add_members};
 
 /// How long proxies have to accept a change, and zones to answer again.
@@ -85,7 +85,7 @@ impl Progress<'_> {
     }
 
     fn is_promoted(&self) -> bool {
-        self.spec.promoted.is_some_and(|promoted| promoted as usize >= self.status.stages.len())
+        self.spec.is_promoted(self.status.stages.len())
     }
 
     /// Names a zone that has proxies in the stages, and has not answered.
@@ -190,7 +190,8 @@ impl Progress<'_> {
     }
 
     fn revert(&mut self, problems: Vec<String>) -> Step {
-        self.status.problems = problems.into_iter().take(PROBLEMS_MAX).map(model::shortened).collect();
+        self.status.problems = problems.into_iter().map(model::shortened).collect();
+        shorten_problems(&mut self.status.problems);
         self.set(RolloutPhase::Reverted, format!("stage {} failed", self.status.stages.len()))
     }
 }

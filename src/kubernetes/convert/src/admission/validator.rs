@@ -1,7 +1,6 @@
 //! Whether a resource keeps the rules: those of its kind, and those that need to know the cluster.
 
 use model::kinds::mesh_service::{MeshService, MeshServiceSelector};
-use model::kinds::{mesh_identity, mesh_rollout};
 use model::labels::{self, Namespace};
 use model::{Document, Form, Key, Labels, Scope, Spec, Violations, names, producer, registry};
 
@@ -52,13 +51,11 @@ pub fn check_resource(
         violations.append(names::check_new_mesh_name(&resource.meta.name));
     }
     violations.append((settings.validate)(resource.kind, &document));
-    if [registry::MESH_IDENTITY, registry::MESH_ROLLOUT].contains(&resource.kind)
-        && request.operation == WriteOperation::Update
+    if request.operation == WriteOperation::Update
         && settings.site.is_origin_of(&resource.labels)
         && let Ok(stored) = (resource.kind.codec.decode)(request.old_object["spec"].clone())
     {
-        violations.append(mesh_identity::check_update(&stored, &resource.spec));
-        violations.append(mesh_rollout::check_update(&stored, &resource.spec));
+        violations.append((resource.kind.codec.validate_update)(&stored, &resource.spec));
     }
     let is_for_clients = is_for_clients(request, &resource, settings);
     if is_for_clients && !is_privileged && !settings.trusts_producers {

@@ -97,8 +97,8 @@ pub fn has_identity<'a>(identities: impl IntoIterator<Item = &'a Arc<Resource>>,
     identity.is_some_and(|identity| identity.provider.is_some())
 }
 
-/// Refuses a change of the SPIFFE ID templates: peers would reject the new certificates. Other kinds always pass.
-pub fn check_update(stored: &Spec, new: &Spec) -> Violations {
+/// Refuses a change of the SPIFFE ID templates: peers would reject the new certificates.
+fn check_update(stored: &Spec, new: &Spec) -> Violations {
     let mut violations = Violations::new();
     let [stored, new] = [stored, new]
         .map(|spec| spec.get::<MeshIdentity>().and_then(|spec| spec.spiffe_id.clone()).unwrap_or_default());
@@ -404,7 +404,8 @@ impl Bundled {
     }
 }
 
-pub(crate) const CODEC: Codec = with_status::<MeshIdentity, MeshIdentityStatus>();
+pub(crate) const CODEC: Codec =
+    Codec { validate_update: check_update, ..with_status::<MeshIdentity, MeshIdentityStatus>() };
 
 #[cfg(test)]
 mod tests {

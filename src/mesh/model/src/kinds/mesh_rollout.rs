@@ -21,6 +21,9 @@ use crate::{Key, Kind, Labels, Resource, Spec, Timestamp, registry};
 /// The value of `kuma.io/managed-by` on the rollouts that `POST /apply` has created. Only these are deleted automatically.
 pub const CREATED_BY_APPLY: &str = "apply";
 
+/// A rollout is one resource, which etcd and the link to a zone must be able to take.
+const POLICIES_KIB_MAX: usize = 512;
+
 /// Gives new, changed and deleted policies to more and more proxies, and reverts them if calls fail. Not in Kuma.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -35,6 +38,13 @@ pub struct MeshRollout {
     /// Ends the rollout, and gives all proxies the stored policies again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub abort: bool,
+}
+
+impl MeshRollout {
+    /// Whether an operator has ended this stage, counted from 1.
+    pub fn is_promoted(&self, stage: usize) -> bool {
+        self.promoted.is_some_and(|promoted| promoted as usize >= stage)
+    }
 }
 
 /// The new version of a policy, or its deletion.
@@ -107,8 +117,8 @@ pub fn explain_unstageable(kind: Kind) -> Option<String> {
     Some(format!("a {kind} cannot be staged, because {why}: apply it separately, without stages"))
 }
 
-/// Refuses to change what earlier stages have tested. Specs of other kinds pass.
-pub fn check_update(stored: &Spec, new: &Spec) -> Violations {
+/// Refuses to change what earlier stages have tested.
+fn check_update(stored: &Spec, new: &Spec) -> Violations {
     let mut violations = Violations::new();
     let Some((stored, new)) = stored.get::<MeshRollout>().zip(new.get::<MeshRollout>()) else { return violations };
     for (field, has_changed) in [
@@ -128,6 +138,8 @@ impl SpecType for MeshRollout {
     fn check(&self, violations: &mut Violations) {
         if self.policies.is_empty() {
             violations.add("spec.policies", "must have at least one policy");
+        } else if serde_json::to_vec(&self.policies).is_ok_and(|json| json.len() > POLICIES_KIB_MAX << 10) {
+            violations.add("spec.policies", format!("have more than {POLICIES_KIB_MAX} KiB: roll out fewer at a time"));
         }
         for (index, policy) in self.policies.iter().enumerate() {
             let unknown = || Some(format!("unknown type {:?}: use a policy such as MeshTimeout", policy.kind));
@@ -142,4 +154,4 @@ impl SpecType for MeshRollout {
     }
 }
 
-pub(crate) const CODEC: Codec = with_status::<MeshRollout, RolloutStatus>();
+pub(crate) const CODEC: Codec = Codec { validate_update: check_update, ..with_status::<MeshRollout, RolloutStatus>() };

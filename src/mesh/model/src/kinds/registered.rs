@@ -50,6 +50,7 @@ pub(crate) const fn plain<T: SpecType>() -> Codec {
             }
             violations
         },
+        validate_update: |_, _| Violations::new(),
         warn: |document| document.spec.get::<T>().map(|spec| spec.warnings(document)).unwrap_or_default(),
     }
 }

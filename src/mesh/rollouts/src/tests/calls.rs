@@ -130,7 +130,7 @@ fn two_percent_of_errors_stop_none_of_ten_thousand_stages() {
 
 #[test]
 fn a_crash_stops_a_stage_but_a_restart_or_a_new_connection_does_not() {
-    let (restarted, resumed) = (Some(Some(NOW)), Some(None));
+    let (restarted, resumed) = (Some(true), Some(false));
     for (what, ended, age_s, is_announced, back, expected) in [
         ("a crash", &["web-1"][..], 10, false, None, (1, 0)),
         ("a crash, and systemd restarts it", &["web-1"], 1, false, restarted, (1, 0)),
@@ -142,7 +142,7 @@ fn a_crash_stops_a_stage_but_a_restart_or_a_new_connection_does_not() {
     ] {
         let (table, mesh) = (TrafficTable::new(0, 99), "m".into());
         ended.iter().for_each(|name| table.disconnect(NOW - age_s, &mesh, &(*name).into(), is_announced));
-        back.into_iter().for_each(|start| table.connect(&mesh, &"web-1".into(), true, start));
+        back.into_iter().for_each(|has_started| table.connect(&mesh, &"web-1".into(), true, has_started));
         let seen = observe(&table, back.is_some());
         assert_eq!((seen.problems.len(), seen.pending.len()), expected, "{what}");
     }

@@ -64,8 +64,9 @@ pub struct ProxyActivity {
     pub sends: bool,
     /// Whether it received any.
     pub receives: bool,
-    /// The seconds since its Envoy started; `None` if it is offline, or has only reconnected.
-    pub start_age_s: Option<u32>,
+    /// Whether its stream is that of a new Envoy; not if it is offline, or has only reconnected.
+    #[serde(default)]
+    pub has_started: bool,
     /// The seconds since its previous stream ended, and whether that was announced.
     pub end: Option<(u32, bool)>,
 }
@@ -132,7 +133,7 @@ impl TrafficTable {
             let activity = ProxyActivity {
                 sends: stream.is_some_and(|it| it.last_sent >= window_start(now, CURRENT_S)),
                 receives: false,
-                start_age_s: stream.and_then(|it| Some(now.saturating_sub(it.start?))),
+                has_started: stream.is_some_and(|it| it.has_started),
                 end: mesh.ends.get(name).map(|(time, is_announced)| (now.saturating_sub(*time), *is_announced)),
             };
             (Arc::clone(name), activity)
@@ -162,7 +163,7 @@ impl StageTraffic {
             *known = ProxyActivity {
                 sends: known.sends || added.sends,
                 receives: known.receives || added.receives,
-                start_age_s: known.start_age_s.or(added.start_age_s),
+                has_started: known.has_started || added.has_started,
                 end: known.end.into_iter().chain(added.end).min(),
             };
         }

@@ -59,8 +59,8 @@ pub(super) struct MeshState {
 #[derive(Debug)]
 pub(super) struct ProxyStream {
     pub(super) reports: bool,
-    /// When its Envoy started; `None` if it has only reconnected.
-    pub(super) start: Option<u32>,
+    /// Whether its Envoy is new, and has not only reconnected.
+    pub(super) has_started: bool,
     /// When it last reported calls that it made.
     pub(super) last_sent: u32,
 }
@@ -75,9 +75,9 @@ impl TrafficTable {
         Self { id, series_max, series: AtomicUsize::new(0), meshes: Mutex::default() }
     }
 
-    /// Notes that a proxy has connected, and whether it reports. `start` is the time, unless it already had a configuration.
-    pub fn connect(&self, mesh: &Arc<str>, name: &Arc<str>, reports: bool, start: Option<u32>) {
-        let stream = ProxyStream { reports, start, last_sent: 0 };
+    /// Notes that a proxy has connected, and whether it reports. It `has_started` unless it already had a configuration.
+    pub fn connect(&self, mesh: &Arc<str>, name: &Arc<str>, reports: bool, has_started: bool) {
+        let stream = ProxyStream { reports, has_started, last_sent: 0 };
         self.edit_mesh(mesh, |mesh| (mesh.lost.remove(name), mesh.proxies.insert(Arc::clone(name), stream)));
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use kuma_2::{Conversion, ConversionNotice};
 
-use crate::cli::ConvertFlags;
+use crate::cli::{ConvertFlags, Subdirectories};
 use crate::{chart, manifests};
 
 /// How many resources are named for one warning. The others are counted, so that hundreds of Dataplanes do not hide the rest.
@@ -31,7 +31,8 @@ pub(crate) async fn run(flags: &ConvertFlags) -> Result<()> {
 async fn resources(flags: &ConvertFlags) -> Result<Conversion> {
     let mut documents = Vec::new();
     for source in &flags.file {
-        for document in manifests::documents(&manifests::read(source).await?, &BTreeMap::new()) {
+        let files = manifests::read_tree(source, Subdirectories::Warn).await?;
+        for manifests::LocatedDocument { document, .. } in manifests::locate_documents(&files, &BTreeMap::new()) {
             documents.push(document.map_err(|reason| anyhow!("{source}: {reason}"))?);
         }
     }

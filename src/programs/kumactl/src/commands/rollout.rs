@@ -98,37 +98,43 @@ async fn find(RolloutName { name, mesh }: &RolloutName, client: &Client) -> Resu
     }
 }
 
-/// Follows the rollouts among these resources, and those that are changing one of them.
-pub(super) async fn follow_changes_of(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
-    let mut followed = Vec::from_iter(keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned());
-    let changing = list_changing(keys.iter(), client).await?;
-    followed.extend(changing.iter().filter(|it| !it.status.phase.has_ended()).map(Rollout::key));
-    for key in &followed {
-        follow(key, Some(timeout), Format::Table, client).await?;
+/// Follows the rollouts among these resources, and those that are changing one of them. Then it fails unless the policies among
+/// `expected` are stored with these specs.
+pub(super) async fn follow_changes_of(
+    keys: &[Key],
+    expected: &[(Key, Spec)],
+    timeout: Duration,
+    client: &Client,
+) -> Result<()> {
+    let listed = if keys.iter().any(|key| key.kind.is_policy) { list(None, client).await? } else { None };
+    let all = listed.map(|(_, all)| all).unwrap_or_default();
+    let changing = all.iter().filter(|it| !it.status.phase.has_ended() && keys.iter().any(|key| it.changes(key)));
+    let named = keys.iter().filter(|key| key.kind == MESH_ROLLOUT).cloned();
+    for key in Vec::from_iter(named.chain(changing.map(Rollout::key))) {
+        follow(&key, Some(timeout), Format::Table, client).await?;
     }
-    Ok(())
-}
-
-/// Fails if one of these versions is not stored, and the newest rollout of its policy has ended without a write.
-pub(super) async fn require_not_reverted(versions: &[(Key, Spec)], client: &Client) -> Result<()> {
-    let all = list_changing(versions.iter().map(|(key, _)| key), client).await?;
-    for (key, spec) in versions {
-        let newest = all.iter().find(|rollout| rollout.changes(key));
-        let Some(Err(unwritten)) = newest.filter(|it| it.status.phase.has_ended()).map(to_result) else { continue };
-        let answer = client.send(reqwest::Method::GET, &item_path(key.kind, &key.mesh, &key.name), None).await?;
-        let mut stored = if answer.status == 404 { Value::Null } else { answer.json()?.decode()? };
-        if !key.kind.codec.admit(stored["spec"].take()).is_ok_and(|stored| stored == *spec) {
-            return Err(unwritten.into());
+    for (key, spec) in expected.iter().filter(|(key, _)| key.kind.is_policy) {
+        // Only a replica that may be behind needs the slower read.
+        if read_spec(key, "", client).await?.as_ref() == Some(spec) {
+            continue;
+        }
+        let stored = read_spec(key, "?consistent=true", client).await?;
+        if stored.as_ref() != Some(spec) {
+            let newest = all.iter().find(|rollout| rollout.changes(key));
+            newest.filter(|it| it.status.phase.has_ended()).map_or(Ok(()), to_result)?;
+            let differs = format!("{key} is stored with another spec than in the file: see `kumactl diff`");
+            ensure!(stored.is_none(), NotEverywhere::Refused(differs));
         }
     }
     Ok(())
 }
 
-/// The rollouts of these resources, with the newest first.
-async fn list_changing(keys: impl Iterator<Item = &Key>, client: &Client) -> Result<Vec<Rollout>> {
-    let policies = Vec::from_iter(keys.filter(|key| key.kind.is_policy));
-    let all = if policies.is_empty() { None } else { list(None, client).await? };
-    Ok(all.into_iter().flat_map(|(_, all)| all).filter(|it| policies.iter().any(|key| it.changes(key))).collect())
+async fn read_spec(key: &Key, query: &str, client: &Client) -> Result<Option<Spec>> {
+    let answer = client.send(reqwest::Method::GET, &(item_path(key.kind, &key.mesh, &key.name) + query), None).await?;
+    if answer.status == 404 {
+        return Ok(None);
+    }
+    Ok(Some(key.kind.codec.admit(answer.json()?.decode::<Value>()?["spec"].take())?))
 }
 
 /// Prints the progress of a rollout until it ends or needs an operator.

@@ -34,18 +34,18 @@ const OPEN_CONNECTIONS: &str = "note: on connections that are already open, deni
 /// # Errors
 /// If it is rejected or not applied, or after the timeout. The errors name the proxies.
 pub(crate) async fn run(flags: &WaitFlags, client: &Client) -> Result<()> {
-    let keys = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
+    let (keys, expected) = match (flags.revision, &flags.file, flags.kind.as_ref().zip(flags.name.as_ref())) {
         (Some(revision), ..) => return for_revision(revision, flags.timeout, client).await,
         (None, Some(file), _) => {
             let versions = manifests::locate_stored(file, client).await?;
-            rollout::require_not_reverted(&versions, client).await?;
-            versions.into_iter().map(|(key, _)| key).collect()
+            (versions.iter().map(|(key, _)| key.clone()).collect(), versions)
         }
         (None, None, Some((kind, name))) => {
-            vec![resources::require(names::parse_resource_type(kind)?, &flags.mesh, name, client).await?]
+            (vec![resources::require(names::parse_resource_type(kind)?, &flags.mesh, name, client).await?], Vec::new())
         }
         (None, None, None) => bail!("either --revision or --file is required"),
     };
+    rollout::follow_changes_of(&keys, &expected, flags.timeout, client).await?;
     for_resources(&keys, flags.timeout, client).await
 }
 
@@ -56,7 +56,6 @@ pub(super) async fn for_revision(revision: u64, timeout: Duration, client: &Clie
 
 /// The same for the last write of each of these resources.
 pub(super) async fn for_resources(keys: &[Key], timeout: Duration, client: &Client) -> Result<()> {
-    rollout::follow_changes_of(keys, timeout, client).await?;
     for_all(&keys.iter().map(Awaited::Resource).collect::<Vec<_>>(), timeout, client).await
 }
 

@@ -11,7 +11,7 @@ use model::{Document, Key, Kind, Meta, Resource, Scope, Timestamp};
 use serde_json::Value;
 
 use super::kubernetes;
-use super::source::FILE_HEADER;
+use super::source::SourceFile;
 
 /// A valid resource from a file.
 #[derive(Debug)]
@@ -24,9 +24,9 @@ pub(crate) struct Manifest {
 }
 
 /// Parses all documents, and prints all errors to standard error.
-pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
+pub(crate) fn parse_all(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Manifest>> {
     let (mut manifests, mut failed) = (Vec::new(), false);
-    for LocatedDocument { place, document } in locate_documents(text, variables) {
+    for LocatedDocument { place, document } in locate_documents(files, variables) {
         match document.and_then(parse) {
             Ok(manifest) => manifests.push(manifest),
             Err(reason) => {
@@ -45,7 +45,7 @@ pub(crate) fn parse_all(text: &str, variables: &BTreeMap<String, String>) -> Res
 }
 
 /// The documents of a text, with lists replaced by their items; for each malformed one, the reason.
-pub(crate) fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<Result<Value, String>> {
+fn documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<Result<Value, String>> {
     let of_part = |text| match items(text, variables) {
         Ok(items) => items.into_iter().map(Ok).collect(),
         Err(reason) => vec![Err(reason)],
@@ -61,15 +61,13 @@ pub(crate) struct LocatedDocument {
     pub(crate) document: Result<Value, String>,
 }
 
-/// The [`documents`] of a text, with their places.
-pub(crate) fn locate_documents(text: &str, variables: &BTreeMap<String, String>) -> Vec<LocatedDocument> {
+/// The [`documents`] of some files, with their places.
+pub(crate) fn locate_documents(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Vec<LocatedDocument> {
     let mut all = Vec::new();
-    for (index, part) in text.split(FILE_HEADER).enumerate() {
-        let (path, content) = if index == 0 { ("", part) } else { part.split_once('\n').unwrap_or_default() };
-        let places = (0..).map(|index| format!("{path} resource[{index}]").trim_start().to_owned());
-        all.extend(
-            places.zip(documents(content, variables)).map(|(place, document)| LocatedDocument { place, document }),
-        );
+    for SourceFile { path, text } in files {
+        let path = path.as_ref().map(|path| format!("{path:?} ")).unwrap_or_default();
+        let places = (0..).map(|index| format!("{path}resource[{index}]"));
+        all.extend(places.zip(documents(text, variables)).map(|(place, document)| LocatedDocument { place, document }));
     }
     all
 }
@@ -164,8 +162,8 @@ mod tests {
     #[test]
     fn every_document_and_list_item_is_read() {
         let text = "# a\n# b\n--- {type: Mesh, name: a}\n--- # c\nitems: [{type: Mesh, name: b}]\n---\n\n";
-        assert_eq!(parse_all(text, &BTreeMap::new()).unwrap().len(), 2);
-        assert!(parse_all(&format!("{text}type: Mesh\nname: c\nname: d"), &BTreeMap::new()).is_err());
+        assert_eq!(parse_all(&[text.into()], &BTreeMap::new()).unwrap().len(), 2);
+        assert!(parse_all(&[format!("{text}type: Mesh\nname: c\nname: d").into()], &BTreeMap::new()).is_err());
     }
 
     #[test]

@@ -9,18 +9,24 @@ use identity::client_tls::{Trust, client_config};
 
 use crate::cli::Subdirectories;
 
-/// In the text of a directory, each file begins with this comment and its path.
-pub(super) const FILE_HEADER: &str = "\n--- # file ";
 /// Timeout for fetching a URL.
 const URL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Reads a file, a directory, a URL or standard input.
-pub(crate) async fn read(source: &str) -> Result<String> {
-    read_tree(source, Subdirectories::Warn).await
+/// The content of one file.
+pub(crate) struct SourceFile {
+    /// Only known for the files of a directory.
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) text: String,
 }
 
-/// The same with a choice for subdirectories.
-pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> Result<String> {
+impl<T: Into<String>> From<T> for SourceFile {
+    fn from(text: T) -> Self {
+        Self { path: None, text: text.into() }
+    }
+}
+
+/// Reads a file, a URL or standard input.
+pub(crate) async fn read(source: &str) -> Result<String> {
     if source == "-" {
         let mut text = String::new();
         std::io::stdin().read_to_string(&mut text).context("error while reading standard input")?;
@@ -29,13 +35,20 @@ pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> R
     if source.starts_with("http://") || source.starts_with("https://") {
         return fetch(source).await;
     }
-    let path = Path::new(source);
-    let read_file = |file: &Path| std::fs::read_to_string(file).with_context(|| describe_failure(file));
-    if !path.is_dir() {
-        return read_file(path);
+    read_file(Path::new(source))
+}
+
+/// The same, or the files of a directory.
+pub(crate) async fn read_tree(source: &str, subdirectories: Subdirectories) -> Result<Vec<SourceFile>> {
+    if source == "-" || !Path::new(source).is_dir() {
+        return Ok(vec![read(source).await?.into()]);
     }
-    let files = list_files(path, subdirectories)?;
-    files.iter().map(|file| Ok(format!("{FILE_HEADER}{file:?}\n---\n{}", read_file(file)?))).collect()
+    let paths = list_files(Path::new(source), subdirectories)?;
+    paths.into_iter().map(|path| Ok(SourceFile { text: read_file(&path)?, path: Some(path) })).collect()
+}
+
+fn read_file(path: &Path) -> Result<String> {
+    std::fs::read_to_string(path).with_context(|| describe_failure(path))
 }
 
 fn describe_failure(path: &Path) -> String {

@@ -25,7 +25,7 @@
   const earlier = $derived(all.filter((it) => !shown.includes(it)));
 </script>
 
-{#if all.length || list.error}
+{#if all.length || list.error || list.data?.next}
   <Loaded query={list}>
     {#each shown as rollout (`${rollout.mesh} ${rollout.name}`)}<RolloutCard {rollout} />{/each}
     {#if earlier.length}
@@ -35,6 +35,9 @@
           {#each earlier as rollout}<RolloutCard {rollout} />{/each}
         </div>
       </details>
+    {/if}
+    {#if list.data?.next}
+      <p>Only the first 1,000 rollouts were read. <code>kumactl rollout list</code> shows all.</p>
     {/if}
   </Loaded>
 {/if}

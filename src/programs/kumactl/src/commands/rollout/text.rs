@@ -37,7 +37,7 @@ impl Rollout {
 
     /// Whether it is paused, and nobody has promoted or aborted it since.
     pub(super) fn needs_operator(&self) -> bool {
-        let is_promoted = self.spec.promoted.is_some_and(|promoted| promoted as usize >= self.status.stages.len());
+        let is_promoted = self.spec.is_promoted(self.status.stages.len());
         self.status.phase == RolloutPhase::Paused && !is_promoted && !self.spec.abort
     }
 }

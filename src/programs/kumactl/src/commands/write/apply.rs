@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use super::{diff, send};
 use crate::cli::{ApplyFlags, DryRun};
 use crate::client::Client;
-use crate::commands::wait;
+use crate::commands::{rollout, wait};
 use crate::key_values;
-use crate::manifests::{self, Manifest};
+use crate::manifests::{self, Manifest, SourceFile};
 use crate::output::resource_yaml;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// # Errors
 /// If a resource cannot be read, is invalid, or is refused by the control plane.
 pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()> {
-    let text = manifests::read_tree(&flags.file, flags.directory.subdirectories()).await?;
+    let files = manifests::read_tree(&flags.file, flags.directory.subdirectories()).await?;
     let (variables, set, rollout) =
         (key_values::parse(&flags.vars)?, flags.directory.to_set(), flags.staging.to_strategy()?);
     ensure!(
@@ -34,9 +34,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
         "only the control plane knows a set: use --dry-run=server"
     );
     if let Some(strategy) = rollout.clone().filter(|_| flags.dry_run == DryRun::Client) {
-        return print_rollout(&manifests::parse_all(&text, &variables)?, strategy);
+        return print_rollout(&manifests::parse_all(&files, &variables)?, strategy);
     }
-    let resources = parse(&flags.file, &text, &variables)?;
+    let resources = parse(&files, &variables)?;
     if flags.dry_run == DryRun::Client {
         for resource in &resources {
             let Resource { key, meta, spec, .. } = resource;
@@ -69,8 +69,9 @@ pub(crate) async fn run(flags: &ApplyFlags, client: Result<Client>) -> Result<()
         if let Some(revision) = report.revision.filter(|_| has_pruned) {
             wait::for_revision(revision, timeout, &client).await?;
         }
-        wait::for_resources(&Vec::from_iter(resources.into_iter().map(|resource| resource.key)), timeout, &client)
-            .await?;
+        let keys = Vec::from_iter(resources.into_iter().map(|resource| resource.key));
+        rollout::follow_changes_of(&keys, &[], timeout, &client).await?;
+        wait::for_resources(&keys, timeout, &client).await?;
     }
     Ok(())
 }
@@ -101,11 +102,11 @@ fn print_rollout(manifests: &[Manifest], strategy: RolloutStrategy) -> Result<()
     Ok(())
 }
 
-/// The resources in the text of a file or directory, in the order in which they are written.
-pub(super) fn parse(source: &str, text: &str, variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
-    let mut resources = to_apply(manifests::parse_all(text, variables)?)?;
+/// The resources in a file or directory, in the order in which they are written.
+pub(super) fn parse(files: &[SourceFile], variables: &BTreeMap<String, String>) -> Result<Vec<Resource>> {
+    let mut resources = to_apply(manifests::parse_all(files, variables)?)?;
     // A mesh must exist before its resources, whatever their files are called.
-    if std::path::Path::new(source).is_dir() {
+    if files.iter().any(|file| file.path.is_some()) {
         resources.sort_by_key(|resource| resource.key.kind != model::registry::MESH);
     }
     Ok(resources)
@@ -171,7 +172,7 @@ mod tests {
         let template = "type: Dataplane\nmesh: default\nname: {{ name }}\nnetworking: {address: 2.2.2.2, inbound: \
                         [{port: 80}]}\n";
         let variables = [("name".to_owned(), "sample".to_owned())].into();
-        let resources = manifests::parse_all(template, &variables).unwrap();
+        let resources = manifests::parse_all(&[template.into()], &variables).unwrap();
         let shown = show(&resources[0].resource).unwrap();
         assert_eq!(
             shown,
@@ -187,7 +188,11 @@ mod tests {
             [("effect: shadow", true), ("zone: a", true), ("efect: shadow", false), ("managed-by: a", false)]
         {
             let text = format!("{{type: Mesh, name: a, labels: {{kuma.io/{label}}}}}");
-            assert_eq!(to_apply(manifests::parse_all(&text, &[].into()).unwrap()).is_ok(), is_valid, "{label}");
+            assert_eq!(
+                to_apply(manifests::parse_all(&[text.into()], &[].into()).unwrap()).is_ok(),
+                is_valid,
+                "{label}"
+            );
         }
     }
 
@@ -197,7 +202,7 @@ mod tests {
             let text = format!(
                 "apiVersion: kuma.io/v1alpha1\nkind: MeshPassthrough\nmetadata: {{name: a, namespace: {namespace}}}\nspec: {{default: {{passthroughMode: All}}}}"
             );
-            to_apply(manifests::parse_all(&text, &[].into()).unwrap())
+            to_apply(manifests::parse_all(&[text.into()], &[].into()).unwrap())
         };
         assert_eq!(&*applied("kuma-system").unwrap()[0].key.name, "a");
         crate::testing::check_text("apply_namespace", &applied("shop").unwrap_err().to_string());

@@ -32,12 +32,11 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
     let mut inputs = [None, None];
     for (input, source) in inputs.iter_mut().zip([&flags.file, &flags.delete]) {
         if let Some(source) = source {
-            *input = Some((source, manifests::read_tree(source, flags.directory.subdirectories()).await?));
+            *input = Some(manifests::read_tree(source, flags.directory.subdirectories()).await?);
         }
     }
-    let request = |convert: &(dyn Fn(&str, &str) -> Result<Vec<Value>> + Sync)| {
-        let [apply, delete] =
-            inputs.each_ref().map(|input| input.as_ref().map(|(source, text)| convert(source, text)).transpose());
+    let request = |convert: &(dyn Fn(&[manifests::SourceFile]) -> Result<Vec<Value>> + Sync)| {
+        let [apply, delete] = inputs.each_ref().map(|input| input.as_deref().map(convert).transpose());
         anyhow::Ok(WriteRequest {
             apply: apply?.unwrap_or_default(),
             delete: delete?.unwrap_or_default(),
@@ -46,7 +45,7 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
         })
     };
     // Only a control plane on Kubernetes takes objects. For others they are converted, as `apply` does.
-    let objects = request(&|_, text| as_written(text, &variables, flags.namespace.as_deref()))?;
+    let objects = request(&|files| as_written(files, &variables, flags.namespace.as_deref()))?;
     let has_objects = objects.apply.iter().chain(&objects.delete).any(|it| it.get("kind").is_some());
     let response = if has_objects { Some(preview(&objects, client).await) } else { None };
     let is_not_implemented =
@@ -55,7 +54,7 @@ pub(crate) async fn run(flags: &DiffFlags, client: &Client) -> Result<()> {
         response?
     } else {
         ensure!(flags.namespace.is_none(), "--namespace needs Kubernetes manifests and a control plane on Kubernetes");
-        preview(&request(&|source, text| Ok(documents(&apply::parse(source, text, &variables)?)?))?, client).await?
+        preview(&request(&|files| Ok(documents(&apply::parse(files, &variables)?)?))?, client).await?
     };
     let report = show(&body, flags.output)?;
     let is_same = report.resources.iter().all(|it| it.action == WriteAction::Unchanged) && report.derived.total == 0;
@@ -97,9 +96,13 @@ pub(super) fn documents(resources: &[Resource]) -> serde_json::Result<Vec<Value>
 }
 
 /// The documents as `kubectl` would send them.
-fn as_written(text: &str, variables: &BTreeMap<String, String>, namespace: Option<&str>) -> Result<Vec<Value>> {
+fn as_written(
+    files: &[manifests::SourceFile],
+    variables: &BTreeMap<String, String>,
+    namespace: Option<&str>,
+) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
-    for manifests::LocatedDocument { place, document } in manifests::locate_documents(text, variables) {
+    for manifests::LocatedDocument { place, document } in manifests::locate_documents(files, variables) {
         let mut object = document.map_err(|reason| anyhow!("{place}: {reason}"))?;
         if let Some((metadata, namespace)) = object.get_mut("metadata").and_then(Value::as_object_mut).zip(namespace) {
             metadata.entry("namespace").or_insert_with(|| namespace.into());
