@@ -17,6 +17,8 @@ scrape_configs:
   - job_name: kuma-dataplanes
     kuma_sd_configs:
       - server: http://localhost:5676
+        # A user token of this zone, for the role in prometheus-role.yaml.
+        authorization: {credentials_file: prometheus.token}
     relabel_configs:
       - source_labels: [__meta_kuma_dataplane]
         target_label: dataplane

@@ -62,6 +62,10 @@ first_boot() {
     apply MeshIdentity '{selector: {dataplane: {matchLabels: {}}},
         provider: {type: Bundled, bundled: {autogenerate: {enabled: true}, insecureAllowSelfSigned: true}}}'
 
+    say "only the reader of the token file is an administrator"
+    refuses 'sudo kumactl' runuser -u nobody -- "$(command -v kumactl)" --no-config get meshes
+    refuses 403 curl -fsS 127.0.0.1:5681/meshes
+
     say "two proxies join, and calls need mTLS and a permission"
     start_application
     prints 'kuma-dp@.*spiffe://' join backend --state-dir /var/lib/backend --service-port 7001 --protocol http

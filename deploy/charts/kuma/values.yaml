@@ -127,7 +127,7 @@ controlPlane:
     annotations: {}
     path: /
     pathType: ImplementationSpecific
-    # 5681, or 5682 with TLS.
+    # 5682 with TLS, or 5681, which opens plain HTTP to the network of the cluster.
     servicePort: 5681
   serviceMonitor:
     # Needs the definitions of the Prometheus operator.

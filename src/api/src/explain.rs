@@ -1,10 +1,9 @@
 //! `_explain`: which policy set each value of a proxy, and what happens to a request.
 
+use access::AccessVerb;
 use answers::explain::{ExplainError, SampleRequest};
 use api_types::{DataplaneExplanation, RequestExplanation};
-use identity::{AccessTarget, Action};
 use inspection::ExplainFailure;
-use model::registry::DATAPLANE;
 
 use crate::request::call::Call;
 use crate::request::needs::Needs;
@@ -21,13 +20,17 @@ pub(crate) fn add(routes: &mut Routes) {
     const TO: &str = "The service, as `name[.namespace][@zone|@any|@external][:port]`, hostname or identifier.";
     // The answers show parts of Envoy's configuration.
     routes
-        .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain", Needs::ViewAllConfigDumps, dataplane)
+        .get_forwarded(
+            "/meshes/{mesh}/dataplanes/{name}/_explain",
+            Needs::ViewMesh(AccessVerb::ViewConfigDump),
+            dataplane,
+        )
         .summary("Explain which policy or default set each value of a proxy")
         .description(NAME)
         .query::<String>("to", TO)
         .returns::<DataplaneExplanation>();
     routes
-        .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain/request", Needs::ViewAllConfigDumps, request)
+        .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain/request", Needs::ViewMesh(AccessVerb::ViewConfigDump), request)
         .summary("Explain what happens to a request of a proxy, without sending it")
         .description(NAME)
         .required_query::<String>("to", "A service, named as for `_explain`; `IP:port`; `pod.service:port`; or `https://`, `http://` or `tcp://` with a host.")
@@ -54,7 +57,7 @@ async fn request(call: Call) -> Answer {
     call.mesh_or_hint(&state, TITLE)?;
     let mut explanation =
         inspector.explain_request(&state, mesh, call.param("name"), to, request).await.map_err(problem)?;
-    if call.may(Action::ViewStats(AccessTarget { mesh, ..DATAPLANE.into() })).is_ok() {
+    if call.permissions.check_mesh(&AccessVerb::ViewStats, mesh).is_ok() {
         explanation.observed = inspector.observe_calls(&state, mesh, &explanation).await;
     }
     json::bounded_response(&explanation)

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use api_types::{HistoryChange, HistoryEntry, HistoryPage};
+use access::{AccessVerb, Permissions, Right};
+use api_types::{HistoryChange, HistoryEntry, HistoryPage, NamedResource};
+use futures::future::join_all;
 use history::{AGE_MAX_DAYS, HistoryFilter, PER_RESOURCE_MAX};
 use inspection::{ChangeQuestion, HistoryQuestion};
-use model::registry::{self, SECRET};
-use status::{Gathered, with_timeout};
+use status::with_timeout;
 use store::{Snapshot, State};
 
 use crate::request::call::Call;
@@ -28,7 +29,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) fn add(routes: &mut Routes) {
     routes.section = "History";
     routes
-        .get_forwarded("/history", Needs::PerItem, list)
+        .get_forwarded("/history", Needs::READ_ANY, list)
         .summary("List the writes of users, newest first")
         .description("A global control plane includes the writes that were made in its zones.")
         .query::<String>("mesh", "Only this mesh and its resources.")
@@ -43,7 +44,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<usize>("offset", "The number of entries to skip.")
         .returns::<HistoryPage>();
     routes
-        .get_forwarded("/history/{revision}", Needs::PerItem, change)
+        .get_forwarded("/history/{revision}", Needs::READ_ANY, change)
         .summary("Get a write with both versions, and the writes that bring them back")
         .query::<String>("zone", "The zone in which the write was made.")
         .query::<String>("type", "If the revision wrote several resources, the kind of the one to show.")
@@ -56,7 +57,8 @@ fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
     let [mesh, kind, name, author, until] =
         ["mesh", "type", "name", "author", "until"].map(|name| call.query.non_empty(name).map(str::to_owned));
     if let Some(name) = &kind {
-        call.may_read(crate::kinds::served_kind(TITLE, name)?)?;
+        let kind = crate::kinds::served_kind(TITLE, name)?;
+        call.permissions.check_some(&Right::on(AccessVerb::Read, kind, mesh.as_deref().unwrap_or_default(), ""))?;
     }
     if author.is_some() && call.user.is_anonymous() {
         return Err(Problem::access_denied(ANONYMOUS));
@@ -64,7 +66,21 @@ fn filter(call: &Call, count: usize) -> Result<HistoryFilter, Problem> {
     let until = until.map(|time| time.parse()).transpose();
     let until =
         until.map_err(|_| Problem::invalid_field(TITLE, "until", "expected a time such as 2026-01-31T12:00:00Z"))?;
-    Ok(HistoryFilter { mesh, kind, name, author, until, with_secrets: call.may_read(SECRET).is_ok(), count })
+    Ok(HistoryFilter {
+        mesh,
+        kind,
+        name,
+        author,
+        until,
+        with_secrets: true,
+        readable: call.permissions.to_read_filter(),
+        count,
+    })
+}
+
+/// The filter with what the user may read in one zone.
+fn filter_for_zone(call: &Call, filter: &HistoryFilter, zone: &str) -> HistoryFilter {
+    HistoryFilter { readable: Permissions::clone(&call.permissions).into_zone(zone).to_read_filter(), ..filter.clone() }
 }
 
 /// A state with the writes that other replicas have acknowledged, or else the newest one here and a note.
@@ -101,12 +117,24 @@ async fn list(call: Call) -> Answer {
     if call.query.get("local") == Some("true") {
         zones.clear();
     }
-    let (timeout, question) = (call.query.duration("timeout")?, HistoryQuestion(filter));
-    let Gathered { answers, unreachable } = with_timeout(timeout, call.api.status.ask_zones(zones, &question)).await;
-    answers.into_iter().for_each(|(zone, answer)| page.add_zone(&zone, answer));
-    page.unknown = unreachable;
+    page.items.iter_mut().for_each(|entry| restrict(&call, &filter, entry));
+    let questions =
+        Vec::from_iter(zones.iter().map(|zone| (zone, HistoryQuestion(filter_for_zone(&call, &filter, zone)))));
+    let asked = join_all(questions.iter().map(|(zone, question)| call.api.status.ask_zone(zone, question)));
+    for ((zone, HistoryQuestion(filter)), answer) in
+        questions.iter().zip(with_timeout(call.query.duration("timeout")?, asked).await)
+    {
+        match answer {
+            Ok(mut answer) => {
+                let hidden = answer.items.extract_if(.., |entry| !filter.readable.admits(&entry.resource)).count();
+                answer.total = answer.total.saturating_sub(hidden);
+                answer.items.iter_mut().for_each(|entry| restrict(&call, filter, entry));
+                page.add_zone(zone, answer);
+            }
+            Err(why) => page.unknown.push(why.for_zone(zone)),
+        }
+    }
     page.items = page.items.into_iter().take(end).skip(offset).collect();
-    page.items.iter_mut().for_each(|entry| restrict(&call, entry));
     page.next = (end < page.total).then(|| paging::next_url(&call, end));
     page.notes.extend(unknown_name.filter(|_| page.total == 0));
     page.notes.extend(stale);
@@ -119,10 +147,11 @@ async fn change(call: Call) -> Answer {
     let revision = call.param("revision").parse().map_err(|_| Problem::bad_request("revision: expected a number"))?;
     let (state, stale) = newest_state(&call).await;
     let (zone, filter) = (other_zone(&call, &state)?, filter(&call, 1)?);
+    let filter = zone.as_ref().map(|zone| filter_for_zone(&call, &filter, zone)).unwrap_or(filter);
     let found = match &zone {
         None => call.api.inspector.history.change(&state, revision, &filter),
         Some(zone) => {
-            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision, filter }).await;
+            let answer = call.api.status.ask_zone(zone, &ChangeQuestion { revision, filter: filter.clone() }).await;
             answer.map_err(|why| Problem::unavailable(format!("zone {zone} does not answer: {why}")))?
         }
     };
@@ -131,33 +160,36 @@ async fn change(call: Call) -> Answer {
     }
     let gone = || {
         let detail = format!(
-            "revision {revision} is not in the history: no user changed a resource in it, or it is no longer kept (at most \
+            "revision {revision} is not in the history: it changed no resource that you may read, or it is no longer kept (at most \
              {AGE_MAX_DAYS} days, and {PER_RESOURCE_MAX} changes of one resource)"
         );
         Problem::not_found_because(TITLE, detail)
     };
-    let mut change = found.ok_or_else(gone)?;
+    let mut change = found.filter(|change| filter.readable.admits(&change.entry.resource)).ok_or_else(gone)?;
     let key = change.entry.resource.key().ok_or_else(gone)?;
-    call.may_read(&key)?;
-    restrict(&call, &mut change.entry);
-    change.others.retain(|other| other.key().is_some_and(|key| call.may_read(&key).is_ok()));
+    let may_write = call.permissions.check_some_verb(&AccessVerb::WRITES, &key);
+    restrict(&call, &filter, &mut change.entry);
+    change.others.retain(|other| filter.readable.admits(other));
     if let Some(zone) = zone {
         change.entry.set_zone(&zone);
         change
             .refuse_rollback(&format!("it was written in zone {zone}: roll it back on the control plane of that zone"));
-    } else if let Err(denied) = call.may_write(&key) {
-        change.refuse_rollback(&denied.detail);
+    } else if let Err(denied) = &may_write {
+        change.refuse_rollback(&denied.to_string());
     }
     // A former version can have what its author has removed because everybody could read it.
-    if call.user.is_anonymous() && call.may_write(&key).is_err() {
+    if call.user.is_anonymous() && may_write.is_err() {
         change.withhold("former versions are shown only to users who have signed in");
     }
     json::bounded_response(&change)
 }
 
 /// Removes what the user may not know.
-fn restrict(call: &Call, entry: &mut HistoryEntry) {
-    entry.also.retain(|others| registry::by_name(&others.kind).is_some_and(|kind| call.may_read(kind).is_ok()));
+fn restrict(call: &Call, filter: &HistoryFilter, entry: &mut HistoryEntry) {
+    let mesh = if entry.resource.mesh.is_empty() { &entry.resource.name } else { &entry.resource.mesh };
+    entry.also.retain(|others| {
+        filter.readable.admits(&NamedResource { kind: others.kind.clone(), mesh: mesh.clone(), name: String::new() })
+    });
     if call.user.is_anonymous() {
         (entry.author, entry.address) = (None, None);
     }

@@ -21,35 +21,37 @@ use crate::request::routes::Routes;
 /// Adds the inspect endpoints.
 pub(crate) fn add(routes: &mut Routes) {
     const DATAPLANE: &str = "/meshes/{mesh}/dataplanes/{name}";
-    const READ: Needs = Needs::Read(registry::DATAPLANE);
     let dataplane_path = |rest: &str| format!("{DATAPLANE}/{rest}");
-    let read = READ;
     routes
-        .get(&dataplane_path("_rules"), read, rules::rules)
+        .get(&dataplane_path("_rules"), Needs::ReadMesh, rules::rules)
         .summary("List all rules that apply to a proxy")
         .returns::<rules::AllRules<'_>>();
     routes
-        .get(&dataplane_path("_policies"), read, policies::list_for_proxy)
+        .get(&dataplane_path("_policies"), Needs::ReadMesh, policies::list_for_proxy)
         .summary("Get the merged policies for a whole proxy")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(&dataplane_path("_inbounds/{inbound}/_policies"), read, policies::list_for_inbound)
+        .get(&dataplane_path("_inbounds/{inbound}/_policies"), Needs::ReadMesh, policies::list_for_inbound)
         .summary("Get the policy rules of an inbound")
         .returns::<policies::InboundPolicies<'_>>();
     routes
-        .get(&dataplane_path("_outbounds/{outbound}/_policies"), read, policies::list_for_outbound)
+        .get(&dataplane_path("_outbounds/{outbound}/_policies"), Needs::ReadMesh, policies::list_for_outbound)
         .summary("Get the merged policies of an outbound")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(&dataplane_path("_outbounds/{outbound}/_routes"), read, policies::routes)
+        .get(&dataplane_path("_outbounds/{outbound}/_routes"), Needs::ReadMesh, policies::routes)
         .summary("List the routes of an outbound")
         .returns::<policies::OutboundRoutes>();
     routes
-        .get(&dataplane_path("_outbounds/{outbound}/_routes/{route}/_policies"), read, policies::list_for_route)
+        .get(
+            &dataplane_path("_outbounds/{outbound}/_routes/{route}/_policies"),
+            Needs::ReadMesh,
+            policies::list_for_route,
+        )
         .summary("Get the merged policies of a route")
         .returns::<policies::MergedPolicies>();
     routes
-        .get(&dataplane_path("_layout"), read, layout::layout)
+        .get(&dataplane_path("_layout"), Needs::ReadMesh, layout::layout)
         .summary("List the inbounds and outbounds of a proxy")
         .returns::<layout::DataplaneLayout<'_>>();
     // This shows the same as `xds` of a running proxy, so it needs the same permission.
@@ -60,7 +62,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("include", "`diff` adds the changes that these policies make.")
         .responds(Payload::Json(config::schema));
     routes
-        .get(&dataplane_path("policies"), read, proxies::policies_of)
+        .get(&dataplane_path("policies"), Needs::ReadMesh, proxies::policies_of)
         .summary("List the policies that select a proxy")
         .returns::<proxies::SelectingPolicies>();
     routes
@@ -73,18 +75,18 @@ pub(crate) fn add(routes: &mut Routes) {
         .returns::<serde_json::Value>()
         .responds(Payload::Text);
     routes
-        .get("/meshes/{mesh}/{service_kind}/{name}/_hostnames", Needs::ReadAll, hostnames::hostnames)
+        .get("/meshes/{mesh}/{service_kind}/{name}/_hostnames", Needs::ReadMesh, hostnames::hostnames)
         .summary("List the DNS names of a service")
         .returns::<hostnames::ServiceHostnames>();
     // Otherwise the router would match the path of Envoy's admin pages.
-    routes.get(&dataplane_path("_hostnames"), Needs::ReadAll, hostnames::hostnames).always_fails();
+    routes.get(&dataplane_path("_hostnames"), Needs::ReadMesh, hostnames::hostnames).always_fails();
     add_selections(routes);
 }
 
 /// Adds the lists of the proxies that a service or a policy selects.
 fn add_selections(routes: &mut Routes) {
     routes
-        .get("/meshes/{mesh}/meshservices/{name}/_dataplanes", Needs::ReadAll, proxies::list_for_service)
+        .get("/meshes/{mesh}/meshservices/{name}/_dataplanes", Needs::ReadMesh, proxies::list_for_service)
         .summary("List the proxies of a service")
         .returns::<proxies::SelectedDataplanes<'_>>()
         .paged();
@@ -93,7 +95,7 @@ fn add_selections(routes: &mut Routes) {
         // Older versions of `kumactl` use the second form.
         for path in ["_resources/dataplanes", "-resources/dataplanes"] {
             routes
-                .get(&policy_path(path), Needs::ReadAll, move |call| proxies::list_for_policy(call, kind))
+                .get(&policy_path(path), Needs::ReadMesh, move |call| proxies::list_for_policy(call, kind))
                 .summary("List the proxies that a policy selects")
                 .returns::<proxies::SelectedDataplanes<'_>>()
                 .paged()

@@ -22,6 +22,7 @@
 //! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
 //! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |
 //! | `web` | the files of the web interface, and the permissions of its user |
+//! | `permissions` | the rights of a user, and the reason for a decision |
 //! | `meta` | the identity of the control plane, its settings, and the kinds that it serves |
 
 mod admin;
@@ -33,8 +34,10 @@ mod inspect;
 mod inventory;
 pub mod joining;
 mod kinds;
+mod local_token;
 mod meta;
 mod openapi;
+mod permissions;
 mod request;
 mod resources;
 mod response;
@@ -49,8 +52,9 @@ mod web;
 mod writes;
 
 pub use ::server::http::Connection;
-pub use request::auth::administrators_only;
+pub use local_token::LocalToken;
+pub use request::auth::{administrators_only, dataplane_readers_only};
 pub use server::router::router;
-pub use settings::{GuiSettings, Settings, read_access_rules};
+pub use settings::{GuiSettings, Settings};
 pub use state::ApiState;
 pub use state::preview::{ObjectAdmission, ObjectRefusal, PreviewSettings};

@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::{Permissions, StaticAccess};
 use api_types::StoreType;
+use identity::User;
 use identity::token::PublicKeyEntry;
-use identity::{AccessRules, Allowed};
 use model::labels::Site;
 use serde_json::Value;
-use settings::{Setting, SettingsTree, Strings, keys};
+use settings::{SettingsTree, keys};
 use status::StatusService;
-use store::{QuotaTracker, Store};
+use store::{QuotaTracker, State, Store};
+
+use crate::local_token::LocalToken;
 
 #[derive(Clone, Debug)]
 pub struct GuiSettings {
@@ -44,14 +47,18 @@ pub struct Settings {
     pub gui: GuiSettings,
     /// `apiServer.authn.localhostIsAdmin`.
     pub localhost_is_admin: bool,
+    /// The token in `apiServer.authn.localTokenFile`.
+    pub local_token: Option<LocalToken>,
+    /// Whether `apiServer.http.interface` is a loopback address.
+    pub is_http_local: bool,
     /// `apiServer.authn.clientCertificates`.
     pub certificates_are_users: bool,
     /// `apiServer.authn.tokens.validator.publicKeys`.
     pub user_token_public_keys: Vec<PublicKeyEntry>,
     /// `apiServer.authn.tokens.validator.useSecrets`.
     pub validate_user_tokens_with_secrets: bool,
-    /// `access.static`.
-    pub access: AccessRules,
+    /// `access`.
+    pub access: StaticAccess,
     /// `apiServer.authn.tokens.enableIssuer`.
     pub issue_user_tokens: bool,
     /// `dpServer.authn.dpProxy.dpToken.enableIssuer`.
@@ -79,29 +86,6 @@ impl Default for Settings {
     }
 }
 
-/// Reads `access.static`.
-pub fn read_access_rules(tree: &SettingsTree) -> AccessRules {
-    let allowed = |users: Setting<Strings>, groups: Setting<Strings>| Allowed {
-        users: tree.get(users),
-        groups: tree.get(groups),
-    };
-    AccessRules {
-        admin_resources: allowed(keys::ACCESS_ADMIN_RESOURCES_USERS, keys::ACCESS_ADMIN_RESOURCES_GROUPS),
-        write_resources: allowed(keys::ACCESS_WRITE_RESOURCES_USERS, keys::ACCESS_WRITE_RESOURCES_GROUPS),
-        reference_secrets: allowed(keys::ACCESS_REFERENCE_SECRETS_USERS, keys::ACCESS_REFERENCE_SECRETS_GROUPS),
-        generate_dp_token: allowed(keys::ACCESS_GENERATE_DP_TOKEN_USERS, keys::ACCESS_GENERATE_DP_TOKEN_GROUPS),
-        generate_user_token: allowed(keys::ACCESS_GENERATE_USER_TOKEN_USERS, keys::ACCESS_GENERATE_USER_TOKEN_GROUPS),
-        generate_zone_token: allowed(keys::ACCESS_GENERATE_ZONE_TOKEN_USERS, keys::ACCESS_GENERATE_ZONE_TOKEN_GROUPS),
-        view_config_dump: allowed(keys::ACCESS_VIEW_CONFIG_DUMP_USERS, keys::ACCESS_VIEW_CONFIG_DUMP_GROUPS),
-        view_stats: allowed(keys::ACCESS_VIEW_STATS_USERS, keys::ACCESS_VIEW_STATS_GROUPS),
-        view_clusters: allowed(keys::ACCESS_VIEW_CLUSTERS_USERS, keys::ACCESS_VIEW_CLUSTERS_GROUPS),
-        control_plane_metadata: allowed(
-            keys::ACCESS_CONTROL_PLANE_METADATA_USERS,
-            keys::ACCESS_CONTROL_PLANE_METADATA_GROUPS,
-        ),
-    }
-}
-
 impl Settings {
     /// Reads the settings of a control plane. The caller adds public keys, quotas, `config` and the names of the process.
     pub fn from_tree(tree: &SettingsTree) -> Self {
@@ -125,10 +109,12 @@ impl Settings {
                 links: links.into_iter().filter(|(_, template)| !template.is_empty()).collect(),
             },
             localhost_is_admin: tree.get(keys::API_AUTHN_LOCALHOST_IS_ADMIN),
+            local_token: None,
+            is_http_local: identity::is_loopback_host(tree.get(keys::API_HTTP_INTERFACE)),
             certificates_are_users: tree.get(keys::API_AUTHN_CLIENT_CERTIFICATES),
             user_token_public_keys: Vec::new(),
             validate_user_tokens_with_secrets: tree.get(keys::USER_TOKEN_USE_SECRETS),
-            access: read_access_rules(tree),
+            access: StaticAccess::from_tree(tree),
             issue_user_tokens: tree.get(keys::USER_TOKEN_ENABLE_ISSUER),
             issue_dataplane_tokens: tree.get(keys::DP_TOKEN_ENABLE_ISSUER),
             issue_zone_tokens: tree.get(keys::ZONE_TOKEN_ENABLE_ISSUER),
@@ -140,6 +126,10 @@ impl Settings {
             instance_id: String::new(),
             hostname: String::new(),
         }
+    }
+
+    pub(crate) fn load_permissions(&self, user: &User, state: &State) -> Permissions {
+        Permissions::load(user, &self.access, &self.site, state)
     }
 
     /// `global` or `zone`.

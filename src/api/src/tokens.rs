@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use access::{AccessVerb, Permissions, Right};
 use controllers::mesh_defaults::lacks_signing_key;
-use identity::Action;
 use identity::token::{
     Claims, DEFAULT_VALIDITY_HOURS, DataplaneClaims, KeyRing, SigningKeyError, UserClaims, ZoneClaims, expiry, issue,
     token_id,
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
-use crate::resources::mesh_defaults;
+use crate::resources::{mesh_defaults, sources};
 use crate::response::errors::Problem;
 use crate::response::text;
 
@@ -94,7 +94,10 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     }
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
-    call.may(Action::GenerateDataplaneToken(&request.mesh))?;
+    call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, &request.mesh))?;
+    if has_tag(LISTENER_ZONE_EGRESS) {
+        sources::check_egress_secrets(&call, &request.mesh)?;
+    }
     allowed(call.settings().issue_dataplane_tokens)?;
     // Values are a set: sorted and without duplicates.
     let tags = request.tags.unwrap_or_default().into_iter().map(|(tag, values)| {
@@ -139,7 +142,7 @@ pub(crate) async fn ensure_own_key(call: &Call, mesh: &str) -> Result<(), Proble
 /// `POST /tokens/zone`.
 pub(crate) async fn zone(call: Call) -> Answer {
     let request = read::<ZoneRequest>(&call)?;
-    call.may(Action::GenerateZoneToken(&request.zone))?;
+    check_zone_token(&call, &request.zone)?;
     let mut faults = Violations::new();
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
@@ -148,6 +151,19 @@ pub(crate) async fn zone(call: Call) -> Answer {
     let scope = scope.unwrap_or_else(|| vec![ZoneClaims::CONTROL_PLANE_SCOPE.to_owned()]);
     let claims = ZoneClaims { zone: request.zone, scope: Some(scope) };
     signed(call, KeyRing::Zone, claims, valid_for.unwrap_or(TEN_YEARS)).await
+}
+
+/// Checks that the user may issue a token for this zone, and may read what its holder receives.
+pub(crate) fn check_zone_token(call: &Call, zone: &str) -> Result<(), Problem> {
+    call.permissions.check(&Right { zone, ..Right::new(AccessVerb::GenerateZoneToken, "") })?;
+    let there = Permissions::clone(&call.permissions).into_zone(zone);
+    let received = there.check_mesh(&AccessVerb::Read, "").and(there.check(&Right::on(
+        AccessVerb::Read,
+        registry::SECRET,
+        "",
+        "",
+    )));
+    Ok(received.map_err(|denied| denied.explain("because a zone receives them"))?)
 }
 
 /// `POST /tokens/user`.
@@ -164,6 +180,13 @@ pub(crate) async fn user(call: Call) -> Answer {
         faults.add("validFor", "cannot be empty or nil");
     }
     refuse(faults)?;
+    // Another name or group can get any role later.
+    if request.name != call.user.name || !request.groups.iter().flatten().all(|group| call.user.groups.contains(group))
+    {
+        call.permissions
+            .check_administrator()
+            .map_err(|denied| denied.explain("because the token is for another user or group"))?;
+    }
     allowed(call.settings().issue_user_tokens)?;
     signed(call, KeyRing::User, UserClaims { name: request.name, groups: request.groups }, valid_for).await
 }

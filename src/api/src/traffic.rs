@@ -1,5 +1,6 @@
 //! `_traffic`: what happened to the calls of services, in one zone or in all.
 
+use access::AccessVerb;
 use answers::traffic::TrafficFilter;
 use api_types::TrafficReport;
 use inspection::TrafficOptions;
@@ -20,7 +21,7 @@ pub(crate) fn add(routes: &mut Routes) {
         "The time over which rates are averaged, in seconds or such as `5m`, up to `1h`. Default: `30s`.";
     const HISTORY: &str = "Adds the rates of each minute of the last hour.";
     routes
-        .get_forwarded("/meshes/{mesh}/_traffic", Needs::ViewAllStats, services)
+        .get_forwarded("/meshes/{mesh}/_traffic", Needs::ViewMesh(AccessVerb::ViewStats), services)
         .summary("Show the rates, failures and latency of services")
         .query::<String>("name", "Only services whose name contains this text.")
         .query::<String>("namespace", "Only services of this namespace.")
@@ -33,7 +34,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("window", WINDOW)
         .returns::<TrafficReport>();
     routes
-        .get_forwarded("/meshes/{mesh}/_traffic/{service}", Needs::ViewAllStats, service)
+        .get_forwarded("/meshes/{mesh}/_traffic/{service}", Needs::ViewMesh(AccessVerb::ViewStats), service)
         .summary("Show the problems, instances, callers and failed calls of a service")
         .description("`service` is `name[.namespace][@zone|@any|@external]`, a hostname or an identifier. All services that match are included.")
         .query::<bool>("history", HISTORY)

@@ -41,7 +41,11 @@ static API: LazyLock<Api> = LazyLock::new(|| {
 
 impl Api {
     fn answer(&self, client: [u8; 4], mut request: Request<Body>) -> (StatusCode, Bytes) {
-        request.extensions_mut().insert(Connection { peer: (client, 40000).into(), tls: false });
+        request.extensions_mut().insert(Connection {
+            peer: (client, 40000).into(),
+            tls: false,
+            is_owner_trusted: true,
+        });
         self.runtime.block_on(async {
             let Ok(response) = self.router.clone().oneshot(request).await;
             (response.status(), response.into_body().collect().await.expect("a whole answer").to_bytes())

@@ -69,6 +69,8 @@ app: {{ include "kuma.controlPlane.name" . }}
 
 {{/* All resources of kuma.io. */}}
 {{- define "kuma.resources" -}}
+- accessrolebindings
+- accessroles
 - containerpatches
 - dataplaneinsights
 - dataplanes

@@ -18,6 +18,7 @@ spec:
     {{- include "kuma.controlPlane.selector" . | nindent 4 }}
   ports:
     - {name: diagnostics, port: 5680, appProtocol: http}
+    # By default it listens on loopback, so only `kubectl port-forward` reaches it.
     - name: http-api-server
       port: 5681
       appProtocol: http

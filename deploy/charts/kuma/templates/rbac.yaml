@@ -67,6 +67,10 @@ rules:
   - apiGroups: [kuma.io]
     resources: [dataplanes/finalizers, meshes/finalizers]
     verbs: [update]
+  # Whether the author of a MeshRollout may write its policies.
+  - apiGroups: [authorization.k8s.io]
+    resources: [subjectaccessreviews]
+    verbs: [create]
   # Whether a proxy is who it says.
   - apiGroups: [authentication.k8s.io]
     resources: [tokenreviews]

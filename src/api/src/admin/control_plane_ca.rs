@@ -1,7 +1,6 @@
 //! `/control-plane-ca`: the rotation of the CA. The client asks for each next stage, and every stage is safe to stay in.
 
 use api_types::{CaAdvance, CaRotationStatus};
-use identity::Action;
 use identity::x509::{CaStage, ServerCa};
 use model::Timestamp;
 use model::labels::Site;
@@ -90,7 +89,9 @@ pub(super) async fn change(
             return Ok(ca);
         }
         // `POST /tokens/join` can add names too, and its route does not need this permission.
-        call.may(Action::ManageReplicas)?;
+        call.permissions
+            .check_administrator()
+            .map_err(|denied| denied.explain("because the server certificates would change"))?;
         let txn = write(&state, &ca, call.settings().site == Site::Global).map_err(|e| Problem::internal(TITLE, e))?;
         match call.commit(txn).await? {
             Ok(_) => return Ok(ca),

@@ -13,7 +13,7 @@ use model::kinds::mesh_trust::rollout::{
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
-use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::registry::{MESH_IDENTITY, MESH_TRUST};
 use model::{Resource, Timestamp};
 use store::{State, Txn};
 
@@ -27,7 +27,7 @@ const TITLE: &str = "Could not rotate the CA";
 
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get("/meshes/{mesh}/_ca-rotation", Needs::Write(SECRET), progress)
+        .get("/meshes/{mesh}/_ca-rotation", Needs::WriteMeshAndSecrets, progress)
         .summary("Get the progress of the rotation of a mesh CA")
         .query::<i64>("rotation", "The rotation to report on; by default the last one.")
         .returns::<MeshRotationReport>();
@@ -53,7 +53,12 @@ async fn progress(call: Call) -> Answer {
     }
     let left = find_old_cas(&state, mesh).filter(|trust| !is_published(trust) || !predates(trust, rotation));
     let still_trusted_by = left.map(|trust| trust.key.name.to_string()).collect();
-    Ok(json::response(&MeshRotationReport { rotation, zones, obstacles: obstacles(&state, mesh), still_trusted_by }))
+    Ok(json::response(&MeshRotationReport {
+        rotation,
+        zones,
+        obstacles: obstacles(&call, &state, mesh),
+        still_trusted_by,
+    }))
 }
 
 /// Starts a rotation, unless one is in progress or `resume=true`. `skipUnreachable=true` holds until the next request.
@@ -70,7 +75,7 @@ async fn request(call: Call) -> Answer {
     let started = !is_set("resume") && !is_in_progress(&call, &state, rotation);
     let mut txn = Txn::new().require_as_in(&state, mesh.key.clone());
     if started {
-        let obstacles = obstacles(&state, &mesh.key.name);
+        let obstacles = obstacles(&call, &state, &mesh.key.name);
         if !obstacles.is_empty() {
             return Err(Problem::invalid_because(TITLE, obstacles.join("; ")));
         }
@@ -102,7 +107,7 @@ fn is_in_progress(call: &Call, state: &State, rotation: i64) -> bool {
             .any(|trust| TrustStage::from_trust(trust).is_some() && zone_of(call, trust).is_none_or(is_online))
 }
 
-fn obstacles(state: &State, mesh: &str) -> Vec<String> {
+fn obstacles(call: &Call, state: &State, mesh: &str) -> Vec<String> {
     let identities = || state.in_mesh(MESH_IDENTITY, mesh).filter(|identity| has_provider(identity));
     let describe = |identity: &Resource| Some(format!("{}: {}", identity.key, check_rotatable(state, identity).err()?));
     let mut obstacles: Vec<_> = identities().filter_map(|identity| describe(identity)).collect();
@@ -115,7 +120,7 @@ fn obstacles(state: &State, mesh: &str) -> Vec<String> {
         format!(
             "{} is a manual copy of the old CA, and would not get the new one: delete it. If zones need it, first give the Mesh \
              the label `{TRUST_ZONES}: enabled`",
-            trust.key
+if call.permissions.may_read(trust) { trust.key.to_string() } else { "a MeshTrust that you may not read".to_owned() }
         )
     }));
     obstacles

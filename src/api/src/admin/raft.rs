@@ -31,56 +31,56 @@ const CHUNK_LEN: usize = 64 << 10;
 /// Adds the paths below `/raft`.
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get("/raft", Needs::ManageReplicas, status)
+        .get("/raft", Needs::Administrator, status)
         .summary("Get the state of the Raft group")
         .description("All paths below `/raft` need the Raft store.")
         .returns::<RaftStatus>();
     routes
-        .get("/raft/join-token", Needs::ManageReplicas, join_token)
+        .get("/raft/join-token", Needs::Administrator, join_token)
         .summary("Get the token with which replicas join")
         .returns::<ReplicaJoinToken>();
-    routes.get("/raft/backup", Needs::ManageReplicas, backup).summary("Download a backup").responds(Payload::Binary);
+    routes.get("/raft/backup", Needs::Administrator, backup).summary("Download a backup").responds(Payload::Binary);
     routes
-        .get_forwarded("/raft/vitals", Needs::ManageReplicas, vitals)
+        .get_forwarded("/raft/vitals", Needs::Administrator, vitals)
         .summary("Ask every replica for its state and latencies")
         .returns::<ReplicaVitalsList>();
     routes
-        .on(Method::POST, "/raft/restore", Needs::ManageReplicas, BodyKind::Backup, restore)
+        .on(Method::POST, "/raft/restore", Needs::Administrator, BodyKind::Backup, restore)
         .summary("Restore the resources of a backup")
         .query::<bool>("secrets", "Also restores secrets and MeshTrusts.")
         .returns::<RestoreSummary>()
         .accepts(Payload::Binary);
     routes
-        .post("/raft/settings", Needs::ManageReplicas, set)
+        .post("/raft/settings", Needs::Administrator, set)
         .summary("Change settings of the group")
         .description("The body maps keys to their new values. All replicas restart.")
         .body::<BTreeMap<String, String>>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/promote", Needs::ManageReplicas, |call| change_one(call, GroupChange::Promote))
+        .post("/raft/promote", Needs::Administrator, |call| change_one(call, GroupChange::Promote))
         .summary("Make a learner a voter")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/remove", Needs::ManageReplicas, |call| change_one(call, GroupChange::Remove))
+        .post("/raft/remove", Needs::Administrator, |call| change_one(call, GroupChange::Remove))
         .summary("Remove a replica permanently")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/handover", Needs::ManageReplicas, |call| change_one(call, GroupChange::TransferLeadership))
+        .post("/raft/handover", Needs::Administrator, |call| change_one(call, GroupChange::TransferLeadership))
         .summary("Transfer the leadership")
         .body::<ReplicaChoice>()
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-key", Needs::ManageReplicas, |call| change(call, GroupChange::RotateKey))
+        .post("/raft/rotate-key", Needs::Administrator, |call| change(call, GroupChange::RotateKey))
         .summary("Encrypt secrets with a new key")
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-join-token", Needs::ManageReplicas, |call| change(call, GroupChange::RotateJoinToken))
+        .post("/raft/rotate-join-token", Needs::Administrator, |call| change(call, GroupChange::RotateJoinToken))
         .summary("Replace the token with which replicas join")
         .returns::<GroupStatus>();
     routes
-        .post("/raft/rotate-authority", Needs::ManageReplicas, |call| change(call, GroupChange::RotateCa))
+        .post("/raft/rotate-authority", Needs::Administrator, |call| change(call, GroupChange::RotateCa))
         .summary("Replace the CA with which replicas authenticate each other")
         .returns::<GroupStatus>();
 }

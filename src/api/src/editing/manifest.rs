@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use access::AccessVerb;
 use model::kinds::mesh_rollout::explain_unstageable;
 use model::labels::{self, MANAGED_BY, Site, ZONE};
 use model::{Key, Kind, Labels, Resource, Scope, crd, registry};
@@ -71,15 +72,19 @@ pub(super) async fn read(call: Call) -> Answer {
     let param = |name| call.query.get(name).unwrap_or_default();
     let (kind, settings) = (editable_kind(param("type"))?, call.settings());
     let key = Key::new(kind, if kind.scope == Scope::Mesh { param("mesh") } else { "" }, param("name"));
-    call.may_read(&key)?;
+    call.check_read(&key)?;
     let (state, kubernetes) = (call.state().await?, call.api.preview.objects.is_some());
     let shown = state.get(&key).map(|stored| sources::redact_for_client(&call, stored)).transpose()?;
     let no_labels = Labels::new();
     let labels = shown.as_ref().map_or(&no_labels, |shown| &shown.meta.labels);
+    let may_write = match state.get(&key) {
+        Some(stored) => call.check_write(&state, &key, Some(&stored.spec)).is_ok(),
+        None => call.permissions.check_some_verb(&[AccessVerb::Create], &key).is_ok(),
+    };
     let obstacles = [
         (kubernetes && kind == registry::DATAPLANE, "It is generated from a Pod. Change the Pod instead."),
         (settings.read_only && !kubernetes, "The API of this control plane is read-only (apiServer.readOnly)."),
-        (call.may_write(&key).is_err(), "You may not change resources. Sign in as a user who may."),
+        (!may_write, "You may not change this resource. Sign in as a user who may."),
         (matches!(shown, Some(Cow::Owned(_))), "It has a private key that you may not read. Edit its original file."),
     ];
     let obstacle = obstacles.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned());

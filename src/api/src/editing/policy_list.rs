@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use access::AccessVerb;
 use api_types::{
     Excerpt, NamedResource, PolicyFaultGroup, PolicyState, PolicyStateItem, PolicyStateList, UnappliedStatus,
 };
-use identity::AccessTarget;
 use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::{DISPLAY_NAME, NAMESPACE, Site, WORKLOAD, ZONE};
 use model::{Key, Kind, Resource, UnappliedReason};
@@ -31,8 +31,11 @@ pub(super) async fn list(call: Call) -> Answer {
         Some(name) => vec![editable_kind(name)?],
         None => crate::kinds::served().filter(|kind| kind.is_policy).collect(),
     };
-    let mesh = param("mesh").unwrap_or_default();
-    kinds.iter().try_for_each(|&kind| call.may_read(AccessTarget { kind, mesh, name: "" }))?;
+    param("mesh").map_or(Ok(()), |mesh| call.permissions.check_mesh(&AccessVerb::Read, mesh))?;
+    // The faults of other meshes are left out, so the state of their policies is unknown.
+    let meshes = call.readable_meshes();
+    let is_shown =
+        |it: &Resource| (it.key.mesh.is_empty() || meshes.contains(&it.key.mesh)) && call.permissions.may_read(it);
     let state = call.state().await?;
     if let Some(mesh) = param("mesh").filter(|mesh| state.get(&Key::global(model::registry::MESH, mesh)).is_none())
         && param("exact").is_none()
@@ -55,7 +58,11 @@ pub(super) async fn list(call: Call) -> Answer {
     let in_doubt: BTreeSet<&str> = unapplied.items.iter().filter(is_unexplained).map(|it| it.mesh.as_str()).collect();
     let mut selection = SelectionCheck::new(&state, call.api.inspector.view_settings.trusts_producers);
     let (mut counts, mut rows) = (BTreeMap::new(), Vec::new());
-    for resource in kinds.iter().flat_map(|kind| state.list_kind(*kind)).filter(|resource| matches(&resource.key)) {
+    for resource in kinds
+        .iter()
+        .flat_map(|kind| state.list_kind(*kind))
+        .filter(|resource| matches(&resource.key) && is_shown(resource))
+    {
         let own = policy_of(resource).map(|policy| selection.state_of(&resource.key.mesh, &policy));
         let of_faults = faults_of(&resource.key).iter().map(|fault| PolicyState::from_fault(fault.reason));
         let is_known = unapplied.is_complete() && !in_doubt.contains(&*resource.key.mesh);

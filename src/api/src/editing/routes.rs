@@ -12,7 +12,7 @@ const TYPE: &str = "The kind, such as `MeshTimeout`.";
 /// Adds the routes.
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get_forwarded("/policies/_states", Needs::PerItem, policy_list::list)
+        .get_forwarded("/policies/_states", Needs::ReadSomeMesh, policy_list::list)
         .summary("List the policies of all kinds, and whether they are in effect")
         .description(
             "Policies with faults come first. It covers all replicas, and all zones on a global control plane.",
@@ -24,7 +24,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<bool>("exact", "`name` must be the whole name.")
         .returns::<PolicyStateList>();
     routes
-        .get("/_manifest", Needs::PerItem, manifest::read)
+        .get("/_manifest", Needs::READ_ANY, manifest::read)
         .summary("Get the fields of a resource that its author writes, and where it can be changed")
         .description("The status is 200 even if the resource does not exist. Secrets have no manifest.")
         .required_query::<String>("type", TYPE)
@@ -33,7 +33,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .consistent()
         .returns::<manifest::ManifestReport>();
     routes
-        .get("/_schema", Needs::Nothing, manifest::schema)
+        .get("/_schema", Needs::SignIn, manifest::schema)
         .summary("Get the JSON Schema of a manifest, without references")
         .required_query::<String>("type", TYPE)
         .returns::<Map<String, Value>>();

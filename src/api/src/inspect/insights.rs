@@ -198,7 +198,8 @@ impl Health {
 pub(crate) async fn global_insights(call: Call) -> Answer {
     let state = call.state().await?;
     let kinds = kinds::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind));
-    let resources: BTreeMap<_, _> = kinds.map(|kind| (kind.name, Total { total: state.count(kind) })).collect();
+    let resources: BTreeMap<_, _> =
+        kinds.map(|kind| (kind.name, Total { total: list_readable(&call, &state, kind).count() })).collect();
     Ok(json::response(&GlobalInsights {
         creation_time: Timestamp::now().to_string(),
         resources,
@@ -209,10 +210,13 @@ pub(crate) async fn global_insights(call: Call) -> Answer {
 /// `GET /global-insight`.
 pub(crate) async fn global_insight(call: Call) -> Answer {
     let state = call.state().await?;
-    let insights: Vec<_> = state.list_kind(registry::MESH).map(|mesh| count(&state, &mesh.key.name)).collect();
+    let readable = call.readable_meshes();
+    let meshes = state.list_kind(registry::MESH).filter(|mesh| readable.contains(&mesh.key.name));
+    let insights: Vec<_> = meshes.map(|mesh| count(&state, &mesh.key.name)).collect();
     let dataplanes = insights.iter().filter_map(|insight| insight.dataplanes).fold(DataplaneStat::default(), add);
-    let resources = resources(&state, &insights);
-    let policies: usize = kinds::served().filter(|kind| kind.is_policy).map(|kind| state.count(kind)).sum();
+    let resources = resources(&call, &state, &insights);
+    let policies: usize =
+        kinds::served().filter(|kind| kind.is_policy).map(|kind| list_readable(&call, &state, kind).count()).sum();
     let zones = state.count(registry::ZONE);
     let online =
         state.list_kind(registry::ZONE_INSIGHT).filter(|z| z.spec::<ZoneInsight>().is_some_and(ZoneInsight::is_online));
@@ -223,11 +227,15 @@ pub(crate) async fn global_insight(call: Call) -> Answer {
         policies: Total { total: policies },
         resources,
         services: ServiceCounts {
-            external: Total { total: state.count(registry::MESH_EXTERNAL_SERVICE) },
-            internal: full(services(&state)),
+            external: Total { total: list_readable(&call, &state, registry::MESH_EXTERNAL_SERVICE).count() },
+            internal: full(services(&call, &state)),
         },
         zones: ZoneCounts { control_planes: OnlineCounts { online: online.count(), total: zones } },
     }))
+}
+
+fn list_readable<'a>(call: &Call, state: &'a State, kind: Kind) -> impl Iterator<Item = &'a Arc<Resource>> {
+    state.list_kind(kind).filter(|resource| call.permissions.may_read(resource))
 }
 
 fn add(a: DataplaneStat, b: DataplaneStat) -> DataplaneStat {
@@ -246,7 +254,7 @@ fn full(stat: DataplaneStat) -> HealthCounts {
 }
 
 /// Counts by kind, inside and outside meshes, without zeros.
-fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total> {
+fn resources(call: &Call, state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total> {
     let mut totals: BTreeMap<String, usize> = BTreeMap::new();
     for (kind, stat) in insights.iter().flat_map(|insight| &insight.resources) {
         *totals.entry(kind.clone()).or_default() += stat.total as usize;
@@ -254,16 +262,16 @@ fn resources(state: &State, insights: &[MeshInsight]) -> BTreeMap<String, Total>
     let left_out = [registry::GLOBAL_SECRET, registry::MESH, registry::ZONE, registry::CONFIG];
     for kind in kinds::served().filter(|kind| kind.scope == Scope::Global && !is_insight(*kind)) {
         if !left_out.contains(&kind) {
-            totals.insert(kind.name.to_owned(), state.count(kind));
+            totals.insert(kind.name.to_owned(), list_readable(call, state, kind).count());
         }
     }
     totals.into_iter().filter(|(_, total)| *total > 0).map(|(kind, total)| (kind, Total { total })).collect()
 }
 
 /// Counts of services by the state of their proxies.
-fn services(state: &State) -> DataplaneStat {
+fn services(call: &Call, state: &State) -> DataplaneStat {
     let mut stat = DataplaneStat::default();
-    for service in state.list_kind(registry::MESH_SERVICE) {
+    for service in list_readable(call, state, registry::MESH_SERVICE) {
         let proxies = service.status::<MeshServiceStatus>().map(|status| status.dataplane_proxies).unwrap_or_default();
         let usable = proxies.connected.min(proxies.healthy);
         let health = match usable {

@@ -13,7 +13,7 @@ pub(crate) fn add(routes: &mut Routes) {
     const ZONE: &str = "Only items of this zone.";
     const STATUS: &str = "Only items with this `status`.";
     routes
-        .get_forwarded("/meshes/{mesh}/_services", Needs::ReadAll, services::list)
+        .get_forwarded("/meshes/{mesh}/_services", Needs::ReadMesh, services::list)
         .summary("List the services of all kinds with their health, the worst first")
         .paged()
         .query::<String>("type", TYPE)
@@ -21,13 +21,13 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("status", STATUS)
         .returns::<StatusPage<ServiceSummary>>();
     routes
-        .get_forwarded("/meshes/{mesh}/_services/{name}", Needs::ReadAll, services::one)
+        .get_forwarded("/meshes/{mesh}/_services/{name}", Needs::ReadMesh, services::one)
         .summary("Get the health of a service")
         .description(SERVICE)
         .query::<String>("type", TYPE)
         .returns::<ServiceSummary>();
     routes
-        .get_forwarded("/meshes/{mesh}/_services/{name}/_neighbors", Needs::ReadAll, neighbors::answer)
+        .get_forwarded("/meshes/{mesh}/_services/{name}/_neighbors", Needs::ReadMesh, neighbors::answer)
         .summary("List who may call a service and which services it may call, with the deciding rules")
         .description(SERVICE)
         .query::<String>("type", TYPE)
@@ -40,7 +40,7 @@ pub(crate) fn add(routes: &mut Routes) {
         )
         .returns::<ServiceNeighbors>();
     routes
-        .get_forwarded("/meshes/{mesh}/_proxies", Needs::ReadAll, proxies::list)
+        .get_forwarded("/meshes/{mesh}/_proxies", Needs::ReadMesh, proxies::list)
         .summary("List the proxies with their health, the worst first")
         .paged()
         .query::<String>("service", "Only the proxies of this service, by name or identifier.")
@@ -48,11 +48,11 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<String>("status", STATUS)
         .returns::<StatusPage<ProxySummary>>();
     routes
-        .get_forwarded("/meshes/{mesh}/_proxies/{name}", Needs::ReadAll, proxies::one)
+        .get_forwarded("/meshes/{mesh}/_proxies/{name}", Needs::ReadMesh, proxies::one)
         .summary("Get the health, ports, services and certificate of a proxy")
         .returns::<ProxyDetails>();
     routes
-        .get_forwarded("/_search", Needs::PerItem, search::answer)
+        .get_forwarded("/_search", Needs::READ_ANY, search::answer)
         .summary("Find out what a name, address, SPIFFE ID, identifier or line of Envoy's log refers to")
         .query::<String>("q", "The text, at most 4096 bytes.")
         .returns::<SearchResults>();

@@ -25,12 +25,11 @@ pub(super) async fn answer(call: Call) -> Answer {
     let zones = if terms.depends_on_zone() { api.status.zone_names(&state) } else { Vec::new() };
     let Gathered { answers, unreachable: unknown } =
         api.status.ask_zones(zones, &SearchQuestion(text.to_owned())).await;
-    let mut hits = api.inspector.search(text, &|it| it.key.name.to_string());
-    hits.extend(answers.into_values().flatten());
-    hits.retain(|hit| {
+    let mut hits = api.inspector.search(text, &|it| call.permissions.may_read(it).then(|| it.key.name.to_string()));
+    hits.extend(answers.into_values().flatten().filter(|hit| {
         let key = hit.resource.as_ref().and_then(|it| Some(Key::new(registry::by_name(&it.kind)?, &it.mesh, &it.name)));
-        key.is_some_and(|key| call.may_read(&key).is_ok())
-    });
+        key.is_some_and(|key| call.check_read(&key).is_ok())
+    }));
     let more = keep_best(&mut hits, HITS_MAX) || terms.is_shortened;
     Ok(json::response(&SearchResults { items: [terms.explained, hits].concat(), more, unknown }))
 }

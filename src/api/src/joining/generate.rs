@@ -1,7 +1,8 @@
 //! `POST /tokens/join`: creates a join token.
 
+use access::{AccessVerb, Right};
 use api_types::{JoinTokenCreator, JoinTokenRequest, JoinTokenResponse};
-use identity::Action;
+use identity::token::JoinGrant;
 use joining::NewJoinToken;
 use model::Timestamp;
 
@@ -9,15 +10,22 @@ use crate::admin::server_names::{add_names, replica_hosts};
 use crate::request::audit::with_detail;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
+use crate::resources::sources;
 use crate::response::errors::Problem;
 use crate::response::joining::JOIN_TOKEN_TITLE;
 use crate::response::json;
-use crate::tokens::{ensure_own_key, state_with_key};
+use crate::tokens::{check_zone_token, ensure_own_key, state_with_key};
 
 pub(crate) async fn generate(call: Call) -> Answer {
     let request: JoinTokenRequest = call.json_body()?;
     let grant = &request.grant;
-    call.may(grant.zone().map_or(Action::GenerateDataplaneToken(grant.mesh()), Action::GenerateZoneToken))?;
+    match grant.zone() {
+        Some(zone) => check_zone_token(&call, zone)?,
+        None => call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, grant.mesh()))?,
+    }
+    if let JoinGrant::ZoneEgress { mesh } = grant {
+        sources::check_egress_secrets(&call, mesh)?;
+    }
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request)?;
     if call.settings().site.is_federated_zone() {

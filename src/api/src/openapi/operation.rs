@@ -45,7 +45,7 @@ pub(crate) struct RestOperation {
     /// The heading under which it is listed.
     pub(super) section: &'static str,
     /// Who may call it, in Markdown.
-    pub(super) permission: &'static str,
+    pub(super) permission: String,
     /// Set if other kinds have the same operation.
     pub(crate) kind: Option<Kind>,
     pub(super) summary: &'static str,
@@ -60,7 +60,7 @@ pub(crate) struct RestOperation {
 }
 
 impl RestOperation {
-    pub(crate) fn new(method: Method, path: &str, section: &'static str, permission: &'static str) -> Self {
+    pub(crate) fn new(method: Method, path: &str, section: &'static str, permission: String) -> Self {
         Self { method, path: path.to_owned(), section, permission, ..Self::default() }
     }
 

@@ -3,21 +3,25 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use access::{AccessVerb, Right};
 use api_types::StoreType;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use http::uri::Authority;
 use http::{HeaderMap, Uri, header};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
-use identity::{AccessTarget, Action, LocalRequest, User};
+use identity::{LocalRequest, User};
 use model::{Key, Timestamp};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
 
+use crate::local_token::LocalToken;
 use crate::request::audit::AuditLine;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
+use crate::settings::Settings;
 use crate::state::ApiState;
 
 static REFUSALS: LogLimit = LogLimit::for_refusals();
@@ -28,26 +32,33 @@ pub(crate) enum Credential {
     #[default]
     None,
     Localhost,
+    LocalToken,
     Token(Arc<str>),
     Certificate {
         expires: Timestamp,
     },
 }
 
-/// The user of a request: the administrator if the request can only come from a program on this machine,
-/// otherwise the user of its token, otherwise that of its client certificate, otherwise the anonymous user.
+/// The user of a request: that of its token, otherwise the administrator if the request can only come from a trusted program on
+/// this machine, otherwise the user of its client certificate, otherwise the anonymous user.
 ///
 /// # Errors
 /// When the bearer token is invalid, or the certificate has expired since the handshake.
 pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
-    if api.settings.localhost_is_admin
+    let token = read_bearer(request.headers());
+    if let Some(token) = token.filter(|token| !token.starts_with(LocalToken::PREFIX)) {
+        return Ok((validate_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+    }
+    let has_local_token = api.settings.local_token.as_ref().zip(token).is_some_and(|(own, token)| own.matches(token));
+    let is_owner_trusted = request.extensions().get::<Connection>().is_some_and(|it| it.is_owner_trusted);
+    if (has_local_token || api.settings.localhost_is_admin && is_owner_trusted)
         && let Some(admin) = identify_by_connection(request, identity::local_admin)
     {
-        return Ok((admin, Credential::Localhost));
+        return Ok((admin, if has_local_token { Credential::LocalToken } else { Credential::Localhost }));
     }
-    let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
-    if let Some(token) = authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        return Ok((validate_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+    if token.is_some() {
+        let detail = "a local token is valid only on the machine of its control plane, until that restarts".to_owned();
+        return Err(Problem { detail, ..Problem::unauthenticated() });
     }
     let certificate =
         request.extensions().get::<TlsClientCertificate>().filter(|_| api.settings.certificates_are_users);
@@ -58,6 +69,27 @@ pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credentia
         Some((user, expires)) => Ok((user, Credential::Certificate { expires })),
         None => Ok((User::anonymous(), Credential::None)),
     }
+}
+
+/// The token in the header `Authorization`; empty if that is not text.
+fn read_bearer(headers: &HeaderMap) -> Option<&str> {
+    headers.get(header::AUTHORIZATION)?.to_str().unwrap_or("Bearer ").strip_prefix("Bearer ")
+}
+
+/// Whether a request to the loopback port is for another host, as it is from a web page whose name now resolves to this machine.
+/// Such a page has no token.
+pub(crate) fn has_foreign_host(settings: &Settings, request: &Request) -> bool {
+    let is_local_port =
+        |it: &Connection| settings.is_http_local && !it.tls && it.peer.ip().to_canonical().is_loopback();
+    let is_own = |host: String| {
+        let mut roots =
+            [&settings.root_url, &settings.gui.root_url].into_iter().filter_map(|url| url.parse::<Uri>().ok());
+        let name = host.parse::<Authority>().ok();
+        identity::is_loopback_host(&host) || name.is_some_and(|name| roots.any(|root| root.host() == Some(name.host())))
+    };
+    request.extensions().get().is_some_and(is_local_port)
+        && read_bearer(request.headers()).is_none()
+        && !host(request.uri(), request.headers()).is_none_or(is_own)
 }
 
 /// Lets `identify` find a user by the connection of a request.
@@ -117,19 +149,35 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
     let user = user(&api, &request).map(|(user, _)| user);
     let line = AuditLine::begin(&request, request.uri().path(), user.as_ref().ok());
-    let response = match user.map(|user| api.settings.access.check(&user, Action::ManageDiagnostics)) {
-        Ok(Ok(())) => next.run(request).await,
-        Ok(Err(denied)) => Problem::access_denied(denied.reason).into(),
+    let permissions = user.map(|user| api.settings.load_permissions(&user, &api.store.snapshot()));
+    let response = match permissions.and_then(|it| Ok(it.check_administrator()?)) {
+        Ok(()) => next.run(request).await,
         Err(problem) => problem.into(),
     };
     AuditLine::finish(line, response)
 }
 
+/// A layer for other servers that lets users pass who may read some Dataplanes. It adds their `Permissions` to the request.
+pub async fn dataplane_readers_only(State(api): State<Arc<ApiState>>, mut request: Request, next: Next) -> Response {
+    let permissions = user(&api, &request).and_then(|(user, _)| {
+        let permissions = api.settings.load_permissions(&user, &api.store.snapshot());
+        permissions.check_some(&Right::on(AccessVerb::Read, model::registry::DATAPLANE, "", ""))?;
+        Ok(permissions)
+    });
+    match permissions {
+        Ok(permissions) => {
+            request.extensions_mut().insert(permissions);
+            next.run(request).await
+        }
+        Err(problem) => problem.into(),
+    }
+}
+
 impl Call {
-    /// Checks the token of the user again, with every revocation that was acknowledged so far. This comes before a change, and before
+    /// Checks the token and the roles of the user again, with every revocation that was acknowledged so far. This comes before a change, and before
     /// a secret is shown: the replica may be behind its group, and the client may have sent its body slowly.
     pub(crate) async fn confirm_token(&self) -> Result<(), Problem> {
-        if !matches!(self.credential, Credential::Token(_)) {
+        if !matches!(self.credential, Credential::Token(_)) && self.permissions.sources().is_empty() {
             return Ok(());
         }
         self.check_credential(&*self.acknowledged_state().await?)
@@ -140,38 +188,26 @@ impl Call {
         self.api.store.caught_up().await.map_err(|e| Problem::from_read(&e))
     }
 
-    /// Sets the user as the author of a transaction. It then fails if their token is revoked before it is applied.
+    /// Sets the user as the author of a transaction. It then fails if their token or role is revoked before it is applied.
     pub(crate) fn authorize(&self, txn: Txn) -> Result<Txn, Problem> {
-        let (state, read) = (self.api.store.snapshot(), RefCell::new(Vec::new()));
+        let (state, read) =
+            (self.api.store.snapshot(), RefCell::new(Vec::from_iter(self.permissions.sources().clone())));
+        self.check_same_roles(&state)?;
         if let Credential::Token(token) = &self.credential {
             validate_token(&self.api, &state, token, &|key| read.borrow_mut().push(key.clone()))?;
         }
         Ok(read.into_inner().into_iter().fold(txn, |txn, key| txn.require_as_in(&state, key)).by(&self.user.name))
     }
 
-    /// Returns an error if the user has a token that is not valid in this state, or a certificate that has expired.
+    /// Returns an error if the user has a token that is not valid in this state, a certificate that has expired, or other roles.
     pub(crate) fn check_credential(&self, state: &store::State) -> Result<(), Problem> {
+        self.check_same_roles(state)?;
         match &self.credential {
             Credential::Token(token) => validate_token(&self.api, state, token, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
-            Credential::Certificate { .. } | Credential::Localhost | Credential::None => Ok(()),
+            Credential::Certificate { .. } | Credential::Localhost | Credential::LocalToken | Credential::None => {
+                Ok(())
+            }
         }
-    }
-
-    /// Checks a permission that depends on the query, the body or stored data. All others belong into the
-    /// [`Needs`](crate::request::needs::Needs) of the route.
-    pub(crate) fn may(&self, action: Action<'_>) -> Result<(), Problem> {
-        let rules = &self.settings().access;
-        rules.check(&self.user, action).map_err(|denied| Problem::access_denied(denied.reason))
-    }
-
-    /// Checks that the user may read a resource (a `&Key`), or all resources of a `Kind`.
-    pub(crate) fn may_read<'a>(&self, target: impl Into<AccessTarget<'a>>) -> Result<(), Problem> {
-        self.may(Action::Read(target.into()))
-    }
-
-    /// Checks that the user may write a resource (a `&Key`), or all resources of a `Kind`.
-    pub(crate) fn may_write<'a>(&self, target: impl Into<AccessTarget<'a>>) -> Result<(), Problem> {
-        self.may(Action::Write(target.into()))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use access::Permissions;
 use bytes::Bytes;
 use http::HeaderValue;
 use identity::User;
@@ -23,6 +24,8 @@ pub(crate) struct Call {
     /// The address of the connection.
     pub(crate) address: Option<std::net::IpAddr>,
     pub(crate) user: User,
+    /// The rights of the user when the request began.
+    pub(crate) permissions: Arc<Permissions>,
     pub(crate) credential: Credential,
     /// Tells a stream that the server stops.
     pub(crate) drain: ConnectionDrain,
@@ -115,7 +118,8 @@ impl Call {
     pub(crate) fn mesh_or_hint(&self, state: &store::State, title: &str) -> Result<Arc<Resource>, Problem> {
         self.mesh(state).map_err(|_| {
             let mesh = self.param("mesh");
-            let nearest = model::input::hint(mesh, None, state.list_kind(registry::MESH).map(|it| &*it.key.name));
+            let readable = state.list_kind(registry::MESH).filter(|it| self.permissions.may_read(it));
+            let nearest = model::input::hint(mesh, None, readable.map(|it| &*it.key.name));
             Problem::not_found_because(title, format!("there is no mesh {mesh:?}{nearest}"))
         })
     }

@@ -1,15 +1,18 @@
 //! Filters of lists: `name`, `filter[labels.…]`, and for dataplanes `tag`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use access::Permissions;
 use model::{Kind, Resource, Violations, registry};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
-/// The filters of a list.
-#[derive(Clone, Debug, Default)]
+/// The filters of a list. They also leave out what the user may not read.
+#[derive(Clone, Debug)]
 pub(crate) struct Filters {
+    permissions: Arc<Permissions>,
     name: String,
     labels: BTreeMap<String, String>,
     tags: BTreeMap<String, String>,
@@ -19,7 +22,7 @@ impl Filters {
     /// Reads the filters of a list of `kind`.
     pub(crate) fn parse(call: &Call, kind: Kind, title: &str) -> Result<Self, Problem> {
         let mut violations = Violations::new();
-        let mut filters = Self { name: call.query.get("name").unwrap_or_default().to_owned(), ..Self::default() };
+        let mut filters = Self::by_name(call);
         for (key, value) in call.query.iter().filter(|(key, _)| key.starts_with("filter[")) {
             match parse_label(key) {
                 Ok(label) => {
@@ -46,7 +49,8 @@ impl Filters {
 
     /// Only the filter by name.
     pub(crate) fn by_name(call: &Call) -> Self {
-        Self { name: call.query.get("name").unwrap_or_default().to_owned(), ..Self::default() }
+        let name = call.query.get("name").unwrap_or_default().to_owned();
+        Self { permissions: Arc::clone(&call.permissions), name, labels: BTreeMap::new(), tags: BTreeMap::new() }
     }
 
     /// Whether the resource matches all filters.
@@ -55,6 +59,7 @@ impl Filters {
             && !model::kinds::secret::is_internal(&resource.key)
             && self.labels.iter().all(|(key, value)| resource.label(key) == Some(value))
             && self.has_tags(resource)
+            && self.permissions.may_read(resource)
     }
 
     fn has_tags(&self, resource: &Resource) -> bool {

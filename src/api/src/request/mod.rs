@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod auth;
+mod authorization;
 pub(crate) mod body;
 pub(crate) mod call;
 mod commit;

@@ -1,128 +1,108 @@
 //! The permission that a route needs. It is checked before the body is read and the handler runs.
 
-use identity::{AccessDenied, AccessRules, AccessTarget, Action, User};
-use model::registry::{DATAPLANE, KINDS, MESH, SECRET};
-use model::{Kind, Scope};
+use access::AccessVerb::{self, Read, Update, ViewClusters, ViewConfigDump, ViewStats};
+use access::{AccessDenied, Permissions, Right};
+use identity::User;
+use model::registry::{DATAPLANE, MESH, SECRET};
+use model::{Key, Kind};
+use store::State;
 
 use crate::request::call::PathParams;
 
-/// What a user must be allowed to do to call a route.
+/// What a user must be allowed to do to call a route. The parameters `{mesh}` and `{name}` of the path say for which resources.
 ///
-/// The parameters `{mesh}` and `{name}` of the path say for which resources. A path without `{name}` needs the
-/// permission for all names, and a path without `{mesh}` for all meshes. A handler checks a further permission
-/// itself only if it depends on the query, the body or stored data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A handler checks a further right itself only if it depends on the query, the body or stored data.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Needs {
-    /// Everybody may call the route. It shows no resource and changes nothing.
+    /// Anonymous clients may call the route too: it has the version, or is needed to sign in.
     Nothing,
-    /// The path does not say what is accessed. The handler must call `Call::may` for each item that it shows or issues.
-    PerItem,
-    /// To read this kind. `{name}` must be the stored name of a resource of that kind.
+    /// A credential, or open reads. The route shows no resource and changes nothing.
+    SignIn,
+    /// One of these verbs anywhere. The path does not say what is accessed, so the handler must check or filter each item.
+    Any(&'static [AccessVerb]),
+    /// To read the resource `{name}` of this kind. For a list, to read some of them; the handler must filter it.
     Read(Kind),
-    /// To read all kinds except secrets, for a response that is computed from many resources.
-    ReadAll,
-    /// To write this kind. `{name}` must be the stored name of a resource of that kind.
-    Write(Kind),
-    /// To write the Mesh and its Secrets.
+    /// To read all resources of `{mesh}` except secrets, for a response that is computed from many of them.
+    ReadMesh,
+    /// [`Self::ReadMesh`], and this verb for all proxies of the mesh.
+    ViewMesh(AccessVerb),
+    /// [`Self::ReadMesh`] for some mesh. The handler must leave out the others.
+    ReadSomeMesh,
+    /// One of these verbs for the resource `{name}`. The handler must check its previous and new version.
+    Write(&'static [AccessVerb], Kind),
+    /// To update the Mesh and its Secrets.
     WriteMeshAndSecrets,
     /// To read the Envoy configuration of the Dataplane `{name}`.
     ViewConfigDump,
-    /// [`Self::ReadAll`], and to read the Envoy configuration of all Dataplanes.
-    ViewAllConfigDumps,
-    /// [`Self::ReadAll`], and to read the Envoy statistics of all Dataplanes.
-    ViewAllStats,
     /// To read the page `{type}` of the Envoy of the Dataplane `{name}`.
     ViewEnvoyPage,
-    /// To read the settings and the list of replicas.
-    ViewControlPlaneMetadata,
-    /// To issue tokens for any user.
-    GenerateUserToken,
-    /// To see and change the Raft group and the CA of the control plane.
-    ManageReplicas,
+    /// A verb that belongs to no mesh.
+    Verb(AccessVerb),
+    /// The role `admin` for the whole control plane.
+    Administrator,
 }
 
 impl Needs {
-    /// Checks that the user has the permission for the resources in the path.
-    pub(crate) fn check(self, rules: &AccessRules, user: &User, path: &PathParams) -> Result<(), AccessDenied> {
-        self.actions(path).into_iter().try_for_each(|action| rules.check(user, action))
-    }
+    pub(crate) const READ_ANY: Self = Self::Any(&[Read]);
+    pub(crate) const WRITE_ANY: Self = Self::Any(&AccessVerb::WRITES);
 
-    fn actions(self, path: &PathParams) -> Vec<Action<'_>> {
-        let mesh = path.get("mesh");
-        let all = |kind: Kind| AccessTarget { kind, mesh: if kind.scope == Scope::Mesh { mesh } else { "" }, name: "" };
-        let named = |kind| AccessTarget { name: path.get("name"), ..all(kind) };
-        let read_all = || {
-            let kinds = KINDS.iter().filter(|kind| !kind.admin_only && (mesh.is_empty() || kind.scope == Scope::Mesh));
-            kinds.map(|kind| Action::Read(all(*kind)))
-        };
+    /// Checks that the user has the permission for the resources in the path.
+    pub(crate) fn check(
+        &self,
+        user: &User,
+        permissions: &Permissions,
+        path: &PathParams,
+        state: &State,
+    ) -> Result<(), AccessDenied> {
+        let (mesh, name) = (path.get("mesh"), path.get("name"));
+        let check_named = |verb: &AccessVerb, kind| permissions.check_stored(verb, &Key::new(kind, mesh, name), state);
         match self {
-            Self::Nothing | Self::PerItem => Vec::new(),
-            Self::Read(kind) => vec![Action::Read(named(kind))],
-            Self::ReadAll => read_all().collect(),
-            Self::Write(kind) => vec![Action::Write(named(kind))],
-            Self::WriteMeshAndSecrets => {
-                vec![Action::Write(all(SECRET)), Action::Write(AccessTarget { name: mesh, ..all(MESH) })]
+            Self::Nothing => Ok(()),
+            Self::SignIn if user.is_authenticated() => Ok(()),
+            Self::SignIn => permissions.check_any_verb(&[Read]),
+            Self::Any(verbs) => permissions.check_any_verb(verbs),
+            Self::Read(kind) if name.is_empty() => permissions.check_some(&Right::on(Read, *kind, mesh, "")),
+            Self::Read(kind) => check_named(&Read, *kind),
+            Self::ReadMesh => permissions.check_mesh(&Read, mesh),
+            Self::ViewMesh(verb) => permissions.check_mesh(&Read, mesh).and(permissions.check_mesh(verb, mesh)),
+            Self::ReadSomeMesh if permissions.select_meshes(&[Read]).is_empty() => {
+                Err(permissions.deny("the right READ on all resources of a mesh, as the role viewer has"))
             }
-            Self::ViewConfigDump => vec![Action::ViewConfigDump(named(DATAPLANE))],
-            Self::ViewAllConfigDumps => read_all().chain([Action::ViewConfigDump(all(DATAPLANE))]).collect(),
-            Self::ViewAllStats => read_all().chain([Action::ViewStats(all(DATAPLANE))]).collect(),
-            Self::ViewEnvoyPage => {
-                let proxy = named(DATAPLANE);
-                match path.get("type") {
-                    "xds" => vec![Action::ViewConfigDump(proxy)],
-                    "stats" => vec![Action::ViewStats(proxy)],
-                    "clusters" => vec![Action::ViewClusters(proxy)],
-                    // A page that is added to the handler but not here must not be open to everybody.
-                    _ => vec![Action::ViewConfigDump(proxy), Action::ViewStats(proxy), Action::ViewClusters(proxy)],
-                }
-            }
-            Self::ViewControlPlaneMetadata => vec![Action::ViewControlPlaneMetadata],
-            Self::GenerateUserToken => vec![Action::GenerateUserToken],
-            Self::ManageReplicas => vec![Action::ManageReplicas],
+            Self::ReadSomeMesh => Ok(()),
+            Self::Write(verbs, kind) => permissions.check_some_verb(verbs, &Key::new(*kind, mesh, name)),
+            Self::WriteMeshAndSecrets => [Right::on(Update, SECRET, mesh, ""), Right::on(Update, MESH, "", mesh)]
+                .iter()
+                .try_for_each(|it| permissions.check(it)),
+            Self::ViewConfigDump => check_named(&ViewConfigDump, DATAPLANE),
+            Self::ViewEnvoyPage => match path.get("type") {
+                "xds" => check_named(&ViewConfigDump, DATAPLANE),
+                "stats" => check_named(&ViewStats, DATAPLANE),
+                "clusters" => check_named(&ViewClusters, DATAPLANE),
+                // A page that is added to the handler but not here must not be open to everybody.
+                _ => AccessVerb::VIEWS.iter().try_for_each(|verb| check_named(verb, DATAPLANE)),
+            },
+            Self::Verb(verb) => permissions.check(&Right::new(verb.clone(), "")),
+            Self::Administrator => permissions.check_administrator(),
         }
     }
 
     /// The permission in Markdown, for the OpenAPI document and the REST reference.
-    pub(crate) fn describe(self) -> &'static str {
-        const ADMINISTRATOR: &str = "`access.static.adminResources`";
+    pub(crate) fn describe(&self) -> String {
+        let list = |verbs: &[AccessVerb]| Vec::from_iter(verbs.iter().map(|verb| format!("`{verb}`"))).join(" or ");
         match self {
-            Self::Nothing => "none",
-            Self::PerItem => "checked for each resource or token",
-            Self::Read(kind) | Self::Write(kind) if kind.admin_only => ADMINISTRATOR,
-            Self::WriteMeshAndSecrets | Self::ManageReplicas => ADMINISTRATOR,
-            Self::Read(_) | Self::ReadAll => "read access, which everybody has",
-            Self::Write(_) => "`access.static.writeResources`",
-            Self::ViewConfigDump | Self::ViewAllConfigDumps => "`access.static.viewConfigDump`",
-            Self::ViewAllStats => "`access.static.viewStats`",
-            Self::ViewEnvoyPage => "`access.static.viewConfigDump`, `viewStats` or `viewClusters`, depending on `type`",
-            Self::ViewControlPlaneMetadata => "`access.static.controlPlaneMetadata`",
-            Self::GenerateUserToken => "`access.static.generateUserToken`",
+            Self::Nothing => "none".to_owned(),
+            Self::SignIn => "any credential".to_owned(),
+            Self::Any(verbs) => format!("{}, checked for each item", list(verbs)),
+            Self::Read(_) => list(&[Read]),
+            Self::ReadMesh => "`READ` on the whole mesh".to_owned(),
+            Self::ViewMesh(verb) => format!("`READ` and `{verb}` on the whole mesh"),
+            Self::ReadSomeMesh => "`READ` on a whole mesh; other meshes are left out".to_owned(),
+            Self::Write(verbs, _) => list(verbs),
+            Self::WriteMeshAndSecrets => "`UPDATE` on the Mesh and its Secrets".to_owned(),
+            Self::ViewConfigDump => list(&[ViewConfigDump]),
+            Self::ViewEnvoyPage => format!("{}, depending on `type`", list(&AccessVerb::VIEWS)),
+            Self::Verb(verb) => format!("`{verb}`"),
+            Self::Administrator => "the role `admin` for the whole control plane".to_owned(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use model::registry::{GLOBAL_SECRET, MESH_TIMEOUT};
-
-    use super::*;
-
-    #[test]
-    fn actions_name_the_mesh_and_the_resource_in_the_path() {
-        let path = PathParams::from_iter([("mesh", "shop"), ("name", "web"), ("type", "stats")]);
-        let target = |kind, mesh, name| AccessTarget { kind, mesh, name };
-        for (needs, actions) in [
-            (Needs::Read(MESH_TIMEOUT), vec![Action::Read(target(MESH_TIMEOUT, "shop", "web"))]),
-            (Needs::Write(GLOBAL_SECRET), vec![Action::Write(target(GLOBAL_SECRET, "", "web"))]),
-            (Needs::ViewEnvoyPage, vec![Action::ViewStats(target(DATAPLANE, "shop", "web"))]),
-            (
-                Needs::WriteMeshAndSecrets,
-                vec![Action::Write(target(SECRET, "shop", "")), Action::Write(target(MESH, "", "shop"))],
-            ),
-        ] {
-            assert_eq!(needs.actions(&path), actions, "{needs:?}");
-        }
-        assert!(Needs::ViewAllStats.actions(&path).contains(&Action::ViewStats(target(DATAPLANE, "shop", ""))));
-        assert!(Needs::ReadAll.actions(&path).contains(&Action::Read(target(DATAPLANE, "shop", ""))));
     }
 }

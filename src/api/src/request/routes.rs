@@ -176,9 +176,11 @@ async fn receive(
     let params: PathParams = params.iter().collect();
     let user = parts.extensions.remove::<User>().unwrap_or_else(User::anonymous);
     let read_timeout = api.settings.read_timeout;
-    if let Err(denied) = route.needs.check(&api.settings.access, &user, &params) {
+    let permissions = Arc::new(api.settings.load_permissions(&user, &api.store.snapshot()));
+    let decision = route.needs.check(&user, &permissions, &params, &api.store.snapshot());
+    if let Err(denied) = decision {
         route.body.discard(&parts.headers, body, read_timeout).await;
-        return Err(Problem::access_denied(denied.reason).into());
+        return Err(Problem::from(denied).into());
     }
     let body = route.body.read(client, body, read_timeout).await?;
     let scheme = if parts.extensions.get::<Connection>().is_some_and(|c| c.tls) { "https" } else { "http" };
@@ -188,6 +190,7 @@ async fn receive(
         client: client.clone(),
         address: crate::request::audit::client_address(&parts.extensions),
         user,
+        permissions,
         credential: parts.extensions.get().cloned().unwrap_or_default(),
         drain: parts.extensions.get().cloned().unwrap_or_default(),
         template,

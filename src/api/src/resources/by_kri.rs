@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use identity::AccessTarget;
+use access::{AccessVerb, Right};
 use model::kri::Kri;
 use model::{Key, Resource, Scope};
 use store::State;
@@ -17,8 +17,9 @@ pub(crate) async fn by_kri(call: Call) -> Answer {
     let kri: Kri = call.param("kri").parse().map_err(Problem::bad_request)?;
     let state = call.state_for(kri.kind).await?;
     // The stored name of a copy from another zone is not the one in its identifier.
-    call.may_read(AccessTarget { kind: kri.kind, mesh: &kri.mesh, name: "" })?;
-    let resource = find(&call, &state, &kri).ok_or_else(|| Problem::not_found(read::TITLE))?;
+    call.permissions.check_some(&Right::on(AccessVerb::Read, kri.kind, &kri.mesh, ""))?;
+    let resource = find(&call, &state, &kri).filter(|resource| call.permissions.may_read(resource));
+    let resource = resource.ok_or_else(|| Problem::not_found(read::TITLE))?;
     let format = "Could not format a resource";
     read::answer(&call, &resource, format, Some(&kri.namespace))
 }

@@ -1,7 +1,6 @@
 //! Deletes a resource and the resources that it owns.
 
-use identity::AccessTarget;
-use model::kinds::references::{explain_foreign_origin, is_stored_secret};
+use model::kinds::references::explain_foreign_origin;
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
@@ -16,7 +15,7 @@ use crate::response::write_result;
 
 const TITLE: &str = "Could not delete a resource";
 
-/// `DELETE` of a resource. Permissions were already checked.
+/// `DELETE` of a resource.
 pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     let (checked, revision) =
@@ -26,6 +25,7 @@ pub(crate) async fn delete(call: Call, kind: Kind) -> Answer {
 
 /// Checks a deletion against a state, and makes its transaction.
 pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, Problem> {
+    call.check_write(state, key, None)?;
     if !call.param("mesh").is_empty() {
         call.mesh(state)?;
     }
@@ -36,16 +36,8 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
     if !call.settings().unsafe_delete {
         check_unused(state, stored)?;
     }
-    if key.kind == registry::MESH && has_stored_secrets(state, &key.name) {
-        call.may_write(AccessTarget { kind: registry::SECRET, mesh: &key.name, name: "" })?;
-    }
-    sources::check_zone_egress(call, &stored.spec)?;
+    sources::check_zone_egress(call, &key.mesh, &stored.spec)?;
     Ok(Checked { txn: Txn::new().delete(key.clone()), title: TITLE, warnings: Vec::new(), existed: true })
-}
-
-/// Whether a mesh has Secrets that the control plane did not make. They would be deleted with it.
-fn has_stored_secrets(state: &State, mesh: &str) -> bool {
-    state.in_mesh(registry::SECRET, mesh).any(|secret| is_stored_secret(secret))
 }
 
 /// Refuses to delete a mesh with dataplanes or a zone that is connected.

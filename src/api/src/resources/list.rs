@@ -11,6 +11,7 @@ use crate::request::call::Call;
 use crate::request::filters::Filters;
 use crate::request::paging;
 use crate::request::routes::Answer;
+use crate::response::errors::Problem;
 
 /// A page ends early when it has so many bytes.
 const PAGE_LEN_MAX: usize = 16 << 20;
@@ -19,15 +20,18 @@ const TITLE: &str = "Could not retrieve resources";
 
 /// `GET /meshes/{mesh}/things` and `GET /things`.
 pub(crate) async fn list(call: Call, kind: Kind) -> Answer {
-    page(call, kind, |_, resource| document::render(resource)).await
+    page(call, kind, |_, _, resource| Ok(document::render(resource))).await
 }
 
 /// A list of overviews. Filters and pages work as for the resources themselves.
 pub(crate) async fn overviews(call: Call, kind: Kind) -> Answer {
-    page(call, kind, |state, base| {
-        document::render_overview(base, insight_of(state, base).map(|insight| &insight.spec))
-    })
-    .await
+    page(call, kind, render_overview).await
+}
+
+/// A resource with its insight.
+pub(super) fn render_overview(call: &Call, state: &State, base: &Resource) -> Result<String, Problem> {
+    let insight = insight_of(state, base).map(|insight| sources::redact_for_client(call, insight)).transpose()?;
+    Ok(document::render_overview(base, insight.as_ref().map(|insight| &insight.spec)))
 }
 
 /// The insight that belongs to a resource.
@@ -36,7 +40,7 @@ pub(crate) fn insight_of<'a>(state: &'a State, base: &Resource) -> Option<&'a Ar
     state.get(&Key::new(kind, &base.key.mesh, &base.key.name))
 }
 
-async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> String) -> Answer {
+async fn page(call: Call, kind: Kind, render: fn(&Call, &State, &Resource) -> Result<String, Problem>) -> Answer {
     let size = paging::size(&call, TITLE)?;
     let filters = Filters::parse(&call, kind, TITLE)?;
     let state = call.state_for(kind).await?;
@@ -61,7 +65,7 @@ async fn page(call: Call, kind: Kind, render: impl Fn(&State, &Resource) -> Stri
             next = Some(query.offset + items.len());
             break;
         }
-        let item = render(&state, &*sources::redact_for_client(&call, resource)?);
+        let item = render(&call, &state, &*sources::redact_for_client(&call, resource)?)?;
         len += item.len();
         items.push(item);
     }

@@ -1,5 +1,6 @@
 //! Creating and replacing a resource.
 
+use access::AccessVerb;
 use axum::response::Response;
 use http::{HeaderName, HeaderValue, StatusCode};
 use model::document::Submission;
@@ -24,7 +25,7 @@ const UPDATE: &str = "Failed to update a resource";
 /// The revision of a write. `GET /propagation?revision=R` shows which proxies run it.
 const REVISION: HeaderName = HeaderName::from_static("kuma-revision");
 
-/// `PUT` of a resource. Permissions were already checked.
+/// `PUT` of a resource.
 pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     if !call.param("mesh").is_empty() {
         call.mesh(&call.api.store.snapshot())?;
@@ -40,6 +41,7 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
 
 /// Checks a body against a state, and makes its transaction.
 pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Snapshot) -> Result<Checked, Problem> {
+    call.check_write(&state, key, Some(&body.spec))?;
     let stored = state.get(key).map(|stored| &**stored);
     let site = &call.settings().site;
     let mut labels = compute_labels(key, body, site)?;
@@ -53,13 +55,14 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
-    warnings.extend(policy_warnings(&state, key, &labels, &spec));
+    warnings.extend(policy_warnings(call, &state, key, &labels, &spec));
+    warnings.extend(access::warn_of_unknown_names(&state, site, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;
     if let Some(rollout) = spec.get::<MeshRollout>().filter(|_| stored.is_none()) {
         check_rollout(call, &state, &key.mesh, rollout)?;
     }
-    sources::restrict_authority(call, &mut labels, &spec, stored);
+    sources::restrict_authority(call, &key.mesh, &mut labels, &spec, stored);
     let namesakes = sources::namesakes(key, &labels, &spec);
     let status = status(stored, &spec, site).map_err(|e| Problem::internal(title, e))?;
     let put = Put { key: key.clone(), labels, spec, status, owner: owner(key), times: None };
@@ -72,12 +75,11 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     mesh_defaults::add(call, key, body, &state, checked).await
 }
 
-/// The author of a new rollout must be able to write its policies directly.
+/// Checks the policies of a new rollout against the stored ones, other rollouts and the quotas.
 pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &MeshRollout) -> Result<(), Problem> {
     let home = call.rollouts(state);
     let (_, changes) = home.resolve(mesh, rollout).map_err(|violations| Problem::invalid(CREATE, violations))?;
     for key in changes.iter().map(|change| &change.key) {
-        call.may_write(key)?;
         if let Some(other) = home.list_writing(key).next().map(|other| &other.key.name) {
             let remedy = format!("to use another version or other options, first run `kumactl rollout abort {other}`");
             return Err(Problem::conflict(format!("rollout {other} already changes {key}: {remedy}")));
@@ -87,9 +89,9 @@ pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &Me
     call.settings().quotas.for_draft(state).check(state, &txn).map_err(|error| Problem::quota_exceeded(&error))
 }
 
-/// Warns of a policy that has no effect on its mesh.
-pub(crate) fn policy_warnings(state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
-    if !key.kind.is_policy {
+/// Warns of a policy that has no effect on its mesh. The warnings name other resources, so only their readers get them.
+pub(crate) fn policy_warnings(call: &Call, state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
+    if !key.kind.is_policy || call.permissions.check_mesh(&AccessVerb::Read, &key.mesh).is_err() {
         return Vec::new();
     }
     let meta = model::Meta { labels: labels.clone(), ..model::Meta::new(model::Timestamp::UNIX_EPOCH) };

@@ -6,7 +6,7 @@ use axum::response::Response;
 use model::{Key, Kind, Resource, document};
 use store::{Revision, State};
 
-use super::list::insight_of;
+use super::list::render_overview;
 use super::put::with_revision;
 use super::sources;
 use crate::request::call::Call;
@@ -28,7 +28,7 @@ pub(crate) async fn read(call: Call, kind: Kind) -> Answer {
 pub(crate) async fn overview(call: Call, kind: Kind) -> Answer {
     let state = call.state_for(kind).await?;
     let base = find(&call, &state, kind)?;
-    Ok(json::document(&document::render_overview(&base, insight_of(&state, &base).map(|insight| &insight.spec))))
+    Ok(json::document(&render_overview(&call, &state, &base)?))
 }
 
 /// The resource in the path.

@@ -3,13 +3,14 @@
 
 use std::borrow::Cow;
 
-use identity::{AccessTarget, Action};
+use access::{AccessVerb, Right};
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{
     authority_secrets_of, has_own_authority, identity_of_authority_secret, redact_inline_keys, source_fields,
 };
+use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
 use store::State;
@@ -18,7 +19,16 @@ use super::writable::is_read_only;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
 
-const USE_STORED_AUTHORITY: Action<'static> = Action::ReferenceSecret("spec.provider.bundled.autogenerate");
+/// The right to read a Secret of a mesh; with an empty name, all of them.
+fn read_secret<'a>(mesh: &'a str, name: &'a str) -> Right<'a> {
+    Right::on(AccessVerb::Read, SECRET, mesh, name)
+}
+
+/// Refuses a field that uses a file, a variable or the identity of the control plane, unless its author is an administrator.
+fn check_local_source(call: &Call, field: &str) -> Result<(), Problem> {
+    let why = format!("because {field} uses a file, a variable or the identity of the control plane");
+    Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(&why))?)
+}
 
 /// Refuses a spec with sources that its author may not use. Whether they exist does not matter.
 pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state: &State) -> Result<(), Problem> {
@@ -32,27 +42,33 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
             ));
         }
         match field.source.kind {
-            DataSourceType::Secret => call.may(Action::ReferenceSecret(field.path))?,
-            DataSourceType::File | DataSourceType::EnvVar => call.may(Action::ReferenceLocal(field.path))?,
+            DataSourceType::Secret => {
+                let right = read_secret(&key.mesh, field.source.secret_ref.as_ref().map_or("", |secret| &secret.name));
+                call.permissions
+                    .check(&right)
+                    .map_err(|denied| denied.explain(&format!("because {} reads it", field.path)))?;
+            }
+            DataSourceType::File | DataSourceType::EnvVar => check_local_source(call, field.path)?,
             DataSourceType::InsecureInline | DataSourceType::Unknown(_) => {}
         }
     }
-    check_zone_egress(call, spec)?;
-    state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
+    check_zone_egress(call, &key.mesh, spec)?;
+    state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &key.mesh, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = display_name(key, labels);
     let is_owned_by_another = |secret: &Key| state.get(secret).is_some_and(|secret| !secret.is_owned_by(key));
     if has_own_authority(spec) && authority_secrets_of(&key.mesh, name).iter().any(is_owned_by_another) {
-        call.may(USE_STORED_AUTHORITY)?;
+        let why = "because spec.provider.bundled.autogenerate would use a stored CA";
+        call.permissions.check(&read_secret(&key.mesh, "")).map_err(|denied| denied.explain(why))?;
     }
     Ok(())
 }
 
 /// Marks a MeshIdentity of an author who may not refer to Secrets, so that it takes no stored authority later, or at another control
 /// plane. A write that changes nothing leaves the identity to its former author.
-pub(crate) fn restrict_authority(call: &Call, labels: &mut Labels, spec: &Spec, stored: Option<&Resource>) {
+pub(crate) fn restrict_authority(call: &Call, mesh: &str, labels: &mut Labels, spec: &Spec, stored: Option<&Resource>) {
     let is_unchanged = || stored.is_some_and(|stored| stored.spec == *spec && stored.meta.labels == *labels);
-    if has_own_authority(spec) && call.may(USE_STORED_AUTHORITY).is_err() && !is_unchanged() {
+    if has_own_authority(spec) && !call.permissions.allows(&read_secret(mesh, "")) && !is_unchanged() {
         labels.insert(labels::GENERATED_AUTHORITY_ONLY.to_owned(), "true".to_owned());
     }
 }
@@ -72,23 +88,39 @@ fn display_name<'a>(key: &'a Key, labels: &'a Labels) -> &'a str {
 }
 
 /// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.
-pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem> {
+pub(crate) fn check_zone_egress(call: &Call, mesh: &str, spec: &Spec) -> Result<(), Problem> {
     if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
-        call.may(Action::WriteZoneEgress)?;
+        check_egress_secrets(call, mesh)?;
     }
     Ok(())
+}
+
+/// Checks that the user may read what a zone egress of this mesh receives.
+pub(crate) fn check_egress_secrets(call: &Call, mesh: &str) -> Result<(), Problem> {
+    let why = "because a zone egress receives the keys of external services";
+    Ok(call.permissions.check(&read_secret(mesh, "")).map_err(|denied| denied.explain(why))?)
 }
 
 /// Whether the client may read Secrets, or write this resource here. Copies from another control plane are written by nobody.
 fn may_see_keys(call: &Call, resource: &Resource) -> bool {
     let (kind, settings) = (resource.key.kind, call.settings());
     let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
-    let secrets = AccessTarget { kind: SECRET, mesh: &resource.key.mesh, name: "" };
-    is_writable && call.may_write(&resource.key).is_ok() || call.may_read(secrets).is_ok()
+    is_writable && call.permissions.allows(&Right::on_key(AccessVerb::Update, &resource.key))
+        || call.permissions.allows(&read_secret(&resource.key.mesh, ""))
 }
 
-/// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`].
+/// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`], and
+/// without the settings of a zone, unless it may see those of control planes.
 pub(crate) fn redact_for_client<'a>(call: &Call, resource: &'a Resource) -> Result<Cow<'a, Resource>, Problem> {
+    if let Some(insight) = resource.spec::<ZoneInsight>()
+        && !call.permissions.allows(&Right { zone: &resource.key.name, ..Right::new(AccessVerb::ViewControlPlane, "") })
+    {
+        let mut insight = insight.clone();
+        insight.subscriptions.iter_mut().for_each(|subscription| subscription.config.clear());
+        let spec = Spec::from_typed(insight)
+            .map_err(|error| Problem::internal("Could not hide the settings of a zone", error))?;
+        return Ok(Cow::Owned(Resource { spec, ..resource.clone() }));
+    }
     let Some(spec) = redact_inline_keys(resource).filter(|_| !may_see_keys(call, resource)) else {
         return Ok(Cow::Borrowed(resource));
     };

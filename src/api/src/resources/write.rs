@@ -1,7 +1,8 @@
 //! Commits the write of a user. What its checks have read must still be true when it is applied.
 
-use model::{Key, registry};
-use store::{CommitError, GuardFailure, Revision, Snapshot, Txn};
+use model::kinds::access_role::grants_access;
+use model::{Key, Timestamp, registry};
+use store::{CommitError, DraftState, GuardFailure, Revision, Snapshot, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -40,6 +41,11 @@ where
         checked.warnings.extend(rollouts.warn_of_superseded(key));
         let superseding = rollouts.supersede(std::slice::from_ref(key), checked.txn);
         checked.txn = superseding.map_err(|error| Problem::internal(checked.title, error))?;
+        if grants_access(key.kind) {
+            let mut draft = DraftState::new(state.clone(), Timestamp::now());
+            draft.apply(&checked.txn).map_err(|error| Problem::refused(checked.title, error))?;
+            call.check_roles_after(draft.state(), key, checked.title)?;
+        }
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
         match expected {

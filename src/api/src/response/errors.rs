@@ -251,6 +251,12 @@ impl From<StatusError> for Problem {
     }
 }
 
+impl From<access::AccessDenied> for Problem {
+    fn from(denied: access::AccessDenied) -> Self {
+        Self::access_denied(denied.to_string())
+    }
+}
+
 impl From<Problem> for Response {
     fn from(problem: Problem) -> Self {
         respond_refused(problem, Vec::new())
@@ -289,6 +295,8 @@ pub(crate) fn respond_refused(problem: Problem, refused: Vec<api_types::RefusedW
 pub(crate) enum Refusal {
     /// The request names several hosts, so a proxy and this server could disagree about the host.
     SeveralHosts,
+    /// The loopback port was asked for another host.
+    ForeignHost,
     NotFound,
     /// The path does not support the method. The router adds the supported ones.
     MethodNotAllowed,
@@ -304,6 +312,10 @@ impl From<Refusal> for Response {
     fn from(refusal: Refusal) -> Self {
         let (status, text) = match &refusal {
             Refusal::SeveralHosts => (StatusCode::BAD_REQUEST, "400: Bad Request\n\nseveral Host headers"),
+            Refusal::ForeignHost => (
+                StatusCode::MISDIRECTED_REQUEST,
+                "421: Misdirected Request\n\nthis port serves only localhost: behind a reverse proxy, set apiServer.rootUrl",
+            ),
             Refusal::NotFound => (StatusCode::NOT_FOUND, "404: Page Not Found"),
             Refusal::MethodNotAllowed => (StatusCode::METHOD_NOT_ALLOWED, "405: Method Not Allowed"),
             Refusal::NotAcceptable => {

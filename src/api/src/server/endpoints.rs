@@ -2,6 +2,7 @@
 
 use std::sync::{LazyLock, OnceLock};
 
+use access::{AccessVerb, PUT_VERBS};
 use api_types::{
     CaAdvance, CaRotationStatus, ControlPlaneIndex, CurrentUser, JoinTokenList, JoinTokenRequest, JoinTokenResponse,
     JoinedMemberList, PropagationTotal, ResourceTypes, RevokeRequest, RevokeResponse, ServerNames, ServerNamesChange,
@@ -30,8 +31,7 @@ use crate::response::write_result::WriteResult;
 use crate::settings::Settings;
 use crate::status::{check, propagation};
 use crate::streams::{live, watch};
-use crate::web::access;
-use crate::{inspect, kinds, meta, tokens};
+use crate::{inspect, kinds, meta, tokens, web};
 
 const FORMAT: &str = "`kubernetes` returns a Kubernetes object instead of the documented response.";
 
@@ -41,7 +41,7 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     control_plane_routes(&mut routes);
     routes.section = "Resources";
     routes
-        .get("/_kri/{kri}", Needs::PerItem, by_kri::by_kri)
+        .get("/_kri/{kri}", Needs::READ_ANY, by_kri::by_kri)
         .summary("Get a resource by its identifier (KRI)")
         .responds(Payload::AnyResource)
         .query::<String>("format", FORMAT)
@@ -88,7 +88,7 @@ fn control_plane_routes(routes: &mut Routes) {
         .description("It ignores tokens, so it also answers if a token is invalid.")
         .returns::<ControlPlaneIndex>();
     routes
-        .get("/config", Needs::ViewControlPlaneMetadata, meta::config)
+        .get("/config", Needs::Verb(AccessVerb::ViewControlPlane), meta::config)
         .summary("Get the settings, with secrets masked")
         .returns::<Map<String, Value>>();
     routes
@@ -101,24 +101,25 @@ fn control_plane_routes(routes: &mut Routes) {
         .summary("Get the name and groups of the current user")
         .returns::<CurrentUser>();
     routes
-        .get("/_access", Needs::Nothing, access::access)
+        .get("/_access", Needs::Nothing, web::access::access)
         .summary("Get the permissions of the current user")
-        .returns::<access::UserAccess<'_>>();
+        .returns::<web::access::UserAccess<'_>>();
+    crate::permissions::add(routes);
     routes
-        .get("/_live", Needs::PerItem, live::live)
+        .get("/_live", Needs::READ_ANY, live::live)
         .summary("Follow which kinds change")
         .description("It sends at most ten events a second, and at least one every two seconds.")
         .streams::<live::LiveEvent>();
     routes
-        .get("/policies", Needs::Nothing, meta::policies)
+        .get("/policies", Needs::SignIn, meta::policies)
         .summary("List the kinds of policies")
         .returns::<meta::PolicyTypes>();
     routes
-        .get("/_resources", Needs::Nothing, meta::resources)
+        .get("/_resources", Needs::SignIn, meta::resources)
         .summary("List all kinds of resources and their paths")
         .returns::<ResourceTypes>();
     routes
-        .get("/openapi.json", Needs::Nothing, openapi)
+        .get("/openapi.json", Needs::SignIn, openapi)
         .summary("Get the OpenAPI document")
         .returns::<Map<String, Value>>();
 }
@@ -126,15 +127,15 @@ fn control_plane_routes(routes: &mut Routes) {
 fn status_routes(routes: &mut Routes) {
     routes.section = "Status";
     routes
-        .get("/global-insight", Needs::ReadAll, insights::global_insight)
+        .get("/global-insight", Needs::ReadSomeMesh, insights::global_insight)
         .summary("Count meshes, zones, services, proxies and policies")
         .returns::<insights::GlobalInsight>();
     routes
-        .get("/global-insights", Needs::ReadAll, insights::global_insights)
+        .get("/global-insights", Needs::ReadSomeMesh, insights::global_insights)
         .summary("Count the resources that belong to no mesh")
         .returns::<insights::GlobalInsights>();
     routes
-        .long_poll("/propagation", Needs::ReadAll, propagation::propagation)
+        .long_poll("/propagation", Needs::ReadSomeMesh, propagation::propagation)
         .summary("Find out which proxies run a change")
         .description("Without a revision or a resource, it reports on the newest configuration.")
         .query::<u64>("revision", "The `Kuma-Revision` of a write.")
@@ -156,35 +157,39 @@ fn status_routes(routes: &mut Routes) {
 fn token_routes(routes: &mut Routes) {
     routes.section = "Tokens";
     routes
-        .post("/tokens/dataplane", Needs::PerItem, tokens::dataplane)
+        .post("/tokens/dataplane", Needs::Any(&[AccessVerb::GenerateDataplaneToken]), tokens::dataplane)
         .summary("Issue a token for a proxy")
         .body::<tokens::DataplaneRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/zone", Needs::PerItem, tokens::zone)
+        .post("/tokens/zone", Needs::Any(&[AccessVerb::GenerateZoneToken]), tokens::zone)
         .summary("Issue a token for a zone")
         .body::<tokens::ZoneRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/user", Needs::GenerateUserToken, tokens::user)
+        .post("/tokens/user", Needs::Verb(AccessVerb::GenerateUserToken), tokens::user)
         .summary("Issue a token for a user")
         .body::<tokens::UserRequest>()
         .responds(Payload::Text);
     routes
-        .post("/tokens/join", Needs::PerItem, generate::generate)
+        .post(
+            "/tokens/join",
+            Needs::Any(&[AccessVerb::GenerateDataplaneToken, AccessVerb::GenerateZoneToken]),
+            generate::generate,
+        )
         .summary("Issue a join token for a machine or a zone")
         .body::<JoinTokenRequest>()
         .returns::<JoinTokenResponse>();
     routes
-        .get("/tokens/join", Needs::Read(registry::GLOBAL_SECRET), joining::list::list_tokens)
+        .get("/tokens/join", Needs::Administrator, joining::list::list_tokens)
         .summary("List the join tokens")
         .returns::<JoinTokenList>();
     routes
-        .get("/members", Needs::Read(registry::GLOBAL_SECRET), joining::list::list_members)
+        .get("/members", Needs::Administrator, joining::list::list_members)
         .summary("List the machines or zones that have joined")
         .returns::<JoinedMemberList>();
     routes
-        .post("/tokens/revoke", Needs::Write(registry::GLOBAL_SECRET), revoke::revoke)
+        .post("/tokens/revoke", Needs::Administrator, revoke::revoke)
         .summary("Revoke a zone, a machine or a token")
         .description("The body has one of the fields `zone`, `machine`, `joinToken`, `token` and `joins`.")
         .body::<RevokeRequest>()
@@ -194,20 +199,20 @@ fn token_routes(routes: &mut Routes) {
 fn certificate_routes(routes: &mut Routes) {
     routes.section = "Certificates";
     routes
-        .get("/raft/names", Needs::ManageReplicas, server_names::list_names)
+        .get("/raft/names", Needs::Administrator, server_names::list_names)
         .summary("List the names in the server certificates")
         .returns::<ServerNames>();
     routes
-        .post("/raft/names", Needs::ManageReplicas, server_names::change_names)
+        .post("/raft/names", Needs::Administrator, server_names::change_names)
         .summary("Change the names in the server certificates")
         .body::<ServerNamesChange>()
         .returns::<ServerNames>();
     routes
-        .get_forwarded("/control-plane-ca", Needs::ManageReplicas, control_plane_ca::status)
+        .get_forwarded("/control-plane-ca", Needs::Administrator, control_plane_ca::status)
         .summary("Get the progress of the rotation of the control plane CA")
         .returns::<CaRotationStatus>();
     routes
-        .post("/control-plane-ca/advance", Needs::ManageReplicas, control_plane_ca::advance)
+        .post("/control-plane-ca/advance", Needs::Administrator, control_plane_ca::advance)
         .summary("Move the rotation of the control plane CA to its next stage")
         .body::<CaAdvance>()
         .returns::<CaStep>();
@@ -273,16 +278,21 @@ fn kind_routes(routes: &mut Routes, kind: Kind, path: &str, settings: &Settings)
 fn write_routes(routes: &mut Routes, kind: Kind, item: &str, settings: &Settings) {
     for method in [Method::PUT, Method::DELETE] {
         let is_put = method == Method::PUT;
-        let operation = if is_read_only(kind, settings) {
-            let detail = elsewhere(&settings.site);
-            routes.on(method, item, Needs::Nothing, BodyKind::Fields, move |_| async move {
-                Err(Problem::read_only(detail))
-            })
-        } else if is_put {
-            routes.on(method, item, Needs::Write(kind), BodyKind::Resource, move |call| put::put(call, kind))
-        } else {
-            routes.on(method, item, Needs::Write(kind), BodyKind::Resource, move |call| delete::delete(call, kind))
-        };
+        let operation =
+            if is_read_only(kind, settings) {
+                let detail = elsewhere(&settings.site);
+                routes.on(method, item, Needs::SignIn, BodyKind::Fields, move |_| async move {
+                    Err(Problem::read_only(detail))
+                })
+            } else if is_put {
+                routes.on(method, item, Needs::Write(&PUT_VERBS, kind), BodyKind::Resource, move |call| {
+                    put::put(call, kind)
+                })
+            } else {
+                routes.on(method, item, Needs::Write(&[AccessVerb::Delete], kind), BodyKind::Resource, move |call| {
+                    delete::delete(call, kind)
+                })
+            };
         operation.with_revision().returns::<WriteResult<'_>>();
         if kind.read_only {
             operation.always_fails();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use access::AccessVerb;
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::{Next, from_fn_with_state};
@@ -36,7 +37,7 @@ pub fn router(state: impl Into<Arc<ApiState>>) -> Router {
         base => {
             // Kuma also serves this path at the root.
             let mut at_root = Routes::default();
-            at_root.post("/tokens/user", Needs::GenerateUserToken, tokens::user);
+            at_root.post("/tokens/user", Needs::Verb(AccessVerb::GenerateUserToken), tokens::user);
             at_root.into_router().nest(base, routes)
         }
     };
@@ -64,6 +65,8 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
     let answer = async move {
         if auth::has_several_hosts(request.headers()) {
             Refusal::SeveralHosts.into()
+        } else if auth::has_foreign_host(&api.settings, &request) {
+            Refusal::ForeignHost.into()
         } else if let Some(page) = crate::web::files::serve(&api.settings, request.method(), request.uri()) {
             let (parts, _) = request.into_parts();
             let client = parts.extensions.get::<Client>().cloned().unwrap_or_default();

@@ -9,9 +9,13 @@ use axum::Router;
 use axum::body::Body;
 use expect_test::expect_file;
 use http::{Method, Request, StatusCode, header};
-use identity::{AccessRules, Allowed, User};
+use identity::User;
+use model::registry::ACCESS_ROLE_BINDING;
+use model::{Key, Labels, Scope};
+use serde_json::json;
 use server::measure::RouteTemplate;
-use store::MemoryStore;
+use settings::{SettingsTree, keys};
+use store::{MemoryStore, Store, Txn};
 use tower::ServiceExt;
 
 use super::endpoints::table;
@@ -20,9 +24,10 @@ use crate::settings::Settings;
 use crate::state::ApiState;
 
 const HEAD: &str = "\
-Who may call each route: (a)nonymous, a signed-in (u)ser, an ad(m)inistrator. A dash means status 403.
-The first column is for the default rules, and the second for rules that reserve all they can for administrators.
-`{kind}` stands for all kinds that have the same row. A write that needs `Nothing` is for a read-only kind, and always gets 405.
+Who may call each route: (a)nonymous; a (u)ser without a role; the admin of an (o)ther mesh; the (v)iewer, (e)ditor and ad(m)in of the
+mesh in the path; the (A)dministrator of the control plane. A dash means status 403.
+The second column is for an anonymous client with `access.anonymous` set to (r)ead and to (w)rite.
+`{kind}` stands for all kinds that have the same row. A write that needs `SignIn` is for a read-only kind, and always gets 405.
 
 ";
 
@@ -42,8 +47,19 @@ fn body(path: &str) -> &'static str {
     }
 }
 
-fn router(access: AccessRules) -> Router {
-    let api = ApiState::new(Arc::new(MemoryStore::new()), Settings { access, ..Settings::default() });
+/// The users with a binding: their letter, role and mesh.
+const BINDINGS: [(&str, &str, &str); 4] =
+    [("o", "admin", "y"), ("v", "viewer", "x"), ("e", "editor", "x"), ("m", "admin", "x")];
+
+async fn router(anonymous: &str) -> Router {
+    let (store, mut tree) = (Arc::new(MemoryStore::new()), SettingsTree::defaults().clone());
+    tree.set(keys::ACCESS_ANONYMOUS, anonymous);
+    for (name, role, mesh) in BINDINGS {
+        let binding = json!({"subjects": [{"type": "User", "name": name}], "roles": [role], "meshes": [mesh]});
+        let spec = ACCESS_ROLE_BINDING.codec.admit(binding).unwrap();
+        store.commit(Txn::new().put(Key::global(ACCESS_ROLE_BINDING, name), Labels::new(), spec)).await.unwrap();
+    }
+    let api = ApiState::new(store, Settings::from_tree(&tree));
     table(&api.settings).into_router().with_state(Arc::new(api))
 }
 
@@ -64,11 +80,18 @@ async fn send(router: &Router, route: &Route, query: &str, user: User) -> Status
     response.status()
 }
 
-/// Who is not refused, such as `-um`.
-async fn admitted(router: &Router, route: &Route, query: &str) -> String {
-    let john = User { name: "john".to_owned(), groups: vec!["team-a".to_owned()] }.authenticated();
+/// Who is not refused, such as `---vemA  rw`. The routers have `access.anonymous` set to none, read and write.
+async fn admitted([closed, readable, writable]: &[Router; 3], route: &Route, query: &str) -> String {
     let mut letters = String::new();
-    for (letter, user) in [('a', User::anonymous()), ('u', john), ('m', User::admin().authenticated())] {
+    for letter in "auovemArw".chars() {
+        let (router, user) = match letter {
+            'a' => (closed, User::anonymous()),
+            'r' => (readable, User::anonymous()),
+            'w' => (writable, User::anonymous()),
+            'A' => (closed, User::admin().authenticated()),
+            _ => (closed, User { name: letter.into(), groups: Vec::new() }.authenticated()),
+        };
+        letters += if letter == 'r' { "  " } else { "" };
         let status = send(router, route, query, user).await;
         if letter == 'a' && route.operation.method != Method::GET {
             let refusals = [StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED];
@@ -79,34 +102,28 @@ async fn admitted(router: &Router, route: &Route, query: &str) -> String {
     letters
 }
 
-/// The path and the permission, with `{kind}` in place of an ordinary kind.
+/// The path and the permission, with `{kind}` in place of an ordinary kind of a mesh.
 fn generalize(route: &Route) -> (String, String) {
     let (path, needs) = (&route.operation.path, format!("{:?}", route.needs));
-    let Some(kind) = route.operation.kind.filter(|kind| !kind.admin_only) else { return (path.clone(), needs) };
+    let Some(kind) = route.operation.kind.filter(|kind| !kind.admin_only && kind.scope == Scope::Mesh) else {
+        return (path.clone(), needs);
+    };
     let is_kind = |segment: &str| !segment.is_empty() && [kind.path, kind.alt_path].contains(&segment);
     let segments: Vec<_> = path.split('/').map(|segment| if is_kind(segment) { "{kind}" } else { segment }).collect();
-    (segments.join("/"), needs.replace(&format!("({kind:?})"), "({kind})"))
+    (segments.join("/"), needs.replace(&format!("{kind:?})"), "{kind})"))
 }
 
 #[tokio::test]
 async fn every_route_admits_the_stored_clients() {
-    let restricted = AccessRules {
-        write_resources: Allowed::admin(),
-        view_config_dump: Allowed::admin(),
-        view_stats: Allowed::admin(),
-        view_clusters: Allowed::admin(),
-        control_plane_metadata: Allowed::admin(),
-        ..Settings::default().access
-    };
-    let (default, restricted) = (router(Settings::default().access), router(restricted));
+    let routers = [router("none").await, router("read").await, router("write").await];
     let mut rows = BTreeSet::new();
     for route in &table(&Settings::default()).all {
         let queries = QUERIES.iter().filter(|(path, _)| *path == route.operation.path).map(|(_, query)| *query);
         for query in queries.chain([""]) {
-            let (first, second) = (admitted(&default, route, query).await, admitted(&restricted, route, query).await);
+            let letters = admitted(&routers, route, query).await;
             let ((path, needs), reach) = (generalize(route), format!("{:?}", route.reach));
             let method = route.operation.method.as_str();
-            let row = format!("{first}  {second}  {needs:<24}  {reach:<9}  {method:<6}  {path}{query}\n");
+            let row = format!("{letters}  {reach:<9}  {method:<6}  {path}{query}  {needs}\n");
             rows.insert((path, method.to_owned(), row));
         }
     }

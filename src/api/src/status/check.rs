@@ -1,8 +1,8 @@
 //! `GET /check`: everything that is wrong, with remedies.
 
+use access::{AccessVerb, Right};
 use api_types::{CheckItem, UnappliedStatus};
 use checks::{CheckReport, codes};
-use identity::Action;
 use status::with_timeout;
 
 use super::routes::state_with_zones;
@@ -14,7 +14,7 @@ use crate::response::json;
 
 pub(crate) fn add(routes: &mut Routes) {
     routes
-        .get_forwarded("/check", Needs::ReadAll, answer)
+        .get_forwarded("/check", Needs::ReadSomeMesh, answer)
         .summary("Find the problems of calls, replicas, zones, proxies and resources, with remedies")
         .query::<usize>("items", "Merges the items of a finding that have the same causes, and keeps so many.")
         .query::<String>("timeout", "Waits less than usual for each replica and zone, such as `500ms`.")
@@ -25,23 +25,29 @@ async fn answer(call: Call) -> Answer {
     let items_max = call.query.get("items").map(str::parse::<usize>).transpose();
     let items_max = items_max.map_err(|_| Problem::bad_request("items: expected a number"))?;
     let (timeout, state) = (call.query.duration("timeout")?, state_with_zones(&call).await?);
-    let settings = call.may(Action::ViewControlPlaneMetadata).is_ok().then_some(&call.settings().config);
-    let report = with_timeout(timeout, call.api.status.check(&state, settings, items_max));
+    let meshes = call.readable_meshes();
+    let settings =
+        call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, "")).then_some(&call.settings().config);
+    let report = with_timeout(timeout, call.api.status.check(&state, &meshes, settings, items_max));
     let calls = Box::pin(with_timeout(timeout, check_calls(&call, &state, items_max)));
     let (report, calls, invalid) = futures::join!(report, calls, call.api.inspector.check_proxy_clocks());
     let mut report = report?;
     report.add_traffic(calls);
-    for fault in &invalid {
+    for fault in invalid.iter().filter(|fault| meshes.contains(&fault.key.mesh)) {
         report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
     }
     Ok(json::response(&report))
 }
 
 async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>) -> CheckReport<CheckItem> {
-    if call.may(Action::ViewStats(model::registry::DATAPLANE.into())).is_ok() {
-        return call.api.inspector.check_traffic(state, items_max).await;
+    let meshes = call.permissions.select_meshes(&[AccessVerb::Read, AccessVerb::ViewStats]);
+    let mut report = call.api.inspector.check_traffic(state, &meshes, items_max).await;
+    if meshes != call.readable_meshes() {
+        report.add(
+            codes::TRAFFIC_UNKNOWN,
+            CheckItem::new("", "Calls are only checked in the meshes in which you have the right VIEW_STATS."),
+        );
+        report.traffic = None;
     }
-    let mut report = CheckReport::default();
-    report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", "You need the permission access.static.viewStats."));
     report
 }

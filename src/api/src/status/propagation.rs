@@ -23,7 +23,7 @@ async fn read_awaited(call: &Call) -> Result<Awaited, Problem> {
     let kind = registry::by_name(kind).filter(|kind| crate::kinds::served().any(|served| served == *kind));
     let kind = kind.ok_or_else(|| Problem::bad_request("type: expected a type of resource, such as MeshTimeout"))?;
     let key = Key::new(kind, param("mesh").unwrap_or_default(), param("name").unwrap_or_default());
-    call.may_read(&key)?;
+    call.check_read(&key)?;
     // Another replica, or `kubectl`, may have stored the write.
     let store = &call.api.store;
     let state = store.consistent_for(&key).await.map_err(|error| Problem::from_read(&error))?;
@@ -38,7 +38,11 @@ async fn read_awaited(call: &Call) -> Result<Awaited, Problem> {
 pub(crate) async fn propagation(call: Call) -> Answer {
     let deadline = Instant::now() + call.query.duration("wait")?.unwrap_or_default().min(WAIT_MAX);
     let (awaited, timeout) = (read_awaited(&call).await?, call.query.duration("timeout")?);
-    let mut total = call.api.status.await_propagation(awaited, deadline, timeout).await?;
+    let meshes = call.readable_meshes();
+    let mut total = call.api.status.await_propagation(awaited.clone(), &meshes, deadline, timeout).await?;
+    if awaited.is_outside(&*call.api.store, &meshes) {
+        return Err(call.permissions.deny("the right READ on all resources of the mesh of this write").into());
+    }
     if call.query.get("proxies") != Some("true") {
         total.propagation.acknowledged_by.clear();
     }

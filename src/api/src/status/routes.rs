@@ -1,9 +1,10 @@
 //! `/faults`, `_faults` of a resource, `/replicas`, `_identity` and `/zones/_vitals`.
 
+use access::AccessVerb;
 use api_types::{IdentityReport, RedundancyReport, UnappliedList};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Kind};
-use status::is_on_proxy;
+use status::{is_on_proxy, restrict_faults, restrict_zones};
 use store::Snapshot;
 
 use crate::request::call::Call;
@@ -15,22 +16,22 @@ use crate::response::json;
 /// Adds the routes for these kinds.
 pub(crate) fn add(routes: &mut Routes, kinds: impl Iterator<Item = Kind>) {
     routes
-        .get_forwarded("/faults", Needs::ReadAll, |call| faults(call, None))
+        .get_forwarded("/faults", Needs::ReadSomeMesh, |call| faults(call, None))
         .summary("List everything that is not in effect, and why")
         .returns::<UnappliedList>();
     routes
-        .get_forwarded("/replicas", Needs::ViewControlPlaneMetadata, replicas)
+        .get_forwarded("/replicas", Needs::Verb(AccessVerb::ViewControlPlane), replicas)
         .summary("List the replicas, and say whether the control plane can lose a machine")
         .returns::<RedundancyReport>();
     routes
-        .get_forwarded("/meshes/{mesh}/_identity", Needs::ReadAll, identity)
+        .get_forwarded("/meshes/{mesh}/_identity", Needs::ReadMesh, identity)
         .summary("Get the expiry of certificates and tokens, and the trust domains of a mesh")
         .returns::<IdentityReport>();
     let others = [DATAPLANE, MESH_IDENTITY, MESH_TRUST];
     for kind in kinds.filter(|kind| kind.is_policy || kind.is_destination || others.contains(kind)) {
         let path = format!("/meshes/{{mesh}}/{}/{{name}}/_faults", kind.path);
         routes
-            .get_forwarded(&path, Needs::Read(kind), move |call| faults(call, Some(kind)))
+            .get_forwarded(&path, Needs::ReadMesh, move |call| faults(call, Some(kind)))
             .summary("List the faults of a Dataplane, policy, service, MeshIdentity or MeshTrust")
             .returns::<UnappliedList>()
             .for_kind(kind);
@@ -42,10 +43,12 @@ pub(super) async fn state_with_zones(call: &Call) -> Result<Snapshot, Problem> {
     if call.api.status.zones.is_some() { call.state().await } else { Ok(call.api.store.snapshot()) }
 }
 
-/// The faults of all replicas, and of the zones that can know about `key`.
+/// The faults of all replicas, and of the zones that can know about `key`, as far as the user may see them.
 pub(crate) async fn collect(call: &Call, key: Option<&Key>) -> Result<UnappliedList, Problem> {
     let state = state_with_zones(call).await?;
-    Ok(call.api.status.collect_faults(&state, key).await?)
+    let mut list = call.api.status.collect_faults(&state, key).await?;
+    restrict_faults(&mut list, &call.readable_meshes());
+    Ok(list)
 }
 
 async fn faults(call: Call, kind: Option<Kind>) -> Answer {
@@ -79,5 +82,7 @@ async fn identity(call: Call) -> Answer {
 
 pub(crate) async fn zone_vitals(call: Call) -> Answer {
     let state = state_with_zones(&call).await?;
-    Ok(json::response(&call.api.status.summarize_zones(&state).await?))
+    let mut zones = call.api.status.summarize_zones(&state).await?;
+    restrict_zones(&mut zones, &call.readable_meshes());
+    Ok(json::response(&zones))
 }

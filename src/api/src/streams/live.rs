@@ -64,14 +64,15 @@ impl EventSource for LiveSource {
         let batches = self.sent.replace(state.revision()).and_then(|sent| state.since(sent));
         let (reload, mut kinds, mut activity) = (batches.is_none(), BTreeSet::new(), ProxyActivity::None);
         for change in batches.into_iter().flatten().flat_map(|batch| &batch.changes) {
-            kinds.insert(change.key.kind);
+            if change.before.iter().chain(&change.after).any(|version| subscription.call.permissions.may_read(version))
+            {
+                kinds.insert(change.key.kind.name);
+            }
             activity = activity.max(ProxyActivity::from_change(change));
         }
         // A page that opens just after a change must see its acknowledgements too.
         let has_recent_change = || state.recent_batches().next().is_some_and(|batch| is_recent(batch.at));
         self.count(if reload && has_recent_change() { ProxyActivity::Begun } else { activity });
-        kinds.retain(|kind| subscription.call.may_read(*kind).is_ok());
-        let kinds = kinds.iter().map(|kind| kind.name).collect();
         Ok(frame(&LiveEvent { kinds, reload, stale: subscription.stale(), ..self.heartbeat() }))
     }
 

@@ -113,6 +113,9 @@ impl Subscription {
             return Err(StreamEndReason::Shutdown.because("this replica is shutting down"));
         }
         let state = self.call.api.store.snapshot();
+        self.call
+            .check_same_roles(&state)
+            .map_err(|_| StreamEndReason::Gone.because("your roles have changed; list again"))?;
         let message = "the token or certificate has expired or was revoked; sign in with a new one";
         self.call.check_credential(&state).map_err(|_| StreamEndReason::Unauthenticated.because(message))?;
         Ok(state)

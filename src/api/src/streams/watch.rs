@@ -78,6 +78,13 @@ async fn watch(call: Call, kind: Kind) -> Answer {
     let read = from.unwrap_or(state.revision());
     check_start(call, &state, read)?;
     let mut source = WatchSource { kind, mesh, filters, read, unsent: VecDeque::new(), bookmark_at: Instant::now() };
+    let mut past = state.since(read).into_iter().flatten().flat_map(|batch| &batch.changes);
+    // A previous version can have what its author has removed because everybody could read it.
+    if call.user.is_anonymous() && past.any(|change| source.event(change).is_some()) {
+        return Err(Problem::revision_gone(format!(
+            "previous versions are shown only to users who have signed in; {LIST_AGAIN}"
+        )));
+    }
     if from.is_none() {
         let listed = state.list_kind(kind).filter(|resource| source.lists(resource));
         source.unsent = listed.map(|resource| (ListEventType::Added, Arc::clone(resource), None)).collect();

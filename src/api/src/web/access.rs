@@ -1,8 +1,8 @@
 //! `GET /_access`: what the current user may do, so that a client offers nothing else.
 
-use identity::Action;
-use model::Kind;
-use model::registry::DATAPLANE;
+use access::{AccessVerb, PUT_VERBS, Right};
+use model::registry::SECRET;
+use model::{Key, Kind};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -23,7 +23,7 @@ enum SignInMethod {
     Anonymous,
 }
 
-/// The permissions of a user at this control plane.
+/// The permissions of a user at this control plane, in any of its meshes.
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct UserAccess<'a> {
@@ -46,26 +46,30 @@ pub(crate) struct UserAccess<'a> {
 }
 
 pub(crate) async fn access(call: Call) -> Answer {
-    let may = |action| call.may(action).is_ok();
+    let permissions = &call.permissions;
+    let may_view = |verb| permissions.check_any_verb(&[verb]).is_ok();
+    let may_read = |kind| permissions.check_some(&Right::on(AccessVerb::Read, kind, "", "")).is_ok();
+    let may_write = |kind| permissions.check_some_verb(&PUT_VERBS, &Key::new(kind, "", "")).is_ok();
     let kinds = |admits: &dyn Fn(Kind) -> bool| served().filter(|kind| admits(*kind)).map(|kind| kind.name).collect();
     Ok(json::response(&UserAccess {
         name: &call.user.name,
         groups: &call.user.groups,
         authentication: match call.credential {
             Credential::Localhost => SignInMethod::Localhost,
-            Credential::Token(_) => SignInMethod::Token,
+            Credential::Token(_) | Credential::LocalToken => SignInMethod::Token,
             Credential::Certificate { .. } => SignInMethod::Certificate,
             Credential::None => SignInMethod::Anonymous,
         },
-        read: kinds(&|kind| may(Action::Read(kind.into()))),
-        write: kinds(&|kind| may(Action::Write(kind.into())) && !is_read_only(kind, call.settings())),
-        preview: kinds(&|kind| may(Action::Write(kind.into())) && !kind.read_only),
-        view_config_dump: may(Action::ViewConfigDump(DATAPLANE.into())),
-        view_stats: may(Action::ViewStats(DATAPLANE.into())),
-        view_clusters: may(Action::ViewClusters(DATAPLANE.into())),
-        view_settings: may(Action::ViewControlPlaneMetadata),
-        manage_replicas: may(Action::ManageReplicas),
-        reference_secrets: may(Action::ReferenceSecret("")),
-        issue_user_tokens: may(Action::GenerateUserToken) && call.settings().issue_user_tokens,
+        read: kinds(&may_read),
+        write: kinds(&|kind| may_write(kind) && !is_read_only(kind, call.settings())),
+        preview: kinds(&|kind| may_write(kind) && !kind.read_only),
+        view_config_dump: may_view(AccessVerb::ViewConfigDump),
+        view_stats: may_view(AccessVerb::ViewStats),
+        view_clusters: may_view(AccessVerb::ViewClusters),
+        view_settings: permissions.allows(&Right::new(AccessVerb::ViewControlPlane, "")),
+        manage_replicas: permissions.is_administrator(),
+        reference_secrets: may_read(SECRET),
+        issue_user_tokens: permissions.allows(&Right::new(AccessVerb::GenerateUserToken, ""))
+            && call.settings().issue_user_tokens,
     }))
 }

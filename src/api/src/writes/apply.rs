@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api_types::{ApplyReport, NamedResource, RefusedWrite, WriteAction, WriteRequest};
 use axum::response::Response;
 use http::Method;
-use model::registry::{DATAPLANE, MESH};
+use model::registry::DATAPLANE;
 use model::{Change, Key};
 use store::{CommitError, Revision, State, Txn};
 
@@ -25,9 +25,8 @@ const TITLE: &str = "Could not apply the resources";
 
 /// Adds the route.
 pub(crate) fn add(routes: &mut Routes) {
-    // All kinds but secrets need the same permission as a Mesh. Each resource is checked again.
     routes
-        .on(Method::POST, "/apply", Needs::Write(MESH), BodyKind::Resource, apply)
+        .on(Method::POST, "/apply", Needs::WRITE_ANY, BodyKind::Resource, apply)
         .summary("Write several resources in one transaction, or roll them out in stages")
         .description("If one write is refused, none is made, and the error lists all in `refused`. Unchanged resources are not written.")
         .body::<WriteRequest>()

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use access::{AccessVerb, PUT_VERBS};
 use answers::preview::field_changes;
 use api_types::{ApplySet, Excerpt, NamedResource, WriteAction, WriteOutcome, WriteRequest, WriteViolation};
 use model::kinds::mesh_rollout::explain_unstageable;
@@ -86,11 +87,12 @@ impl<'a> DraftWrites<'a> {
         if let Some(set) = request.set.as_ref().filter(|set| set.prune) {
             writes.prune(set).await;
         }
+        writes.check_roles();
         // With stages, asking for the stored version again is how a pipeline takes a change back.
         let rollouts = call.rollouts(writes.draft.base());
-        for outcome in
-            writes.outcomes.iter_mut().filter(|it| request.rollout.is_none() || it.action == WriteAction::Unchanged)
-        {
+        for outcome in writes.outcomes.iter_mut().filter(|it| {
+            request.rollout.is_none() && it.action != WriteAction::Refused || it.action == WriteAction::Unchanged
+        }) {
             let Some(key) = outcome.resource.key().filter(|key| key.kind.is_policy) else { continue };
             outcome.warnings.extend(rollouts.warn_of_superseded(&key));
             writes.direct.push(key);
@@ -100,14 +102,31 @@ impl<'a> DraftWrites<'a> {
 
     async fn prune(&mut self, set: &ApplySet) {
         let kept = self.outcomes.iter().filter_map(|outcome| outcome.resource.key()).collect();
-        for key in apply_set::list_unwritten(self.call.rollouts(self.draft.base()), set).difference(&kept) {
-            self.outcomes.push(WriteOutcome::new(key.into(), WriteAction::Unchanged));
+        let unwritten = &apply_set::list_unwritten(self.call.rollouts(self.draft.base()), set) - &kept;
+        let pruned = apply_set::list_pruned(self.draft.state(), &self.call.settings().site, set, &kept);
+        let permissions = &self.call.permissions;
+        // The refusal must tell neither the name nor the mesh.
+        if let Some(key) =
+            unwritten.iter().chain(&pruned).find(|key| permissions.check_some_verb(&[AccessVerb::Delete], key).is_err())
+        {
+            let denied = permissions.deny(format!("the right DELETE on every {} of the set {:?}", key.kind, set.name));
+            let resource = NamedResource { kind: key.kind.name.to_owned(), mesh: String::new(), name: String::new() };
+            return self
+                .refuse(resource, denied.explain("or another name for the set if another team uses this one").into());
         }
-        for key in apply_set::list_pruned(self.draft.state(), &self.call.settings().site, set, &kept) {
-            // The refusal must not tell the name of a secret.
-            match self.call.may_read(key.kind) {
-                Ok(()) => self.write_all(Verb::Delete, &[json!(NamedResource::from(&key))]).await,
-                Err(problem) => return self.refuse(NamedResource { name: String::new(), ..(&key).into() }, problem),
+        self.outcomes.extend(unwritten.iter().map(|key| WriteOutcome::new(key.into(), WriteAction::Unchanged)));
+        self.write_all(Verb::Delete, &Vec::from_iter(pruned.iter().map(|key| json!(NamedResource::from(key))))).await;
+    }
+
+    /// Roles and bindings are checked together at the end, so their order does not matter.
+    fn check_roles(&mut self) {
+        for outcome in
+            self.outcomes.iter_mut().filter(|it| ![WriteAction::Refused, WriteAction::Unchanged].contains(&it.action))
+        {
+            let Some(key) = outcome.resource.key() else { continue };
+            if let Err(problem) = self.call.check_roles_after(self.draft.state(), &key, admission::TITLE) {
+                self.refused.push((outcome.resource.clone(), problem.clone()));
+                *outcome = refused_outcome(outcome.resource.clone(), problem);
             }
         }
     }
@@ -139,7 +158,9 @@ impl<'a> DraftWrites<'a> {
     }
 
     async fn write(&mut self, verb: Verb, key: &Key, mut document: Value) -> Result<WriteOutcome, Problem> {
-        self.call.may_write(key)?;
+        self.call
+            .permissions
+            .check_some_verb(if verb == Verb::Apply { &PUT_VERBS } else { &[AccessVerb::Delete] }, key)?;
         let (state, before) = (self.draft.state(), self.draft.state().get(key).cloned());
         if let Some(set) = self.request.set.as_ref().filter(|_| verb == Verb::Apply) {
             apply_set::add_label(&mut document, key.kind, set, before.as_deref())?;
@@ -200,6 +221,7 @@ impl<'a> DraftWrites<'a> {
         let (state, title) = (self.draft.state(), admission::TITLE);
         let existed = state.get(key).is_some();
         if verb == Verb::Delete {
+            self.call.check_write(state, key, None)?;
             state.get(key).ok_or_else(|| Problem::not_found(title))?;
             objects.delete(state, key).map_err(|why| refused(&why))?;
             return Ok(Checked { txn: Txn::new().delete(key.clone()), title, warnings: Vec::new(), existed });
@@ -207,8 +229,9 @@ impl<'a> DraftWrites<'a> {
         let (Resource { meta, spec, .. }, mut warnings) =
             objects.put(state, key, object).map_err(|why| refused(&why))?;
         // Kubernetes has not authorized the user, so the rules of this API decide which secrets the preview may read.
+        self.call.check_write(state, key, Some(&spec))?;
         sources::check(self.call, key, &meta.labels, &spec, state)?;
-        warnings.extend(put::policy_warnings(state, key, &meta.labels, &spec));
+        warnings.extend(put::policy_warnings(self.call, state, key, &meta.labels, &spec));
         let is_of_tenant = meta.labels.get(NAMESPACE).is_some_and(|own| *own != self.call.settings().system_namespace);
         let put =
             Put { key: key.clone(), labels: meta.labels, spec, status: StatusChange::Keep, owner: None, times: None };

@@ -1,16 +1,14 @@
 //! The handler of `POST /preview`. A global control plane asks its zones for the effects on their proxies.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
+use access::AccessVerb;
 use answers::preview::rank_by_rate;
 use api_types::{Excerpt, NamedResource, PreviewReport, WriteAction, WriteOutcome, WriteRequest, ZoneEffects};
 use futures::future::join_all;
 use http::Method;
-use identity::{AccessTarget, Action};
 use inspection::{EffectsError, PreviewQuestion};
 use model::kinds::references::is_for_tokens;
-use model::registry::{DATAPLANE, MESH};
 use store::DraftState;
 use zones::flow::ZonePeer;
 use zones::link::ProposedCopies;
@@ -23,13 +21,11 @@ use crate::request::needs::Needs;
 use crate::request::routes::{Answer, Routes};
 use crate::response::errors::Problem;
 use crate::response::json;
-use crate::state::ApiState;
 
 /// Adds the route.
 pub(crate) fn add(routes: &mut Routes) {
-    // All kinds but secrets need the same permission as a Mesh. Each resource is checked again.
     routes
-        .on(Method::POST, "/preview", Needs::Write(MESH), BodyKind::Resource, preview)
+        .on(Method::POST, "/preview", Needs::WRITE_ANY, BodyKind::Resource, preview)
         .summary("Preview writes")
         .description(
             "Writes nothing. Shows which writes would be refused, which proxies would change, which calls would fail \
@@ -59,7 +55,6 @@ async fn preview(call: Call) -> Answer {
         rollout::create(&call, &draft, strategy)?;
     }
     rollout::add_policies(&call, &mut draft)?;
-    let api = Arc::clone(&call.api);
     if !has_effects {
         let effects =
             ZoneEffects { not_covered: vec!["all effects: effects=false".to_owned()], ..ZoneEffects::default() };
@@ -73,7 +68,8 @@ async fn preview(call: Call) -> Answer {
             unknown,
         });
     }
-    let computed = call.compute(move || report(&api, draft, resources)).await?;
+    let own = call.clone();
+    let computed = call.compute(move || report(&own, draft, resources)).await?;
     let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
     call.api.inspector.add_call_rates(&mut report.effects).await;
     let answers = join_all(queries.iter().map(|(zone, query)| call.api.status.ask_zone(zone, query))).await;
@@ -90,22 +86,31 @@ async fn preview(call: Call) -> Answer {
 
 /// Removes what needs more than the permission to write.
 fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
+    let readable = call.readable_meshes();
+    effects.unapplied.retain(|item| readable.contains(&item.mesh));
+    effects.warnings.retain(|item| readable.contains(&item.mesh));
+    if effects.meshes.extract_if(.., |preview| !readable.contains(&preview.mesh)).count() > 0 {
+        // The other notes can name resources of these meshes.
+        effects.not_covered =
+            vec!["the effects on proxies: they need the right READ on all resources of their mesh".to_owned()];
+    }
+    let mut hides_differences = false;
     for preview in &mut effects.meshes {
-        if call.may(Action::ViewStats(AccessTarget { mesh: &preview.mesh, ..DATAPLANE.into() })).is_err() {
+        if call.permissions.check_mesh(&AccessVerb::ViewStats, &preview.mesh).is_err() {
             rank_by_rate(&mut preview.effect.broken_calls, None);
         }
+        if call.permissions.check_mesh(&AccessVerb::ViewConfigDump, &preview.mesh).is_err() {
+            (preview.effect.groups, hides_differences) = (Excerpt::new([]), true);
+        }
     }
-    if call.may(Action::ViewConfigDump(DATAPLANE.into())).is_err() && !effects.meshes.is_empty() {
-        effects.meshes.iter_mut().for_each(|mesh| mesh.effect.groups = Excerpt::new([]));
-        effects
-            .not_covered
-            .push("the differences of proxies: they need the permission access.static.viewConfigDump".to_owned());
-    }
+    effects.not_covered.extend(
+        hides_differences.then(|| "the differences of proxies: they need the right VIEW_CONFIG_DUMP".to_owned()),
+    );
 }
 
 /// The report of this control plane alone, and the query for each zone.
 fn report(
-    api: &ApiState,
+    Call { api, permissions, .. }: &Call,
     mut draft: DraftState,
     resources: Vec<WriteOutcome>,
 ) -> Result<(PreviewReport, Vec<(String, PreviewQuestion)>), EffectsError> {
@@ -128,7 +133,10 @@ fn report(
     effects.not_covered.extend(withheld);
     let written: BTreeSet<_> = resources.iter().map(|it| &it.resource).collect();
     let derived = changes.iter().filter(|it| {
-        !it.key.kind.admin_only && !it.key.kind.read_only && !written.contains(&NamedResource::from(&it.key))
+        !it.key.kind.admin_only
+            && !it.key.kind.read_only
+            && !written.contains(&NamedResource::from(&it.key))
+            && it.before.iter().chain(&it.after).all(|version| permissions.may_read(version))
     });
     let derived =
         Excerpt::new(derived.map(outcome).filter(|it| it.action != WriteAction::Unchanged).collect::<Vec<_>>());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::ready;
 
+use access::AccessVerb;
 use api_types::{NamedResource, PromoteRequest};
 use model::kinds::mesh_rollout::{
     CREATED_BY_APPLY, MeshRollout, RolloutPolicy, RolloutStatus, RolloutStrategy, name_rollout,
@@ -37,12 +38,12 @@ pub(crate) fn add(routes: &mut Routes) {
         .paged()
         .responds(Payload::Page(MESH_ROLLOUT));
     routes
-        .post("/meshes/{mesh}/meshrollouts/{name}/_promote", Needs::Write(MESH_ROLLOUT), promote)
+        .post("/meshes/{mesh}/meshrollouts/{name}/_promote", Needs::Write(&[AccessVerb::Update], MESH_ROLLOUT), promote)
         .summary("End a stage of a rollout without waiting for its pause, calls or approval")
         .body::<PromoteRequest>()
         .returns::<WriteResult<'_>>();
     routes
-        .post("/meshes/{mesh}/meshrollouts/{name}/_abort", Needs::Write(MESH_ROLLOUT), abort)
+        .post("/meshes/{mesh}/meshrollouts/{name}/_abort", Needs::Write(&[AccessVerb::Update], MESH_ROLLOUT), abort)
         .summary("End a rollout, and give all proxies the stored policies")
         .body::<AbortRequest>()
         .returns::<WriteResult<'_>>();
@@ -71,8 +72,8 @@ pub(super) fn create(
     check_rollout(call, home.state, &first.mesh, &rollout)?;
     let (name, suffix) = (name_rollout(&rollout, Timestamp::now()), home.system_namespace.map(|it| format!(".{it}")));
     let key = Key::new(MESH_ROLLOUT, &first.mesh, &format!("{name}{}", suffix.unwrap_or_default()));
-    call.may_write(&key)?;
     let spec = Spec::from_typed(rollout).map_err(|error| Problem::internal(TITLE, error))?;
+    call.check_write(home.state, &key, Some(&spec))?;
     let own = [(labels::MANAGED_BY.to_owned(), CREATED_BY_APPLY.to_owned())].into();
     let all = labels::compute(&own, &LabelSubject::new(MESH_ROLLOUT, &spec, &key.mesh, &name), home.site);
     let all = all.map_err(|error| Problem::internal(TITLE, error))?;
@@ -128,6 +129,7 @@ async fn steer(call: &Call, steering: Steering) -> Answer {
 
 fn check_steering(call: &Call, state: &State, key: &Key, steering: Steering) -> Result<Checked, Problem> {
     let stored = state.get(key).ok_or_else(|| Problem::not_found(TITLE))?;
+    call.check_write(state, key, Some(&stored.spec))?;
     let mut spec = stored.spec::<MeshRollout>().cloned().ok_or_else(|| Problem::not_found(TITLE))?;
     let status = RolloutStatus::from_rollout(stored);
     if !call.settings().site.is_origin_of(&stored.meta.labels) {

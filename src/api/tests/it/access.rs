@@ -1,11 +1,13 @@
 //! Permissions.
 
+mod closed;
+mod roles;
+
 use std::time::Duration;
 
 use api::Settings;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use identity::{AccessRules, Allowed};
 use model::labels::Site;
 use model::{Key, Labels, Scope, Spec, registry};
 use serde_json::json;
@@ -17,8 +19,13 @@ pub(crate) async fn with_user_key(server: &Server) {
     with_key(server, "user-token-signing-key-1").await;
 }
 
-/// The header `authorization` of a user who is no administrator.
+/// The header `authorization` of a user who may read and write all resources except secrets and roles.
 pub(crate) async fn bearer_of_john(server: &Server) -> String {
+    let role = json!({"type": "AccessRole", "name": "writer", "rules": [{"access": ["CREATE", "UPDATE", "DELETE"]}]});
+    let subjects = json!([{"type": "Group", "name": "team-a"}]);
+    let binding =
+        json!({"type": "AccessRoleBinding", "name": "team-a", "subjects": subjects, "roles": ["viewer", "writer"]});
+    assert_eq!(server.local("POST /apply", Some(json!({"apply": [role, binding]}))).await.status, 200);
     with_user_key(server).await;
     let user = json!({ "name": "john", "groups": ["team-a"], "validFor": "1h" });
     format!("Bearer {}", server.local("POST /tokens/user", Some(user)).await.text)
@@ -33,16 +40,13 @@ async fn with_key(server: &Server, name: &str) {
 
 #[tokio::test]
 async fn secrets_are_for_administrators() {
-    let server = Server::new();
+    let server = Server::open("read");
     server.mesh("default").await;
     for path in ["/global-secrets", "/meshes/default/secrets", "/meshes/default/secrets/x"] {
         let answer = server.remote(&format!("GET {path}"), None, &[]).await;
         assert_eq!((answer.status, answer.json()["title"].clone()), (403, json!("Access Denied")), "{path}");
         assert_ne!(server.local(&format!("GET {path}"), None).await.status, 403, "{path}");
     }
-    let denied = server.remote("GET /globalsecrets", None, &[]).await.json();
-    let user = "mesh-system:anonymous/mesh-system:unauthenticated";
-    assert_eq!(denied["detail"], format!("user \"{user}\" cannot access the resource of type \"GlobalSecret\""));
 }
 
 /// All paths that write a resource and are available here.
@@ -73,22 +77,18 @@ async fn nobody_writes_from_another_machine_without_a_name() {
         }
     }
     let denied = server.remote("PUT /meshes/x", Some(json!({})), &[]).await.json();
-    assert!(denied["detail"].as_str().unwrap().contains("--auth-type=tokens"), "{denied}");
+    assert!(denied["detail"].as_str().unwrap().contains("kumactl login"), "{denied}");
 }
 
 #[tokio::test]
-async fn a_user_with_a_token_writes_and_one_setting_opens_writes_for_all() {
+async fn a_user_with_a_role_writes_and_one_setting_opens_writes_for_all() {
     let server = Server::new();
-    with_user_key(&server).await;
-    let request = json!({ "name": "john", "groups": ["team-a"], "validFor": "1h" });
-    let token = server.local("POST /tokens/user", Some(request)).await.text;
     let mesh = json!({ "type": "Mesh", "name": "m", "skipCreatingInitialPolicies": ["*"] });
-    let authorization = format!("Bearer {token}");
+    let authorization = bearer_of_john(&server).await;
     let answer = server.remote("PUT /meshes/m", Some(mesh.clone()), &[("authorization", &authorization)]).await;
     assert_eq!(answer.status, 201, "{}", answer.text);
 
-    let access = AccessRules { write_resources: Allowed::everybody(), ..Settings::default().access };
-    let open = Server::with(Settings { access, ..Settings::default() });
+    let open = Server::open("write");
     assert_eq!(open.remote("PUT /meshes/m", Some(mesh), &[]).await.status, 201);
     assert_eq!(open.remote("DELETE /meshes/m", None, &[]).await.status, 200);
     assert_eq!(open.remote("DELETE /global-secrets/x", None, &[]).await.status, 403);
@@ -100,7 +100,7 @@ async fn a_user_token_is_issued_and_believed() {
     with_user_key(&server).await;
     let request = json!({ "name": "john", "groups": ["mesh-system:admin"], "validFor": "1h" });
     let denied = server.remote("POST /tokens/user", Some(request.clone()), &[]).await;
-    assert_eq!((denied.status, denied.json()["detail"].clone()), (403, json!("action not allowed")));
+    assert_eq!(denied.status, 403);
     let token = server.local("POST /tokens/user", Some(request)).await;
     assert_eq!((token.status, &token.headers["content-type"]), (200, &"text/plain".parse().unwrap()));
     let bearer = format!("Bearer {}", token.text);
@@ -129,7 +129,7 @@ async fn a_page_of_another_site_is_not_the_administrator() {
         async move { server.send([127, 0, 0, 1], "GET /who-am-i", None, &headers).await.json()["name"].clone() }
     };
     assert_eq!(who(vec![]).await, "mesh-system:admin");
-    for forged in [("origin", "https://evil.example"), ("sec-fetch-site", "cross-site"), ("host", "evil.example")] {
+    for forged in [("origin", "https://evil.example"), ("sec-fetch-site", "cross-site")] {
         assert_eq!(who(vec![forged]).await, "mesh-system:anonymous", "{forged:?}");
     }
     let off = Server::with(Settings { localhost_is_admin: false, ..Settings::default() });
@@ -227,18 +227,18 @@ async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
         } })
     };
     let secret = json!({ "type": "Secret", "secretRef": { "kind": "Secret", "name": "x" } });
-    let local = "from a file or a variable of the control plane";
-    let field = "spec.provider.bundled.ca.certificate read";
+    let local = "uses a file";
+    let field = "spec.provider.bundled.ca.certificate";
     for (name, source, how) in [
         ("file", json!({ "type": "File", "file": { "path": "/etc/shadow" } }), local),
         ("variable", json!({ "type": "EnvVar", "envVar": { "name": "HOME" } }), local),
-        ("secret", secret.clone(), "from a Secret"),
+        ("secret", secret.clone(), "reads it"),
     ] {
         let path = format!("PUT /meshes/default/meshidentities/{name}");
         let denied = server.remote(&path, Some(identity(name, source.clone())), &john).await;
         assert_eq!(denied.status, 403, "{name}: {}", denied.text);
         let detail = denied.json()["detail"].as_str().unwrap().to_owned();
-        assert!(detail.ends_with(&format!("cannot have {field} {how}")), "{detail}");
+        assert!(detail.contains(&format!("because {field} {how}")), "{detail}");
         assert_eq!(server.local(&path, Some(identity(name, source))).await.status, 201, "{name}");
     }
     let service = json!({ "type": "MeshExternalService", "mesh": "default", "name": "bank", "spec": {
@@ -368,7 +368,7 @@ async fn secrets_are_not_deleted_through_their_mesh() {
 
 #[tokio::test]
 async fn inline_keys_are_shown_only_to_writers() {
-    let server = Server::new();
+    let server = Server::open("read");
     server.mesh("default").await;
     let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
     let ca = json!({"certificate": inline("the certificate"), "privateKey": inline("the key")});
@@ -412,7 +412,7 @@ async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
 
 #[tokio::test]
 async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
-    let server = Server::new();
+    let server = Server::open("read");
     server.mesh("default").await;
     let block = |tag: &str| format!("-----BEGIN {tag}-----\nAAAA\n-----END {tag}-----\n");
     let bundle = json!({"type": "Pem", "pem": {"value": block("CERTIFICATE") + &block("PRIVATE KEY")}});
@@ -436,7 +436,7 @@ async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
     for (name, status) in [("localhost", 200), ("sni.msvc.default.east.web.main", 403)] {
         let request = http::Request::get("/global-secrets")
             .header("host", "localhost")
-            .extension(api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: true })
+            .extension(api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: true, is_owner_trusted: true })
             .extension(server::http::TlsServerName(name.into()));
         assert_eq!(server.raw(request.body(axum::body::Body::empty()).unwrap()).await.status, status, "{name}");
     }
@@ -444,8 +444,10 @@ async fn tls_that_a_zone_ingress_passes_on_is_not_local() {
 
 #[tokio::test]
 async fn explanations_need_the_permission_for_envoy_configuration() {
-    let access = AccessRules { view_config_dump: Allowed::admin(), ..Settings::default().access };
-    let server = Server::with(Settings { access, ..Settings::default() });
+    let mut tree = settings::SettingsTree::defaults().clone();
+    tree.set(settings::keys::ACCESS_ANONYMOUS, "read");
+    tree.set(settings::keys::ACCESS_VIEW_CONFIG_DUMP_GROUPS, vec!["sre".to_owned()]);
+    let server = Server::with(Settings::from_tree(&tree));
     server.mesh("default").await;
     server.dataplane("default", "web").await;
     for (path, status) in [("web/_explain", 200), ("wbe/_explain", 404), ("web/_explain/request?to=x", 404)] {

@@ -40,7 +40,11 @@ async fn put(store: &MemoryStore, key: Key, spec: Value) {
 
 async fn ask(router: &axum::Router, name: &str, what: &str) -> (u16, String, String) {
     let mut request = Request::get(format!("/meshes/default/dataplanes/{name}/{what}")).body(Body::empty()).unwrap();
-    request.extensions_mut().insert(Connection { peer: ([127, 0, 0, 1], 1).into(), tls: false });
+    request.extensions_mut().insert(Connection {
+        peer: ([127, 0, 0, 1], 1).into(),
+        tls: false,
+        is_owner_trusted: true,
+    });
     let response = router.clone().oneshot(request).await.unwrap();
     let media = response.headers()["content-type"].to_str().unwrap().to_owned();
     let status = response.status().as_u16();

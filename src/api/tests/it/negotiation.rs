@@ -49,7 +49,7 @@ async fn fixed_segments_win_and_parameters_are_decoded() {
 async fn only_json_is_taken_and_given() {
     let server = Server::new();
     let put = |content_type: Option<&str>| {
-        let local = Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false };
+        let local = Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false, is_owner_trusted: true };
         let mut request = Request::put("/meshes/m").header("host", "localhost").extension(local);
         if let Some(content_type) = content_type {
             request = request.header("content-type", content_type);

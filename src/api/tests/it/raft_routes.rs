@@ -148,7 +148,11 @@ async fn a_backup_is_restored_from_bytes_of_an_administrator() {
     let post = async |peer: [u8; 4], content_type: &str, body: &[u8]| {
         let request = http::Request::post("/raft/restore").header("host", "localhost:5681");
         let mut request = request.header("content-type", content_type).body(body.to_vec().into()).unwrap();
-        request.extensions_mut().insert(api::Connection { peer: (peer, 40000).into(), tls: false });
+        request.extensions_mut().insert(api::Connection {
+            peer: (peer, 40000).into(),
+            tls: false,
+            is_owner_trusted: true,
+        });
         server.raw(request).await
     };
     let bytes = "application/octet-stream";

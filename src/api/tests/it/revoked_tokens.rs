@@ -121,7 +121,7 @@ async fn a_slow_request_does_not_outlive_its_token() {
     let request = http::Request::post("/tokens/user")
         .header("content-type", "application/json")
         .header("authorization", bearer)
-        .extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false });
+        .extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false, is_owner_trusted: true });
     assert_eq!(server.raw(request.body(Body::from_stream(body)).unwrap()).await.status, 401);
 }
 

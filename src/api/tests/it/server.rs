@@ -46,6 +46,13 @@ impl Server {
         Self::with(Settings::default())
     }
 
+    /// With this value of `access.anonymous`.
+    pub(crate) fn open(anonymous: &str) -> Self {
+        let mut tree = settings::SettingsTree::defaults().clone();
+        tree.set(settings::keys::ACCESS_ANONYMOUS, anonymous);
+        Self::with(Settings::from_tree(&tree))
+    }
+
     pub(crate) fn with(settings: Settings) -> Self {
         let store = Arc::new(MemoryStore::new());
         let router = api::router(ApiState::new(Arc::clone(&store) as Arc<dyn Store>, settings));
@@ -96,7 +103,7 @@ impl Server {
         }
         let body = body.map_or_else(Body::empty, |body| Body::from(body.to_string()));
         let mut request = request.body(body).unwrap();
-        request.extensions_mut().insert(Connection { peer: (peer, 40000).into(), tls: false });
+        request.extensions_mut().insert(Connection { peer: (peer, 40000).into(), tls: false, is_owner_trusted: true });
         self.raw(request).await
     }
 

@@ -23,7 +23,8 @@ struct Events(Body);
 impl Events {
     async fn open(server: &Server, path: &str, authorization: &str) -> Self {
         let request = http::Request::get(path).header("authorization", authorization).header("accept-encoding", "gzip");
-        let request = request.extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false });
+        let request =
+            request.extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false, is_owner_trusted: true });
         let response = server.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), 200);
         Self(response.into_body())

@@ -126,7 +126,7 @@ async fn all_faults_of_metadata_are_listed() {
 async fn malformed_bodies_are_named_by_their_type() {
     let server = Server::new();
     let mut request = http::Request::put("/meshes/m").header("content-type", "application/json");
-    let local = api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false };
+    let local = api::Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false, is_owner_trusted: true };
     request = request.header("host", "localhost").extension(local);
     let answer = server.raw(request.body(axum::body::Body::from("{,}")).unwrap()).await;
     assert_eq!((answer.status, answer.json()["title"].clone()), (400, json!("Bad Request")));

@@ -36,6 +36,13 @@ impl ClusterReader for KubernetesApi {
         Ok(objects.items.into_iter().map(|SmallObject(object)| object).collect())
     }
 
+    async fn is_allowed(&self, review: Value) -> Result<bool, ClusterReadError> {
+        let of = types::ACCESS_REVIEWS;
+        let answer =
+            self.retrying(RETRY_LIMIT).create::<Value>(&of.path(""), &serde_json::json!({"spec": review})).await;
+        Ok(answer.map_err(|error| ClusterReadError { of, source: error.into() })?["status"]["allowed"] == true)
+    }
+
     async fn dataplane_meshes(&self, namespace: &str) -> Result<DataplaneMeshes, ClusterReadError> {
         if !is_place(namespace) {
             return Ok(DataplaneMeshes::new());

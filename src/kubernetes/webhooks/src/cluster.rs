@@ -5,6 +5,7 @@ use std::error::Error;
 use std::fmt;
 
 use async_trait::async_trait;
+use kubernetes_convert::admission::Refusal;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -51,6 +52,8 @@ pub mod types {
         ObjectType { group: "admissionregistration.k8s.io", version: "v1", plural }
     }
 
+    pub const ACCESS_REVIEWS: ObjectType =
+        ObjectType { group: "authorization.k8s.io", version: "v1", plural: "subjectaccessreviews" };
     pub const CONFIG_MAPS: ObjectType = core("configmaps");
     pub const CONTAINER_PATCHES: ObjectType = kuma("containerpatches");
     pub const DATAPLANES: ObjectType = kuma("dataplanes");
@@ -80,6 +83,14 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// # Errors
     /// [`ClusterReadError`] when they cannot be read.
     async fn list(&self, of: ObjectType, namespace: &str) -> Result<Vec<Value>, ClusterReadError>;
+
+    /// Whether Kubernetes allows what the spec of a SubjectAccessReview describes. A reader that cannot ask says no.
+    ///
+    /// # Errors
+    /// [`ClusterReadError`] when the API server does not answer.
+    async fn is_allowed(&self, _review: Value) -> Result<bool, ClusterReadError> {
+        Ok(false)
+    }
 
     /// The meshes that have Dataplanes in a namespace, or in each when `namespace` is empty.
     ///
@@ -133,4 +144,10 @@ pub struct ClusterReadError {
     pub of: ObjectType,
     /// Why.
     pub source: Box<dyn Error + Send + Sync>,
+}
+
+/// The answer when it is not known whether a write may go on.
+#[allow(clippy::needless_pass_by_value, reason = "it maps errors")]
+pub(crate) fn unreadable(error: ClusterReadError) -> Refusal {
+    Refusal::Failed { code: 503, message: error.to_string() }
 }

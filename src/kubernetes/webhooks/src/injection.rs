@@ -14,9 +14,9 @@ use model::kinds::references::without_private_keys;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::cluster::{ClusterReadError, types};
+use crate::cluster::{ClusterReadError, types, unreadable};
 use crate::facts::{metadata, namespace_labels};
-use crate::webhook::{Webhooks, unreadable};
+use crate::webhook::Webhooks;
 
 /// Maximum number of ContainerPatches of a Pod. Each is a request to the API server, and everybody can send a review.
 const PATCHES_MAX: usize = 32;

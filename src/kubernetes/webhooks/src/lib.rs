@@ -11,6 +11,7 @@ mod control_plane;
 mod endpoints;
 mod facts;
 mod injection;
+mod rollout_author;
 mod server;
 mod settings;
 mod webhook;

@@ -9,8 +9,9 @@ use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
 use store::{QuotaTracker, Store, Txn};
 
 use crate::body::check_room;
-use crate::cluster::{ClusterReadError, ClusterReader};
+use crate::cluster::{ClusterReader, unreadable};
 use crate::facts::{Facts, SharedLists};
+use crate::rollout_author;
 
 /// A webhook, named by what it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,6 +123,7 @@ impl Webhooks {
                     Facts::read_for_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
+                rollout_author::check(cluster, request, settings).await?;
                 allowance.warnings.extend(self.policy_warnings(request));
                 Ok(allowance)
             }
@@ -162,10 +164,4 @@ impl Webhooks {
         };
         admission::check_pod(request, &facts.namespace_labels, settings, &facts.state())
     }
-}
-
-/// The answer when it is not known whether a write may go on.
-#[allow(clippy::needless_pass_by_value, reason = "it maps errors")]
-pub(crate) fn unreadable(error: ClusterReadError) -> Refusal {
-    Refusal::Failed { code: 503, message: error.to_string() }
 }

@@ -32,6 +32,7 @@ pub use answers::search::*;
 pub use answers::traffic::*;
 pub use control_plane::credentials::*;
 pub use control_plane::meta::*;
+pub use control_plane::permissions::*;
 pub use control_plane::raft::*;
 pub use control_plane::replicas::*;
 pub use control_plane::rotation::*;

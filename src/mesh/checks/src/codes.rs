@@ -201,8 +201,16 @@ codes! {
         "use `kumactl get proxies`, and read its log";
     OPEN_WRITES = Warning "OpenWrites":
         "everybody who can connect to the API may write resources",
-        "remove `mesh-system:unauthenticated` from `access.static.writeResources.groups`; with Kuma, use a firewall",
-        "security/access.md";
+        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
+        "security/teams.md";
+    OPEN_READS = Warning "OpenReads":
+        "anonymous clients may read the resources of all meshes",
+        "give your users roles, and remove the setting `access.anonymous`; with Kuma, use a firewall",
+        "security/teams.md";
+    ACCESS_DENIED = Error "AccessDenied":
+        "nothing was checked, because you may not read any mesh",
+        "sign in, and ask an administrator for the role `viewer`",
+        "security/teams.md";
     NO_PROXY_AUTHENTICATION = Warning "NoProxyAuthentication":
         "proxies need no token and can claim any name",
         "set `dpServer.authn.dpProxy.type` to `dpToken`";

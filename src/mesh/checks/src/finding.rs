@@ -40,6 +40,9 @@ pub struct CheckReport<Item> {
     /// The calls of the last minute. Absent if the traffic is unknown, or has a finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traffic: Option<CheckedTraffic>,
+    /// The meshes that were checked, if the user may not read all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub meshes: Vec<String>,
     /// Fields of a newer release, which `kumactl check -o json` passes on.
     #[serde(flatten)]
     #[schemars(skip)]

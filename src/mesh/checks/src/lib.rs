@@ -8,4 +8,4 @@ mod reference;
 mod settings;
 
 pub use finding::{CheckCode, CheckFinding, CheckReport, CheckSeverity, CheckedTraffic};
-pub use settings::{UNAUTHENTICATED, localhost_is_admin, unsafe_settings, writes_are_open};
+pub use settings::{UNAUTHENTICATED, localhost_is_admin, reads_are_open, unsafe_settings, writes_are_open};

@@ -30,7 +30,7 @@ reasons! {
         "it gives no valid configuration for a proxy",
         "fix it, or the policies of its kind that it is merged with";
     UnresolvedReference:
-        "a mesh, service, port or telemetry backend does not exist",
+        "a mesh, role, service, port or telemetry backend does not exist",
         "fix the labels or port, or create it";
     MissingSecret:
         "a Secret does not exist, has the wrong content, or belongs to the control plane",

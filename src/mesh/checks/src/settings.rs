@@ -10,9 +10,13 @@ pub const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
 /// Whether everybody who can connect may write; `None` if the settings do not say.
 pub fn writes_are_open(config: &Value) -> Option<bool> {
     // Kuma has no such setting and lets everybody write.
-    let groups = config["access"]["static"]["writeResources"]["groups"].as_array();
-    let is_open = groups.is_none_or(|groups| groups.iter().any(|group| group == UNAUTHENTICATED));
+    let is_open = config["access"]["anonymous"].as_str().is_none_or(|allowed| allowed == "write");
     Some(!config["apiServer"]["readOnly"].as_bool()? && is_open)
+}
+
+/// Whether everybody who can connect may read; `None` if the settings do not say.
+pub fn reads_are_open(config: &Value) -> Option<bool> {
+    config.get("access").map(|access| access["anonymous"] != "none")
 }
 
 /// Whether requests from the machine of the control plane get the rights of an administrator.
@@ -24,6 +28,7 @@ pub fn localhost_is_admin(config: &Value) -> bool {
 pub fn unsafe_settings(config: &Value) -> Vec<CheckCode> {
     let checks = [
         (codes::OPEN_WRITES, writes_are_open(config) == Some(true)),
+        (codes::OPEN_READS, reads_are_open(config) == Some(true) && writes_are_open(config) != Some(true)),
         (codes::NO_PROXY_AUTHENTICATION, config["dpServer"]["authn"]["dpProxy"]["type"] == "none"),
         (codes::VOLATILE_STORE, config["store"]["type"] == "memory"),
     ];
@@ -38,11 +43,12 @@ mod tests {
 
     #[test]
     fn each_unsafe_setting_is_found() {
-        let writers = |group| json!({"apiServer": {"readOnly": false}, "access": {"static": {"writeResources": {"groups": [group]}}}});
+        let anonymous = |allowed| json!({"apiServer": {"readOnly": false}, "access": {"anonymous": allowed}});
         for (config, expected) in [
             (Value::Null, None),
-            (writers("mesh-system:authenticated"), None),
-            (writers(UNAUTHENTICATED), Some(codes::OPEN_WRITES)),
+            (anonymous("none"), None),
+            (anonymous("read"), Some(codes::OPEN_READS)),
+            (anonymous("write"), Some(codes::OPEN_WRITES)),
             (json!({"apiServer": {"readOnly": false}}), Some(codes::OPEN_WRITES)),
             (json!({"apiServer": {"readOnly": true}}), None),
             (json!({"store": {"type": "memory"}}), Some(codes::VOLATILE_STORE)),

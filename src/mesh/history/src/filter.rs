@@ -1,5 +1,6 @@
 //! Selects entries of the history.
 
+use access::ReadFilter;
 use api_types::HistoryEntry;
 use model::registry::{self, MESH};
 use model::{Timestamp, labels};
@@ -15,8 +16,10 @@ pub struct HistoryFilter {
     pub name: Option<String>,
     pub author: Option<String>,
     pub until: Option<Timestamp>,
-    /// Whether the user may read the kinds that are for administrators.
+    /// Whether writes of Secrets and GlobalSecrets are wanted.
     pub with_secrets: bool,
+    /// What the user may read. Zones of release 0.1.0 ignore it.
+    pub readable: ReadFilter,
     /// How many of the newest entries are returned.
     pub count: usize,
 }
@@ -33,6 +36,7 @@ impl HistoryFilter {
             && self.name.as_deref().is_none_or(|wanted| wanted == resource.name || Some(wanted) == short_name)
             && (self.author.is_none() || self.author == entry.author)
             && self.until.is_none_or(|until| entry.time <= until)
+            && self.readable.admits(resource)
     }
 
     /// A note if its mesh or resource does not exist. That is no error, because a deleted one has a history.
@@ -40,7 +44,8 @@ impl HistoryFilter {
         let named = [(Some(MESH), &self.mesh), (self.kind.as_deref().and_then(registry::by_name), &self.name)];
         named.into_iter().find_map(|(kind, name)| {
             let (kind, name) = kind.zip(name.as_deref())?;
-            let names = || state.list_kind(kind).flat_map(|it| [&*it.key.name, model::kri::display_name(it)]);
+            let readable = || state.list_kind(kind).filter(|it| self.readable.admits(&(&it.key).into()));
+            let names = || readable().flat_map(|it| [&*it.key.name, model::kri::display_name(it)]);
             let note = || format!("There is no {kind} {name:?}{}.", model::input::hint(name, None, names()));
             names().all(|known| known != name).then(note)
         })

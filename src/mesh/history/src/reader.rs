@@ -44,11 +44,12 @@ impl HistoryReader {
         }
     }
 
-    /// One write with both versions, their difference, and the rollback to each; `None` if the revision has no record. Of
+    /// One write with both versions, their difference, and the rollback to each; `None` if the revision has no readable record. Of
     /// several resources it takes the first that matches the filter, or else the first.
     pub fn change(&self, state: &State, revision: u64, filter: &HistoryFilter) -> Option<HistoryChange> {
         let records = self.read_unexpired(state);
-        let all = Vec::from_iter(records.iter().enumerate().filter(|(_, record)| record.entry.revision == revision));
+        let is_wanted = |entry: &HistoryEntry| entry.revision == revision && filter.readable.admits(&entry.resource);
+        let all = Vec::from_iter(records.iter().enumerate().filter(|(_, record)| is_wanted(&record.entry)));
         let has_namespaces = self.store.namespace_of_copies().is_some();
         let &(position, _) = all.iter().find(|(_, it)| filter.matches(&it.entry, has_namespaces)).or(all.first())?;
         let entry = self.to_entry(&records[position]);

@@ -1,9 +1,8 @@
-//! Authentication and permissions: users, tokens and their keys, certificate authorities, SPIFFE identities,
+//! Authentication: users, tokens and their keys, certificate authorities, SPIFFE identities,
 //! and certificates of servers.
 //!
 //! Keys, secrets and the time are passed in. This crate reads no store and no clock.
 
-pub mod access;
 pub mod certificate_chain;
 mod certificate_user;
 pub mod client_tls;
@@ -16,9 +15,8 @@ pub mod user;
 mod validity;
 pub mod x509;
 
-pub use access::{AccessDenied, AccessRules, AccessTarget, Action, Allowed};
 pub use certificate_user::certificate_user;
-pub use localhost::{LocalRequest, local_admin};
+pub use localhost::{LocalRequest, is_loopback_host, local_admin};
 pub use rsa::{KeyError, RsaPrivateKey, RsaPublicKey};
 pub use user::User;
 pub use validity::BACKDATE;

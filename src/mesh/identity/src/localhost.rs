@@ -68,6 +68,11 @@ struct LoopbackHost {
     port: Option<u16>,
 }
 
+/// Whether `host[:port]` names this machine, whatever DNS says.
+pub fn is_loopback_host(host: &str) -> bool {
+    loopback_host(host).is_some()
+}
+
 fn loopback_host(host: &str) -> Option<LoopbackHost> {
     let (name, port) = split_port(host)?;
     let port = match port {

@@ -27,8 +27,9 @@ impl Question for SearchQuestion {
 }
 
 impl Inspector {
-    /// The hits among the resources of this control plane. `name_of` gives the name by which the user knows a resource.
-    pub fn search(&self, text: &str, name_of: &dyn Fn(&Resource) -> String) -> Vec<SearchHit> {
+    /// The hits among the resources of this control plane. `name_of` gives the name by which the user knows a resource, or
+    /// `None` to leave it out.
+    pub fn search(&self, text: &str, name_of: &dyn Fn(&Resource) -> Option<String>) -> Vec<SearchHit> {
         let (terms, state) = (SearchTerms::parse(text), self.status.store.snapshot());
         let kinds =
             registry::KINDS.iter().filter(|kind| !kind.path.is_empty() && !kind.short.is_empty() && !kind.admin_only);
@@ -40,7 +41,7 @@ impl Inspector {
                         let (view, _) = self.status.running.as_ref()?.view(&resource.key.mesh)?;
                         identity_of(&view, view.dataplane(&resource.key.name)?)
                     })?;
-                    hit.resource.as_mut()?.name = name_of(resource);
+                    hit.resource.as_mut()?.name = name_of(resource)?;
                     Some(hit)
                 },
             );

@@ -43,7 +43,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .on(|question: ExplainQuestion<ArrivalTopic>| zone.explain(question))
         .try_on(|question: ParticipantsQuestion| ready(zone.list_participants(&question)))
         .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
-        .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| status.name_at_global(resource))))
+        .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| Some(status.name_at_global(resource)))))
         .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))

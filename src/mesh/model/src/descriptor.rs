@@ -85,7 +85,7 @@ pub struct Descriptor {
     pub plural: &'static str,
     /// Never writable over REST.
     pub read_only: bool,
-    /// Readable by administrators only.
+    /// Holds secrets: only a role that names the kind may read it.
     pub admin_only: bool,
     /// A policy (selected by `targetRef`).
     pub is_policy: bool,

@@ -106,6 +106,10 @@ macro_rules! kinds {
 }
 
 kinds! {
+    /// `AccessRole`: rights in the API. Kuma does not have this kind.
+    ACCESS_ROLE = Descriptor { name: "AccessRole", scope: Scope::Global, form: Form::Proto, kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), skip_kds_hash: true, path: "access-roles", kumactl_arg: "accessrole", kumactl_list_arg: "accessroles", singular: "Access Role", plural: "Access Roles", affects_policy_matching: false, codec: kinds::access_role::ROLE_CODEC, ..BASE };
+    /// `AccessRoleBinding`: who has a role. Kuma does not have this kind.
+    ACCESS_ROLE_BINDING = Descriptor { name: "AccessRoleBinding", scope: Scope::Global, form: Form::Proto, kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), skip_kds_hash: true, path: "access-role-bindings", kumactl_arg: "accessrolebinding", kumactl_list_arg: "accessrolebindings", singular: "Access Role Binding", plural: "Access Role Bindings", affects_policy_matching: false, codec: kinds::access_role::BINDING_CODEC, ..BASE };
     /// `Config`: internal settings; not on REST.
     CONFIG = Descriptor { name: "Config", scope: Scope::Global, form: Form::Proto, kds: G2Z.and(KdsFlags::PROVIDED_BY_ZONE), skip_kds_hash: true, singular: "Config", plural: "Configs", codec: kinds::config::CODEC, ..BASE };
     /// `Dataplane`: one proxy.

@@ -34,6 +34,7 @@
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `check` | the problems of replicas, zones, proxies and resources, by code |
 //! | `reports` | traffic, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
+//! | `visibility` | removes the meshes that a user may not see from these reports |
 //! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
 //! | `control_plane_ca` | the CA of the server certificates of a group, and who its rotation waits for |
 
@@ -49,6 +50,7 @@ mod replica_answers;
 mod reports;
 mod service;
 mod store_probe;
+mod visibility;
 mod zone_answers;
 mod zone_vitals;
 
@@ -78,4 +80,5 @@ pub use reports::stage::StageReport;
 pub use reports::traffic::ZoneTrafficQuestion;
 pub use service::{ExpirySource, StatusError, StatusService, UnappliedSource, run_blocking};
 pub use store_probe::{Reachability, StoreProbe};
+pub use visibility::{restrict_faults, restrict_zones};
 pub use zone_answers::GlobalNames;

@@ -18,6 +18,11 @@ impl SettingsTree {
         self.get(keys::MODE) == "global"
     }
 
+    /// Whether `access.anonymous` lets everybody read.
+    pub fn has_open_reads(&self) -> bool {
+        ["read", "write"].contains(&self.get(keys::ACCESS_ANONYMOUS))
+    }
+
     /// The name of the zone; empty on a global control plane.
     pub fn zone_name(&self) -> &str {
         if self.is_global() { "" } else { self.get(keys::ZONE_NAME) }

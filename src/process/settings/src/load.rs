@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::error::SettingsError;
+use crate::keys;
 use crate::setting::Entry;
 use crate::table::entries;
 use crate::tree::SettingsTree;
@@ -24,6 +25,9 @@ pub fn load<T>(
     let mut tree = SettingsTree::defaults().clone();
     let finish = |mut tree: SettingsTree, mut found: Vec<String>| {
         tree.overlay_env(variable)?;
+        if tree.has_open_reads() && !tree.is_configured(keys::API_HTTP_INTERFACE.path()) {
+            tree.set(keys::API_HTTP_INTERFACE, "0.0.0.0");
+        }
         found.extend(warnings::without_effect(&tree));
         // `check` comes first, because it has Kuma's messages for some of these.
         let out_of_range = check_ranges(&tree);

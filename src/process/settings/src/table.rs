@@ -1,5 +1,5 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
-//! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
+//! `store.raft`, `clientLimits`, `access.anonymous`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
 //! `quotas`,
 //! `multizone.global.kds.sendAllSecrets`, `multizone.zone.joinToken`,
 //! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,

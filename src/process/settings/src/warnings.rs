@@ -53,6 +53,12 @@ pub(crate) const WITHOUT_EFFECT: Successors = Successors(&[
     ("metrics.dataplane.subscriptionLimit metrics.zone.compactFinishedSubscriptions metrics.controlPlane.*", "it is not configurable"),
 ]);
 
+/// Settings that are only read with `access.anonymous`.
+const FOR_OPEN_READS: Successors = Successors(&[(
+    "access.static.view* access.static.controlPlaneMetadata.*",
+    "give these rights with an AccessRoleBinding",
+)]);
+
 /// A warning for each `KUMA_*` variable of this process that is not a setting.
 pub fn unknown_variables() -> Vec<String> {
     unknown_among(&input::variable_names(std::env::vars_os()))
@@ -81,7 +87,8 @@ pub(crate) fn without_effect(tree: &SettingsTree) -> Vec<String> {
     let defaults = SettingsTree::defaults();
     let changed = entries().filter(|entry| tree.json(entry.path) != defaults.json(entry.path));
     let unread = changed.filter_map(|entry| {
-        Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.find(entry.path)?))
+        let while_closed = FOR_OPEN_READS.find(entry.path).filter(|_| !tree.has_open_reads());
+        Some(format!("setting {} has no effect: {}", entry.path, WITHOUT_EFFECT.find(entry.path).or(while_closed)?))
     });
     let experiments = tree.json(keys::EXPERIMENTAL.path()).as_object().into_iter().flatten().map(|(name, _)| {
         let path = format!("experimental.{name}");

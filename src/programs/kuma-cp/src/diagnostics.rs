@@ -120,7 +120,7 @@ mod tests {
             log_levels: Arc::new(LogLevels::new(handle, base)),
         };
         let api = ApiState::new(Arc::new(MemoryStore::new()), api::Settings::default());
-        let connection = api::Connection { peer: (peer, 40000).into(), tls: false };
+        let connection = api::Connection { peer: (peer, 40000).into(), tls: false, is_owner_trusted: true };
         let request =
             Request::builder().method(method).uri(path).header("host", "localhost:5680").extension(connection);
         let request = request.body(Body::from(r#"{"component": "raft", "level": "off"}"#)).unwrap();

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use logging::SystemdState;
 use metric_catalog::{MetricRegistry, MetricSource};
 use model::version::VERSION;
+use settings::keys;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
@@ -67,9 +68,12 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
-    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe())?);
+    let (local_token, token_text) = api::LocalToken::generate();
+    let api =
+        Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe(), local_token)?);
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
+    write_local_token(&settings, &token_text)?;
     startup.stop().await;
     let readiness = server::bind::diagnostics(&settings, recorder, log_levels, Arc::clone(&api), &mut context).await?;
     if let Some(replica) = open.replica() {
@@ -115,12 +119,19 @@ fn restart() -> Result<()> {
     Err(std::process::Command::new(program).args(arguments).exec()).context("could not restart")
 }
 
-fn log_settings(settings: &Settings) {
-    if settings.access.writes_are_open() {
-        tracing::warn!("everybody who can connect to the API may write resources (access.static.writeResources)");
+/// This comes after the ports are bound. Before, another local user could listen on them, and be sent the token.
+fn write_local_token(settings: &Settings, token: &str) -> Result<()> {
+    let (key, path) = (keys::API_AUTHN_LOCAL_TOKEN_FILE.path(), settings.tree.get(keys::API_AUTHN_LOCAL_TOKEN_FILE));
+    if path.is_empty() {
+        return Ok(());
     }
-    if settings.localhost_is_admin() {
-        tracing::warn!("requests from this machine are the administrator's (apiServer.authn.localhostIsAdmin)");
+    private_files::replace(path.as_ref(), token.as_bytes()).with_context(|| format!("{key}: could not write {path}"))
+}
+
+fn log_settings(settings: &Settings) {
+    if settings.tree.has_open_reads() {
+        let verb = settings.tree.get(keys::ACCESS_ANONYMOUS);
+        tracing::warn!("everybody who can connect to the API may {verb} resources (access.anonymous)");
     }
     tracing::info!(version = VERSION, config = %settings.tree.masked(), "starting");
 }

@@ -27,9 +27,11 @@ pub(crate) fn connect(
     proxies: Option<&ControlPlane>,
     context: &mut ServerContext,
     global_status: watch::Receiver<GlobalStatus>,
+    local_token: api::LocalToken,
 ) -> Result<ApiState> {
     let (settings, store) = (&open.settings, &open.store);
-    let api_settings = settings.api(&context.instance_id, &hostname());
+    let api_settings =
+        api::Settings { local_token: Some(local_token), ..settings.api(&context.instance_id, &hostname()) };
     let mut status = api_settings.new_status(Arc::clone(store));
     report_store(open, &mut status);
     report_zones(settings, context, global_status, &mut status);

@@ -1,5 +1,6 @@
 //! The command line, compatible with Kuma's.
 
+mod auth;
 mod config;
 mod convert;
 mod explain;
@@ -19,6 +20,7 @@ use clap::{Args, Parser, Subcommand};
 use command_docs::{DocsCommand, Documented};
 use jiff::Timestamp;
 
+pub(crate) use auth::{AuthCommand, CanIFlags, OtherUser};
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
 pub(crate) use convert::ConvertFlags;
 pub(crate) use explain::ExplainCommand;
@@ -52,7 +54,7 @@ impl Documented for Cli {
     const GROUPS: &'static [(&'static str, &'static [&'static str])] = &[
         ("Read and change resources", &["get", "apply", "diff", "delete", "wait", "rollout", "history", "rollback"]),
         ("Troubleshoot", &["status", "check", "inspect", "explain", "top", "search"]),
-        ("Manage access and certificates", &["generate", "revoke", "rotate"]),
+        ("Manage access and certificates", &["auth", "generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
         ("Install and migrate", &["install", "uninstall", "export", "convert"]),
         ("Set up kumactl", &["connect", "config", "version", "completion", "man-pages"]),
@@ -86,6 +88,11 @@ pub(crate) struct GlobalFlags {
 pub(crate) enum Command {
     /// Create or modify Kuma resources
     Apply(ApplyFlags),
+    /// Show your roles, and whether they allow something
+    Auth {
+        #[command(subcommand)]
+        command: AuthCommand,
+    },
     /// Find the problems of control planes, proxies and resources, and show their remedies
     Check {
         /// output format

@@ -64,6 +64,7 @@ async fn main() -> ExitCode {
     match execute(cli).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is::<commands::write::diff::HasDifferences>() => ExitCode::FAILURE,
+        Err(error) if error.is::<commands::config::auth::NotAllowed>() => ExitCode::FAILURE,
         Err(error) => {
             match error.downcast_ref::<client::ApiError>() {
                 Some(api) => eprintln!("Error: {api}"),
@@ -115,6 +116,7 @@ async fn execute(cli: Cli) -> Result<()> {
             let server = &file.config.active(&global.context)?.coordinates.api_server;
             commands::check::run(server, &client()?, output).await
         }
+        Command::Auth { command } => commands::config::auth::run(&command, &client()?).await,
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
         Command::History(flags) => commands::write::history::run(&flags, &client()?, now).await,

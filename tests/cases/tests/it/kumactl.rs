@@ -46,7 +46,7 @@ pub(crate) async fn control_plane(resources: Vec<Arc<Resource>>) -> Result<(Arc<
 /// The real API over a store, for a client on the same machine.
 pub(crate) fn api_router(store: Arc<MemoryStore>) -> Router {
     let settings = Settings { site: Site::universal_zone("default"), ..Settings::default() };
-    let local = Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false };
+    let local = Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false, is_owner_trusted: true };
     api::router(ApiState::new(store, settings)).layer(Extension(local))
 }
 

@@ -109,7 +109,11 @@ async fn act(router: &Router, action: &Action, stem: &str) -> Result<()> {
         request = request.header("content-type", "application/json");
     }
     let mut request = request.body(Body::from(body))?;
-    request.extensions_mut().insert(Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false });
+    request.extensions_mut().insert(Connection {
+        peer: ([127, 0, 0, 1], 40000).into(),
+        tls: false,
+        is_owner_trusted: true,
+    });
     let response = router.clone().oneshot(request).await?;
     let status = response.status().as_u16();
     let answer = String::from_utf8(response.into_body().collect().await?.to_bytes().to_vec())?;

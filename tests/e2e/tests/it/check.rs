@@ -124,6 +124,7 @@ async fn faults_of_the_connection_have_codes() -> Result<()> {
     let variables = vec![("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned())];
     let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
     let (kumactl, api) = (Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
+    expect(&kumactl, &["check"], &Value::Null, 1, "error    AccessDenied").await?;
     let add = ["config", "control-planes", "add", "--name=test", "--address", &api, "--overwrite"];
     kumactl.run(&[&add[..], &["--auth-type=tokens", "--auth-conf=token=a.b.c"]].concat(), "").await?;
     expect(&kumactl, &["check"], &Value::Null, 1, "error    TokenRefused").await?;

@@ -16,11 +16,22 @@ use crate::status::resource;
 use crate::world::{SOON, allow, identity};
 
 /// `prometheus.yaml` with the addresses of a zone and its global control plane.
-fn config_of_machines(replicas: &[&ControlPlaneProcess], global: Option<&ControlPlaneProcess>) -> Result<Value> {
+async fn config_of_machines(replicas: &[&ControlPlaneProcess], global: Option<&ControlPlaneProcess>) -> Result<Value> {
     let mut config = shipped("prometheus.yaml")?;
     let targets = replicas.iter().copied().chain(global).map(|it| format!("127.0.0.1:{}", it.asked_ports()[2]));
     config["scrape_configs"][0]["static_configs"][0]["targets"] = targets.collect();
-    let servers = replicas.iter().map(|it| json!({"server": it.mads(), "refresh_interval": "1s"}));
+    for resource in
+        model::yaml::read_all(&std::fs::read_to_string(project_file("deploy/monitoring/prometheus-role.yaml"))?)?
+    {
+        global.unwrap_or(replicas[0]).apply(&resource).await?;
+    }
+    let token = replicas[0].token("user", &json!({"name": "prometheus", "validFor": "1h"})).await?;
+    let request = sandbox::http_client().build()?.post(replicas[0].mads() + "/v3/discovery:monitoringassignments");
+    ensure!(request.header("via", "1.1 test").json(&json!({})).send().await?.status() == 403, "discovery is open");
+    let authorization = json!({"credentials": token});
+    let servers = replicas
+        .iter()
+        .map(|it| json!({"server": it.mads(), "refresh_interval": "1s", "authorization": authorization}));
     config["scrape_configs"][1]["kuma_sd_configs"] = servers.collect();
     Ok(config)
 }
@@ -45,7 +56,7 @@ impl Monitored {
         let settings = zone_settings(sandbox, "east", &global, global.zone_port()).await?;
         let east = Replicas::start_three(sandbox, &settings.variables).await?;
         let replicas: Vec<_> = east.iter().map(|(_, replica)| &replica.control_plane).collect();
-        let prometheus = Prometheus::start(sandbox, config_of_machines(&replicas, Some(&global))?)?;
+        let prometheus = Prometheus::start(sandbox, config_of_machines(&replicas, Some(&global)).await?)?;
 
         let backend = ProxySettings::service("default", "backend-1", "backend", workload.port());
         let backend = Proxy::start(sandbox, replicas[0], &ProxySettings { address: "127.0.0.2", ..backend }).await?;
@@ -166,7 +177,7 @@ async fn prometheus_reports_a_lost_database() -> Result<()> {
     }
     let (sandbox, database) = (Sandbox::for_control_planes()?, Postgres::start().await?);
     let (one, other) = crate::postgres::two_replicas(&sandbox, &database, "zone").await?;
-    let mut prometheus = Prometheus::start(&sandbox, config_of_machines(&[&one, &other], None)?)?;
+    let mut prometheus = Prometheus::start(&sandbox, config_of_machines(&[&one, &other], None).await?)?;
     prometheus.until("sum(up) == 2 and sum(leader) == 1 and sum(store_count) > 0").await?;
     prometheus.until_healthy().await?;
     database.crash().await?;

@@ -230,6 +230,7 @@ bank@external: {requests: 15, denied: 10}";
 async fn without_the_permission_traffic_is_unknown() -> Result<()> {
     let sandbox = &Sandbox::new().await?;
     let variables = vec![
+        ("KUMA_ACCESS_ANONYMOUS", "read".to_owned()),
         ("KUMA_ACCESS_STATIC_VIEW_STATS_GROUPS", "sre".to_owned()),
         ("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned()),
     ];

@@ -17,7 +17,7 @@ npx openapi-typescript http://localhost:5681/openapi.json --default-non-nullable
 ```
 
 Below, `{kind}` stands for the path of a [kind of resource](resources.md), such as `meshtimeouts`. For kinds that belong to no mesh,
-omit `/meshes/{mesh}`. Secrets and GlobalSecrets need the permission `access.static.adminResources`, also for reads. Each operation
+omit `/meshes/{mesh}`. Secrets and GlobalSecrets need a [role](roles.md) that names them, also for reads. Each operation
 names its permission, in the OpenAPI document as `x-kuma-permission`; see [Access control](../security/access.md).
 ";
 

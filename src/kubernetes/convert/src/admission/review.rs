@@ -54,6 +54,10 @@ pub struct RequestedKind {
 pub struct UserInfo {
     /// The name by which the API server knows the writer.
     pub username: String,
+    /// Like `uid` and `extra`, only passed on to the authorizers of the cluster.
+    pub groups: Vec<String>,
+    pub uid: String,
+    pub extra: Value,
 }
 
 /// The operation that a review is about.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use access::MeshFilter;
 use api_types::{CheckItem, TrafficProblem};
 use checks::{CheckReport, CheckedTraffic, codes};
 use model::registry::{self, MESH};
@@ -14,12 +15,40 @@ use crate::inspector::Inspector;
 const SERVICES_PER_QUERY: usize = 50;
 
 impl Inspector {
-    /// The findings about the calls in all meshes, each with at most `items_max` items.
-    pub async fn check_traffic(&self, state: &State, items_max: Option<usize>) -> CheckReport<CheckItem> {
-        let (mut collector, mut report) = (self.start_collecting(), CheckReport::default());
+    /// The findings about the calls in some meshes, each with at most `items_max` items.
+    pub async fn check_traffic(
+        &self,
+        state: &State,
+        meshes: &MeshFilter,
+        items_max: Option<usize>,
+    ) -> CheckReport<CheckItem> {
+        let selections = match meshes {
+            MeshFilter::All => vec![None],
+            MeshFilter::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
+        };
+        let (mut report, mut sum) =
+            (CheckReport::default(), CheckedTraffic { calls_per_second: 0.0, failures_per_second: 0.0 });
+        for mesh in selections {
+            let rates = self.check_calls(state, mesh, &mut report).await;
+            sum.calls_per_second += rates.calls_per_second;
+            sum.failures_per_second += rates.failures_per_second;
+        }
+        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
+        report.traffic = report.findings.is_empty().then_some(sum);
+        report
+    }
+
+    /// Adds the findings about one mesh, or about all.
+    async fn check_calls(
+        &self,
+        state: &State,
+        mesh: Option<&str>,
+        report: &mut CheckReport<CheckItem>,
+    ) -> CheckedTraffic {
+        let mut collector = self.start_collecting();
         let (mut suspects, mut sent, mut received) =
             (BTreeMap::<_, BTreeSet<_>>::new(), CallTally::default(), CallTally::default());
-        for (_, found) in collector.query(None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
+        for (_, found) in collector.query(mesh, None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
             if found.is_suspect && state.get(&model::Key::new(MESH, "", &found.port.mesh)).is_some() {
                 suspects.entry(found.port.mesh.clone()).or_default().insert(found.port.service.clone());
             }
@@ -34,7 +63,7 @@ impl Inspector {
             for chunk in Vec::from_iter(directory.add_related(services)).chunks(SERVICES_PER_QUERY) {
                 let chunk = BTreeSet::from_iter(chunk.to_vec());
                 ports.extend(
-                    collector.query(Some((mesh, &chunk)), SeriesFilter::Details { with_outgoing: false }).await,
+                    collector.query(Some(mesh), Some(&chunk), SeriesFilter::Details { with_outgoing: false }).await,
                 );
             }
             let facts = collector.combine(&directory, ports);
@@ -50,14 +79,14 @@ impl Inspector {
             let item = CheckItem::new(if self.status.site.zone().is_some() { "" } else { zone }, message);
             report.add(codes::PROXY_LOST, CheckItem { since: Some(collector.clock.to_timestamp(*time)), ..item });
         }
-        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, collector.count_proxies(state, None)) {
+        for note in collector.describe_gaps(REPORT_INTERVAL_MAX_S, collector.count_proxies(state, mesh)) {
             report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));
         }
-        report.findings.iter_mut().for_each(|finding| finding.items.truncate(items_max.unwrap_or(usize::MAX)));
         let total = if sent.calls() >= received.calls() { sent } else { received };
-        let (calls_per_second, failures_per_second) = (total.calls() / seconds, total.failed(|_| true) / seconds);
-        report.traffic = report.findings.is_empty().then_some(CheckedTraffic { calls_per_second, failures_per_second });
-        report
+        CheckedTraffic {
+            calls_per_second: total.calls() / seconds,
+            failures_per_second: total.failed(|_| true) / seconds,
+        }
     }
 }
 

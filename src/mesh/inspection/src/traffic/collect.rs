@@ -51,21 +51,23 @@ impl Inspector {
 }
 
 impl TrafficCollector<'_> {
-    /// The ports with calls, each with the zone that reported them. `selection` is a mesh and services; `None` selects all.
+    /// The ports with calls, each with the zone that reported them. `None` selects all meshes or services.
     pub(super) async fn query(
         &mut self,
-        selection: Option<(&str, &BTreeSet<String>)>,
+        mesh: Option<&str>,
+        services: Option<&BTreeSet<String>>,
         series: SeriesFilter,
     ) -> Vec<(Arc<str>, PortSnapshot)> {
         self.clock = read_clock();
-        let (mesh, services) = selection.map(|(mesh, services)| (mesh.to_owned(), services.clone())).unzip();
-        let query = TrafficQuery { mesh, services, series, now: self.clock.now };
+        let query =
+            TrafficQuery { mesh: mesh.map(str::to_owned), services: services.cloned(), series, now: self.clock.now };
         let Gathered { answers, mut unreachable } = self.status.collect_traffic(query).await;
         unreachable.retain(|peer| !self.unreachable.contains(peer));
         self.unreachable.extend(unreachable);
         let (mut ports, mut coverage) = (Vec::new(), MeshCoverage::default());
         for (zone, mut snapshot) in answers {
-            snapshot.ports.retain(|it| is_in_mesh(&it.port, selection.map_or(&it.port.mesh, |(mesh, _)| mesh)));
+            snapshot.ports.retain(|it| is_in_mesh(&it.port, mesh.unwrap_or(&it.port.mesh)));
+            snapshot.lost.retain(|proxy| mesh.is_none_or(|mesh| *proxy.mesh == *mesh));
             let zone = Arc::<str>::from(zone);
             self.lost.extend(snapshot.lost.into_iter().map(|proxy| (Arc::clone(&zone), proxy)));
             coverage.add(&snapshot.coverage);

@@ -46,14 +46,14 @@ impl Inspector {
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let (selected, window_s) = (directory.select(filter), options.window_s);
         let ports = collector
-            .query(Some((mesh, &selected)), SeriesFilter::Sums { window_s, with_callers: options.with_edges })
+            .query(Some(mesh), Some(&selected), SeriesFilter::Sums { window_s, with_callers: options.with_edges })
             .await;
         let facts = collector.combine(&directory, ports);
         let (all, callers) = (facts.list_services(&selected, window_s), facts.list_callers(&selected, window_s));
         let (total, mut services) = (all.len(), Vec::from_iter(all.into_iter().take(page.end).skip(page.start)));
         if options.with_history {
             let shown = services.iter().map(|row| row.service.kri.clone()).collect();
-            let ports = collector.query(Some((mesh, &shown)), SeriesFilter::History).await;
+            let ports = collector.query(Some(mesh), Some(&shown), SeriesFilter::History).await;
             let facts = collector.combine(&directory, ports);
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
         }
@@ -74,7 +74,7 @@ impl Inspector {
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let (selected, window_s) = (directory.find_services(name)?, options.window_s);
         let related = directory.add_related(&selected);
-        let ports = collector.query(Some((mesh, &related)), SeriesFilter::Details { with_outgoing: true }).await;
+        let ports = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
         let facts = collector.combine(&directory, ports);
         let changes = if options.with_history { Some(self.list_changes(state, mesh).await) } else { None };
         let problems = self.diagnose(state, mesh, &facts, facts.find_problems(), changes.clone()).await;
@@ -147,7 +147,7 @@ impl Inspector {
 
         let (directory, mut collector) = (self.read_directory(state, mesh), self.start_collecting());
         let related = directory.add_related(&ports.iter().map(|port| port.service.clone()).collect());
-        let reported = collector.query(Some((mesh, &related)), SeriesFilter::Details { with_outgoing: true }).await;
+        let reported = collector.query(Some(mesh), Some(&related), SeriesFilter::Details { with_outgoing: true }).await;
         let facts = collector.combine(&directory, reported);
         let mut problems = facts.find_problems();
         problems.retain(|problem| ports.contains(problem.port) && problem.affects(&from.zone, &caller));
@@ -173,7 +173,7 @@ impl Inspector {
         // The current rate replaces the average, where there is one.
         for window_s in [PREVIEW_WINDOW_S, CURRENT_S / 2] {
             let ports =
-                collector.query(Some((mesh, &services)), SeriesFilter::Sums { window_s, with_callers: true }).await;
+                collector.query(Some(mesh), Some(&services), SeriesFilter::Sums { window_s, with_callers: true }).await;
             let mut of_window = CallRates::new();
             for edge in collector.combine(&directory, ports).list_callers(&services, window_s) {
                 *of_window.entry((edge.caller, edge.routed_from.unwrap_or(edge.service).kri)).or_default() +=

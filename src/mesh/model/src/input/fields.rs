@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::kuma_2;
 use super::suggestion::{Successors, hint};
 use crate::descriptor::{Form, Kind};
+use crate::kinds::access_role::{check_restrictions, grants_access};
 use crate::schema::Schema;
 use crate::violation::Violations;
 use crate::{crd, registry};
@@ -38,6 +39,9 @@ fn search_document(kind: Kind, document: &Value, advise: fn(&str) -> String) -> 
             search.envelope(document, schema, &[METADATA, &["spec", "status"]].concat());
         }
     }
+    if grants_access(kind) {
+        search.found.append(check_restrictions(document));
+    }
     search.found
 }
 
@@ -50,6 +54,9 @@ pub fn unknown_object_fields(kind_name: &str, object: &Value) -> Violations {
     let mut search = Search { kind: kind_name, form, advise: kuma_2::with_command, found: Violations::new() };
     if kind.is_some() && form == Form::Spec && object.get("mesh").is_some() {
         search.found.add("mesh", "unknown field (use the label kuma.io/mesh)");
+    }
+    if kind.is_some_and(grants_access) {
+        search.found.append(check_restrictions(object));
     }
     search.object("metadata", &object["metadata"], &Schema::default(), OBJECT_METADATA);
     search.envelope(object, schema, &["apiVersion", "kind", "metadata", "mesh", "spec", "status"]);

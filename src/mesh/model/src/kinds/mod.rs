@@ -22,6 +22,7 @@ mod registered;
 mod rules;
 mod text_enum;
 
+pub mod access_role;
 pub mod config;
 pub mod dataplane;
 pub mod dataplane_insight;

@@ -1,5 +1,6 @@
 //! Checks of proxies and services.
 
+use access::MeshFilter;
 use api_types::{CheckItem, Impact, PendingProxyStatus};
 use checks::{CheckCode, codes};
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
@@ -44,8 +45,8 @@ pub(super) fn check_connections(report: &mut Report, impact: &Impact, pending: &
 }
 
 /// Proxies without mTLS, a ready application or a supported version. A global control plane has copies of all that this reads.
-pub(super) fn check_stored(report: &mut Report, state: &State) {
-    for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name) {
+pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilter) {
+    for mesh in state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| meshes.contains(mesh)) {
         let mut plaintext = state.in_mesh(DATAPLANE, mesh).filter(|dataplane| !has_identity(state, dataplane));
         if let Some(first) = plaintext.next() {
             let message =
@@ -53,7 +54,7 @@ pub(super) fn check_stored(report: &mut Report, state: &State) {
             report.add(codes::NO_MTLS, CheckItem::new("", message).about(MESH, "", mesh));
         }
     }
-    for insight in state.list_kind(DATAPLANE_INSIGHT) {
+    for insight in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {
         if let Some(item) = unready_instance(state, insight) {
             report.add(codes::INSTANCE_NOT_READY, item);
         }

@@ -1,5 +1,6 @@
 //! Asks all replicas and zones, and runs the checks. It needs no leader, so it works during an outage.
 
+use access::MeshFilter;
 use api_types::CheckItem;
 use checks::CheckReport;
 use model::Timestamp;
@@ -9,9 +10,10 @@ use store::State;
 use super::item::{add_disconnect_times, shorten};
 use super::{control_planes, proxies};
 use crate::service::{StatusError, StatusService};
+use crate::visibility::{restrict_faults, restrict_propagation};
 
 impl StatusService {
-    /// Checks this control plane and the zones in `state`. `settings` is the body of `/config`, if the user may see it.
+    /// Checks this control plane and the zones in `state`, for some meshes. `settings` is the body of `/config`, if the user may see it.
     /// With `items_max`, the items of a finding that have the same causes are merged, and so many are kept.
     ///
     /// # Errors
@@ -19,13 +21,19 @@ impl StatusService {
     pub async fn check(
         &self,
         state: &State,
+        meshes: &MeshFilter,
         settings: Option<&Value>,
         items_max: Option<usize>,
     ) -> Result<CheckReport<CheckItem>, StatusError> {
         let started = Timestamp::now();
         let both = futures::future::try_join(self.collect_faults(state, None), self.collect_propagation());
-        let (unapplied, total) = Box::pin(both).await?;
+        let (mut unapplied, mut total) = Box::pin(both).await?;
+        restrict_faults(&mut unapplied, meshes);
+        restrict_propagation(&mut total, meshes, state);
         let mut report = CheckReport::default();
+        if let MeshFilter::Only(names) = meshes {
+            report.meshes.extend(names.iter().cloned());
+        }
         // Likely causes come before their effects.
         control_planes::check_replicas(&mut report, &unapplied.replicas, &(started..Timestamp::now()));
         control_planes::check_answers(&mut report, unapplied.unknown.iter().chain(&total.unknown));
@@ -33,7 +41,7 @@ impl StatusService {
             report.add(item.reason.into(), item.into());
         }
         proxies::check_connections(&mut report, &total.impact, &total.propagation.pending);
-        proxies::check_stored(&mut report, &self.store.snapshot());
+        proxies::check_stored(&mut report, &self.store.snapshot(), meshes);
         for code in settings.into_iter().flat_map(checks::unsafe_settings) {
             report.add(code, CheckItem::new("", code.meaning));
         }

@@ -88,7 +88,7 @@ fn a_connected_proxy_of_an_older_version_is_reported() {
         );
         let mut state = State::new();
         state.apply(&txn, Timestamp::UNIX_EPOCH, 0).unwrap();
-        assert_eq!(codes(|report| check_stored(report, &state)), expected);
+        assert_eq!(codes(|report| check_stored(report, &state, &access::MeshFilter::All)), expected);
     }
 }
 

@@ -17,6 +17,7 @@ impl StatusService {
     pub fn own_faults(&self) -> UnappliedList {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
+        resources.extend(access::list_unresolved(&state));
         resources.extend(list_waiting_meshes(&state));
         resources.extend(self.list_rollouts(&state));
         resources.extend(self.refused_joins.report(&state));

@@ -3,14 +3,17 @@
 
 use std::time::Duration;
 
+use access::MeshFilter;
 use api_types::PropagationTotal;
 use tokio::time::{Instant, timeout_at};
 
 use super::joining_endpoints::until_joined;
 use super::own::{Awaited, until_revision};
+use super::total::conclude;
 use super::{replicas, written, zones};
 use crate::questions::timeout::with_timeout;
 use crate::service::{StatusError, StatusService};
+use crate::visibility::restrict_propagation;
 
 impl StatusService {
     /// Which proxies run the newest configuration now.
@@ -21,7 +24,7 @@ impl StatusService {
         collect(self, &Awaited::Newest, Duration::ZERO).await
     }
 
-    /// Which proxies run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
+    /// Which proxies of some meshes run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
     /// deadline. After that, replicas and zones have `timeout` to answer.
     ///
     /// # Errors
@@ -29,6 +32,7 @@ impl StatusService {
     pub async fn await_propagation(
         &self,
         mut awaited: Awaited,
+        meshes: &MeshFilter,
         deadline: Instant,
         timeout: Option<Duration>,
     ) -> Result<PropagationTotal, StatusError> {
@@ -48,7 +52,9 @@ impl StatusService {
         let timeout = timeout.map(|timeout| timeout.saturating_add(wait));
         let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
         total.propagation.folded &= has_joined;
-        total.complete &= has_joined && (awaited == Awaited::Newest || total.impact.is_applied());
+        restrict_propagation(&mut total, meshes, &self.store.snapshot());
+        total = conclude(total);
+        total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
         if !total.propagation.rejected.is_empty() {
             let (keys, _) = awaited.resolve(&*self.store);
             for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {

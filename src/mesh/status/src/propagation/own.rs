@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use access::MeshFilter;
 use api_types::{Impact, NamedResource, PropagationStatus};
 use model::Key;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,12 @@ impl Awaited {
     pub fn last_change(state: &State, key: Key) -> Self {
         let revision = written::last_change(state, &key, state.revision()).map_or(state.revision(), |(at, _)| at);
         Self::Resource(key, revision)
+    }
+
+    /// Whether it has written only in other meshes than these. A report without their proxies would read as success.
+    pub fn is_outside(&self, store: &dyn Store, meshes: &MeshFilter) -> bool {
+        let (keys, _) = self.resolve(store);
+        !keys.is_empty() && keys.iter().all(|key| !key.mesh.is_empty() && !meshes.contains(&key.mesh))
     }
 
     pub(crate) fn revision(&self) -> Option<Revision> {

@@ -62,7 +62,7 @@ fn add(sum: &mut PropagationStatus, other: PropagationStatus) {
     sum.rejected.extend(other.rejected);
 }
 
-fn conclude(total: PropagationTotal) -> PropagationTotal {
+pub(super) fn conclude(total: PropagationTotal) -> PropagationTotal {
     let is_known = total.propagation.folded && total.unknown.is_empty();
     PropagationTotal { complete: is_known && total.propagation.pending.is_empty() && !total.is_rejected(), ..total }
 }

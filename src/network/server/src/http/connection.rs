@@ -24,6 +24,7 @@ use tower::ServiceExt;
 use crate::http::connection_drain::ConnectionDrain;
 use crate::http::handshake_log::HandshakeLog;
 use crate::http::settings::{Http2Settings, HttpServerSettings, HttpVersions};
+use crate::http::socket_owner::is_owner_trusted;
 use crate::http::timed_stream::{Busy, TimedStream};
 use crate::limits::{Client, LimitedStream};
 
@@ -39,6 +40,8 @@ pub struct Connection {
     pub peer: SocketAddr,
     /// Whether the connection uses TLS.
     pub tls: bool,
+    /// Whether the client runs on this machine, as root or as the user of this process. Servers of proxies and zones do not ask.
+    pub is_owner_trusted: bool,
 }
 
 /// The name that the client asked for in its TLS handshake (SNI), in the extensions of its requests.
@@ -72,8 +75,11 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
         tracing::debug!(%peer, %error, "could not set TCP_NODELAY");
     }
     let client = stream.client().clone();
+    let is_owner_trusted = matches!(shared.settings.versions, HttpVersions::Http1(_))
+        && stream.tcp().local_addr().is_ok_and(|server| is_owner_trusted(peer, server));
+    let connection = Connection { peer, tls: shared.settings.tls.is_some(), is_owner_trusted };
     let Some(config) = shared.settings.tls.clone() else {
-        return serve_http(stream, peer, Handshake::default(), client, shared).await;
+        return serve_http(stream, connection, Handshake::default(), client, shared).await;
     };
     // The state of TLS is large. Without the boxes, this future would have room for it at each place that it is moved to.
     let handshake = Box::pin(async { TlsAcceptor::from(config).accept(stream).await.map(Box::new) });
@@ -83,7 +89,7 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
             let server_name = tls.server_name().map(|name| TlsServerName(name.into()));
             let certificate = tls.peer_certificates().and_then(<[_]>::first);
             let certificate = certificate.map(|der| TlsClientCertificate(der[..].into()));
-            serve_http(stream, peer, Handshake { server_name, certificate }, client, shared).await;
+            serve_http(stream, connection, Handshake { server_name, certificate }, client, shared).await;
         }
         Ok(Err(error)) => shared.handshakes.failed(shared.settings.name, peer, &error),
         Err(_) => {
@@ -93,14 +99,14 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
     }
 }
 
-async fn serve_http<S>(stream: S, peer: SocketAddr, handshake: Handshake, client: Client, shared: Shared)
+async fn serve_http<S>(stream: S, connection: Connection, handshake: Handshake, client: Client, shared: Shared)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let Shared { router, settings, stopping, .. } = shared;
     let entered = settings.connections.enter();
     let drain = &entered.drain;
-    let connection = Connection { peer, tls: settings.tls.is_some() };
+    let peer = connection.peer;
     let requests = Requests { router, connection, handshake, client, drain: drain.clone() };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).max_buf_size(HEADERS_LEN_MAX);

@@ -16,6 +16,7 @@ mod open_connections;
 mod queued;
 mod server;
 mod settings;
+mod socket_owner;
 mod sockets;
 mod timed_stream;
 

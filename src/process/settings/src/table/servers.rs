@@ -57,8 +57,8 @@ settings! {
     MADS_TLS_CIPHER_SUITES: Strings = &[], "monitoringAssignmentServer.tlsCipherSuites", "MONITORING_ASSIGNMENT_SERVER_TLS_CIPHER_SUITES";
     /// Serves the REST API without TLS.
     API_HTTP_ENABLED: bool = true, "apiServer.http.enabled", "API_SERVER_HTTP_ENABLED";
-    /// IP address to listen on for HTTP.
-    API_HTTP_INTERFACE: str = "0.0.0.0", "apiServer.http.interface", "API_SERVER_HTTP_INTERFACE";
+    /// IP address to listen on for HTTP, which is not encrypted. With `access.anonymous`, the default is `0.0.0.0`.
+    API_HTTP_INTERFACE: str = "127.0.0.1", "apiServer.http.interface", "API_SERVER_HTTP_INTERFACE";
     /// Port for HTTP.
     API_HTTP_PORT: u16 = 5681, "apiServer.http.port", "API_SERVER_HTTP_PORT";
     /// Serves the REST API with TLS.
@@ -83,8 +83,10 @@ settings! {
     API_HTTPS_REQUIRE_CLIENT_CERT: bool = false, "apiServer.https.requireClientCert", "API_SERVER_HTTPS_REQUIRE_CLIENT_CERT";
     /// How users authenticate. Only `tokens` exists.
     API_AUTHN_TYPE: str = "tokens", "apiServer.authn.type", "API_SERVER_AUTHN_TYPE";
-    /// Treats clients on the same machine as administrators. Disable it on machines with other users.
+    /// Treats local clients without a token as administrators if they run as root, or as the user of the control plane.
     API_AUTHN_LOCALHOST_IS_ADMIN: bool = true, "apiServer.authn.localhostIsAdmin", "API_SERVER_AUTHN_LOCALHOST_IS_ADMIN";
+    /// At each start, writes an administrator token to this file. It is valid only on this machine, until the process stops.
+    API_AUTHN_LOCAL_TOKEN_FILE: str = "", "apiServer.authn.localTokenFile", "API_SERVER_AUTHN_LOCAL_TOKEN_FILE";
     /// Signs in clients with a certificate from `apiServer.https.tlsCaFile`: CN is the user, and each O a group.
     API_AUTHN_CLIENT_CERTIFICATES: bool = false, "apiServer.authn.clientCertificates", "API_SERVER_AUTHN_CLIENT_CERTIFICATES";
     /// Creates an administrator token in the GlobalSecret `admin-user-token`.

@@ -26,12 +26,13 @@ const ESSENTIAL: [&str; 8] = [
 ];
 
 /// Prefixes of settings that Kuma computes, that concern only its process, or that have a check of their own.
-const NOT_COMPARED: [&str; 10] = [
+const NOT_COMPARED: [&str; 11] = [
     "store.",
     "interCp.",
     "runtime.kubernetes.",
     keys::GENERAL_WORK_DIR.path(),
     keys::BOOTSTRAP_XDS_GRPC_MAX_RECEIVE_MESSAGE_BYTES.path(),
+    keys::API_HTTP_INTERFACE.path(),
     keys::MODE.path(),
     keys::ZONE_NAME.path(),
     keys::ZONE_GLOBAL_ADDRESS.path(),
@@ -41,7 +42,7 @@ const NOT_COMPARED: [&str; 10] = [
 
 const RESTRICT_OUTBOUND: &str = keys::DEFAULTS_RESTRICT_OUTBOUND.path();
 const AS_IN_KUMA: &str = "These settings differ from those of Kuma. Set them, for the import and for `kuma-cp run`";
-const WRITES: &str = "Writes from other machines need a user token, unless this setting allows more";
+const CLOSED_API: &str = "Clients on other machines need HTTPS, a user token and a role, and Prometheus a token, unless this setting allows more";
 const OPEN_OUTBOUND: &str = "Transparent proxies reach only their reachableBackends, and what a MeshPassthrough allows. Set this \
                              to false to let them reach everything, or to true to confirm";
 
@@ -53,8 +54,8 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
         Some(config) => compare(report, settings, "", config, &tree.masked()),
         None => report.difference("--from-api", "The settings of Kuma were not compared. Only this source has them"),
     }
-    if !settings.access.writes_are_open() {
-        report.difference("access.static.writeResources", WRITES);
+    if tree.get(keys::ACCESS_ANONYMOUS) != "write" {
+        report.difference(keys::ACCESS_ANONYMOUS.path(), CLOSED_API);
     }
     // `transparentProxying` in a Dataplane, or `transparentProxy` in the metadata of its proxy.
     let mut proxies = state.list_kind(DATAPLANE).chain(state.list_kind(DATAPLANE_INSIGHT));
@@ -78,7 +79,7 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
 
 /// Reports the settings to put into the values of the chart.
 pub(super) fn kubernetes(report: &mut ImportReport, data: &KumaData) {
-    report.difference("access.static.writeResources", WRITES);
+    report.difference(keys::ACCESS_ANONYMOUS.path(), CLOSED_API);
     if data.is_global() == Some(true) {
         if !super::global_checks::has_zone_tokens(data) {
             report.difference(super::global_checks::ZONE_AUTH, super::global_checks::NO_TOKENS);

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use model::Resource;
 use model::address::{is_ipv6, is_remote};
 use model::kinds::mesh_metric::{MetricConf, Prometheus, PrometheusTlsMode};
 use model::labels::WORKLOAD;
@@ -20,14 +21,18 @@ const DEFAULT_PATH: &str = "/metrics";
 
 /// The dataplanes that `client` scrapes, by mesh and name. A client that no policy names counts as the
 /// default one.
-pub(super) fn list_for_client<'a>(views: impl Iterator<Item = &'a MeshView> + Clone, client: &str) -> Vec<Value> {
-    let list = |client| views.clone().flat_map(|view| list_in_mesh(view, client)).collect::<Vec<_>>();
+pub(super) fn list_for_client<'a>(
+    views: impl Iterator<Item = &'a MeshView> + Clone,
+    client: &str,
+    may_read: &dyn Fn(&Resource) -> bool,
+) -> Vec<Value> {
+    let list = |client| views.clone().flat_map(|view| list_in_mesh(view, client, may_read)).collect::<Vec<_>>();
     let own = list(client);
     if own.is_empty() && client != DEFAULT_CLIENT { list(DEFAULT_CLIENT) } else { own }
 }
 
 /// Nothing is made for other clients: a policy can name thousands.
-fn list_in_mesh(view: &MeshView, client: &str) -> Vec<Value> {
+fn list_in_mesh(view: &MeshView, client: &str, may_read: &dyn Fn(&Resource) -> bool) -> Vec<Value> {
     let Some(kind_rules) = view.policies().rules_for(MESH_METRIC) else { return Vec::new() };
     let of = |entry: &std::sync::Arc<DataplaneEntry>| {
         let rules = kind_rules.rules(&entry.subject, Shadow::Excluded);
@@ -41,7 +46,7 @@ fn list_in_mesh(view: &MeshView, client: &str) -> Vec<Value> {
     let is_target = |entry: &&std::sync::Arc<DataplaneEntry>| {
         view.settings().allows_local_endpoints || may_be_scraped(entry.spec.address(), view.settings())
     };
-    view.dataplanes().filter(is_target).flat_map(of).collect()
+    view.dataplanes().filter(is_target).filter(|entry| may_read(&entry.resource)).flat_map(of).collect()
 }
 
 /// A proxy must not lead Prometheus to the metadata service of a cloud, or into a transparent proxy. Loopback is for a mesh on one
@@ -110,13 +115,14 @@ mod tests {
     #[test]
     fn clients_get_the_dataplanes_whose_policy_names_them() {
         let view = view();
-        let default = list_for_client([&view].into_iter(), "somebody");
+        let default = list_for_client([&view].into_iter(), "somebody", &|_| true);
         assert_eq!(
             default,
             [json!({"@type": TYPE, "mesh": "default", "service": "web", "targets": [
                 {"name": "web-1", "scheme": "http", "address": "10.0.0.1:5670", "metrics_path": "/metrics"}]})]
         );
-        let main = list_for_client([&view].into_iter(), "main");
+        assert!(list_for_client([&view].into_iter(), "main", &|_| false).is_empty());
+        let main = list_for_client([&view].into_iter(), "main", &|_| true);
         assert_eq!(main[0]["targets"][0]["address"], "10.0.0.1:1234");
         assert_eq!(
             (&main[0]["targets"][0]["scheme"], &main[0]["targets"][0]["metrics_path"]),

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use access::Permissions;
 use actors::ControlPlane;
+use api::ApiState;
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Query, State};
+use axum::extract::{Extension, Query, State};
 use axum::http::StatusCode;
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
@@ -41,10 +43,12 @@ pub(crate) struct Mads {
     pub(crate) refresh_interval: Duration,
 }
 
-pub(crate) fn router(mads: Mads) -> Router {
+/// A client discovers the proxies whose Dataplanes it may read in the API.
+pub(crate) fn router(mads: Mads, api: Arc<ApiState>) -> Router {
     Router::new()
         .route("/v3/discovery:monitoringassignments", post(discover))
         .layer(from_fn_with_state(BlockingPool::new("monitoring"), server::http::run_in_pool))
+        .route_layer(from_fn_with_state(api, api::dataplane_readers_only))
         .with_state(mads)
 }
 
@@ -74,7 +78,12 @@ fn bad_request(title: &str, detail: &str) -> Response {
     (StatusCode::BAD_REQUEST, Json(problem)).into_response()
 }
 
-async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Body) -> Response {
+async fn discover(
+    State(mads): State<Mads>,
+    Extension(permissions): Extension<Permissions>,
+    Query(query): Query<Fetch>,
+    body: Body,
+) -> Response {
     let body = match server::http::read_body(body, BODY_LEN_MAX).await {
         Ok(body) => body,
         Err(fault @ ReadBodyError::TooLong(_)) => {
@@ -98,11 +107,11 @@ async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bo
         // A new watch each time, because one keeps the changes that it has not delivered. It begins at the last check but one, so
         // that a change which had not reached the views is not missed.
         let mut watch = mads.store.watch(checked.replace(mads.store.snapshot().revision()), KindFilter::All);
-        let (version, resources) = mads.assignments(&client);
+        let (version, resources) = mads.assignments(&client, &permissions);
         if version != request.version_info {
             return Json(json!({"version_info": version, "resources": resources, "type_url": TYPE})).into_response();
         }
-        // Many anonymous clients can wait.
+        // Many clients can wait.
         drop(resources);
         let changed = async {
             tokio::time::sleep(mads.refresh_interval).await;
@@ -116,11 +125,12 @@ async fn discover(State(mads): State<Mads>, Query(query): Query<Fetch>, body: Bo
 
 impl Mads {
     /// The assignments of a client and their version. Equal content has an equal version on every replica.
-    fn assignments(&self, client: &str) -> (String, Vec<Value>) {
+    fn assignments(&self, client: &str, permissions: &Permissions) -> (String, Vec<Value>) {
         let state = self.store.snapshot();
         let views = state.list_kind(MESH).filter_map(|mesh| Some(self.proxies.view(&mesh.key.name)?.0));
         let views: Vec<_> = views.collect();
-        let resources = list_for_client(views.iter().map(|view| &**view), client);
+        let resources =
+            list_for_client(views.iter().map(|view| &**view), client, &|dataplane| permissions.may_read(dataplane));
         let digest = Sha256::digest(Value::from(resources.clone()).to_string());
         let version = digest.first_chunk().map(|bytes| uuid::Uuid::from_bytes(*bytes)).unwrap_or_default();
         (version.to_string(), resources)

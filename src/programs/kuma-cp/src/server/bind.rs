@@ -11,7 +11,6 @@ use metric_catalog::MetricRegistry;
 use server::http::{ClientTimeouts, Http2Settings, HttpServerSettings, HttpVersions};
 use server::limits::ReceiveBuffers;
 use server::measure::{HttpMetrics, count_grpc_calls};
-use store::Store;
 
 use crate::diagnostics::{self, Diagnostics};
 use crate::dp_server::{self, BootstrapService, ServerNames};
@@ -71,7 +70,7 @@ pub(crate) async fn all(
     }
     if let Some(proxies) = proxies {
         dataplanes(settings, state, proxies, context).await?;
-        monitoring(settings, &state.store, proxies, context).await?;
+        monitoring(settings, state, proxies, context).await?;
     }
     Ok(())
 }
@@ -99,7 +98,7 @@ async fn api(settings: &Settings, state: &Arc<ApiState>, context: &mut ServerCon
 /// run.
 async fn monitoring(
     settings: &Settings,
-    store: &Arc<dyn Store>,
+    api: &Arc<ApiState>,
     proxies: &ControlPlane,
     context: &mut ServerContext,
 ) -> Result<()> {
@@ -117,12 +116,12 @@ async fn monitoring(
         }
     };
     let mads = mads::Mads {
-        store: Arc::clone(store),
+        store: Arc::clone(&api.store),
         proxies: proxies.clone(),
         fetch_timeout: conf.fetch_timeout,
         refresh_interval: conf.refresh_interval,
     };
-    context.add_server(bound, HttpMetrics::MADS.measure_all(mads::router(mads)));
+    context.add_server(bound, HttpMetrics::MADS.measure_all(mads::router(mads, Arc::clone(api))));
     Ok(())
 }
 

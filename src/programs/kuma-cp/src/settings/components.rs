@@ -41,11 +41,6 @@ impl Settings {
         }
     }
 
-    /// `apiServer.authn.localhostIsAdmin`.
-    pub(crate) fn localhost_is_admin(&self) -> bool {
-        self.tree.get(keys::API_AUTHN_LOCALHOST_IS_ADMIN)
-    }
-
     /// Settings of the REST API.
     pub(crate) fn api(&self, instance_id: &str, hostname: &str) -> api::Settings {
         api::Settings {

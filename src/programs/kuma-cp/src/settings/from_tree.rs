@@ -41,7 +41,6 @@ impl Settings {
             client_limits: ClientLimits::from_tree(&tree),
             zone_server: zone_server(&tree),
             zone_token_keys: public_keys(&tree, keys::ZONE_TOKEN_PUBLIC_KEYS)?,
-            access: api::read_access_rules(&tree),
             skip_mesh_creation: tree.get(keys::DEFAULTS_SKIP_MESH_CREATION),
             skip_tenant_resources: tree.get(keys::DEFAULTS_SKIP_TENANT_RESOURCES),
             skip_hostname_generators: tree.get(keys::DEFAULTS_SKIP_HOSTNAME_GENERATORS),

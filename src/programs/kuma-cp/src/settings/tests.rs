@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use identity::Allowed;
 use settings::keys;
 use xds::generators::internal_addresses::InternalAddresses;
 
@@ -24,12 +23,6 @@ fn defaults_are_kumas_on_a_durable_store() {
     assert_eq!(settings.mode, Mode::Zone { name: "default".to_owned(), global_address: None });
     assert!(matches!(settings.store, StoreSettings::Raft { .. }));
     assert_eq!(settings.traffic_thresholds(), traffic::TrafficThresholds::default());
-    let rules = &settings.access;
-    let issuers = [&rules.generate_dp_token, &rules.generate_user_token, &rules.generate_zone_token];
-    let readers = [&rules.view_config_dump, &rules.view_stats, &rules.view_clusters, &rules.control_plane_metadata];
-    assert_eq!([&rules.admin_resources, &rules.reference_secrets], [&Allowed::admin(); 2]);
-    assert_eq!((issuers, readers), ([&Allowed::admin(); 3], [&Allowed::everybody(); 4]));
-    assert_eq!(rules.write_resources, Allowed::authenticated());
     assert_eq!(settings.dp_server.listener.port, 5678);
     assert_eq!(settings.dp_server.authentication, "dpToken");
     assert_eq!(settings.api.http.as_ref().map(|l| l.port), Some(5681));
@@ -55,7 +48,7 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
     assert!(matches!(&warnings[..], [only] if only.contains("serviceVipPort has no effect")), "{warnings:?}");
     assert_eq!((settings.mode, settings.store), (Mode::Global, StoreSettings::Memory));
     assert_eq!(settings.api.http.map(|l| l.port), Some(2));
-    assert_eq!(settings.access.view_config_dump.groups, ["a", "b"]);
+    assert_eq!(settings.tree.get(settings::keys::ACCESS_VIEW_CONFIG_DUMP_GROUPS), ["a", "b"]);
     let dump = settings.tree.masked();
     assert_eq!(dump["dnsServer"]["serviceVipPort"], 81);
     assert_eq!(dump["runtime"]["universal"]["dataplaneCleanupAge"], "1h30m0s");

@@ -4,7 +4,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use identity::AccessRules;
 use identity::token::PublicKeyEntry;
 use model::labels::{Namespace, Site};
 use model::{Kind, crd};
@@ -37,8 +36,6 @@ pub(crate) struct Settings {
     pub(crate) zone_server: Option<ZoneServerSettings>,
     /// Public keys of zone tokens.
     pub(crate) zone_token_keys: Vec<PublicKeyEntry>,
-    /// `access.static`.
-    pub(crate) access: AccessRules,
     /// `defaults.skipMeshCreation`.
     pub(crate) skip_mesh_creation: bool,
     /// `defaults.skipTenantResources`.

@@ -369,6 +369,12 @@ fn ipam(tree: &SettingsTree) -> Messages {
 
 fn access(tree: &SettingsTree) -> Messages {
     let mut errors = Vec::new();
+    let anonymous = tree.get(keys::ACCESS_ANONYMOUS);
+    check(
+        &mut errors,
+        anonymous == "none" || tree.has_open_reads(),
+        format!("access.anonymous: expected none, read or write, got {anonymous:?}"),
+    );
     match tree.get(keys::ACCESS_TYPE) {
         "static" => {}
         "" => errors.push("Type has to be defined".to_owned()),

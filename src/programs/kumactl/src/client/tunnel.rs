@@ -1,7 +1,7 @@
 //! Requests to a control plane in Kubernetes, through a port-forward to one of its Pods.
 //!
-//! Kubernetes decides what the user may do: connecting needs `pods/portforward`, and only a user who may read the Secret with
-//! the admin token is more than anonymous. The credentials of the kubeconfig go to the API server only.
+//! Connecting needs `pods/portforward`. A user who may read the Secret with the admin token is an administrator, and others need
+//! a token of their own. The credentials of the kubeconfig go to the API server only.
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
@@ -133,8 +133,9 @@ impl Tunnel {
             None => self.connect(forwarder).await?,
         };
         let mut request = request.clone().map(Full::new);
-        // The request arrives from localhost. With this host it gets no rights for that, even with `localhostIsAdmin`.
-        request.headers_mut().insert(header::HOST, HeaderValue::from_static("kuma-control-plane"));
+        // The request arrives from localhost. As a forwarded one it gets no rights for that, even with `localhostIsAdmin`.
+        request.headers_mut().insert(header::HOST, HeaderValue::from_static("localhost"));
+        request.headers_mut().insert("x-forwarded-for", HeaderValue::from_static("unknown"));
         let authorization = self.authorization.get_or_try_init(|| self.admin_authorization(forwarder)).await;
         if let Some(value) = authorization.map_err(Failure::Final)? {
             request.headers_mut().entry(header::AUTHORIZATION).or_insert(value.clone());
@@ -197,7 +198,7 @@ impl Tunnel {
             return anyhow!("Kubernetes context {context}: {error}");
         }
         anyhow!(
-            "{error}. kumactl shows all namespaces, so it needs a Role in {namespace}: `list` on pods, `get` and `create` on \
+            "{error}. kumactl needs a Role in {namespace}: `list` on pods, `get` and `create` on \
              pods/portforward. Without it, use `kubectl get` and `kubectl describe` for your own resources"
         )
     }

@@ -50,8 +50,11 @@ struct Facts {
 /// If a check finds an error. Warnings are not errors.
 pub(crate) async fn run(server: &ApiServer, client: &Client, output: Format) -> Result<()> {
     let (report, passed) = ask(server, client).await.unwrap_or_else(|error| {
-        let is_refused = error.downcast_ref::<ApiError>().is_some_and(|error| error.status == 401);
-        let code = if is_refused { codes::TOKEN_REFUSED } else { codes::CONTROL_PLANE_UNREACHABLE };
+        let code = match error.downcast_ref::<ApiError>().map(|error| error.status) {
+            Some(401) => codes::TOKEN_REFUSED,
+            Some(403) => codes::ACCESS_DENIED,
+            _ => codes::CONTROL_PLANE_UNREACHABLE,
+        };
         let mut report = Report::default();
         report.add(code, Item::new(format!("{error:#}")));
         (report, Vec::new())
@@ -85,6 +88,15 @@ async fn ask(server: &ApiServer, client: &Client) -> Result<(Report, Vec<String>
         format!("the control plane answers at {}", server.url),
         format!("you are {}", model::printable(&facts.user.name)),
     ];
+    if checks::reads_are_open(&facts.config) == Some(false) {
+        passed.push("anonymous clients can read no resources".to_owned());
+    }
+    if !report.meshes.is_empty() {
+        passed.push(format!(
+            "this check covers the meshes that you may read: {}",
+            model::printable(&report.meshes.join(", "))
+        ));
+    }
     if report.complete && !report.has_errors() {
         passed.extend([
             format!("connected proxies: {}", report.connected_proxies),

@@ -1,5 +1,6 @@
 //! `kumactl config`.
 
+pub(crate) mod auth;
 pub(crate) mod connect;
 
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::cli::ExportFlags;
-use crate::client::Client;
+use crate::client::{ApiError, Client};
 use crate::output::resource_yaml;
 use crate::pages;
 use crate::resources::{item_path, list_path};
@@ -88,18 +88,7 @@ pub(crate) async fn run(flags: &ExportFlags, client: &Client) -> Result<()> {
     let meshes = items(client, "/meshes").await.context("failed to list meshes")?;
     let mut resources = Vec::new();
     for kind in chosen(profile, flags.include_admin, &types.resources) {
-        let listed = match kind.scope {
-            Scope::Global if kind.name == "Mesh" => meshes.clone(),
-            Scope::Global => items(client, &list_path(kind, "")).await?,
-            Scope::Mesh => {
-                let mut all = Vec::new();
-                for mesh in &meshes {
-                    all.append(&mut items(client, &list_path(kind, resource_name(mesh))).await?);
-                }
-                all
-            }
-        };
-        resources.extend(listed.into_iter().map(|document| (kind, document)));
+        resources.extend(list_readable(client, kind, &meshes).await?.into_iter().map(|document| (kind, document)));
     }
     // No control plane accepts these, and each generates its own.
     resources.retain(|(_, document)| document["labels"][model::labels::MANAGED_BY].is_null());
@@ -179,6 +168,24 @@ fn chosen(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -
         _ => 2,
     });
     kinds
+}
+
+/// The resources of a kind. Lists that the user may not read are left out with a warning, unless they are the requested secrets.
+async fn list_readable(client: &Client, kind: Kind, meshes: &[Value]) -> Result<Vec<Value>> {
+    if kind == model::registry::MESH {
+        return Ok(meshes.to_vec());
+    }
+    let mut all = Vec::new();
+    for mesh in if kind.scope == Scope::Mesh { meshes.iter().map(resource_name).collect() } else { vec![""] } {
+        let path = list_path(kind, mesh);
+        match items(client, &path).await {
+            Err(error) if !kind.admin_only && error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 403) => {
+                eprintln!("WARNING: The export has only what your roles let you read, and so nothing of {path}.");
+            }
+            listed => all.extend(listed?),
+        }
+    }
+    Ok(all)
 }
 
 /// All items of a list.

@@ -150,7 +150,11 @@ impl World {
             request = request.header("content-type", "application/json");
         }
         let mut request = request.body(body.map_or_else(Body::empty, |body| Body::from(body.to_string())))?;
-        request.extensions_mut().insert(Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false });
+        request.extensions_mut().insert(Connection {
+            peer: ([127, 0, 0, 1], 40000).into(),
+            tls: false,
+            is_owner_trusted: true,
+        });
         let response = router.oneshot(request).await?;
         let status = response.status();
         let answer = response.into_body().collect().await?.to_bytes();

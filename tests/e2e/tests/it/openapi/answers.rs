@@ -18,8 +18,12 @@ const OTHER_KINDS: &str = "
    policies: [{type: MeshTimeout, name: staged, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}}
 - {type: MeshZoneAddress, mesh: default, name: other, spec: {address: 10.0.0.1, port: 10001}}";
 
+const ROLES: &str = "
+- {type: AccessRole, name: team, rules: [{access: [UPDATE], when: [{targetRef: {kind: Dataplane, labels: {team: a}}}]}]}
+- {type: AccessRoleBinding, name: team, subjects: [{type: Group, name: a}], roles: [team], meshes: [default]}";
+
 /// The bodies for `POST`.
-const BODIES: &str = "
+pub(super) const BODIES: &str = "
 /apply: {apply: [{type: MeshTimeout, mesh: default, name: applied, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}
 /control-plane-ca/advance: {from: {rotation: 9, stage: done}}
 /meshes/{mesh}/_ca-rotation: {}
@@ -126,6 +130,9 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     let mut checker = Checker { http, document, problems: BTreeSet::new(), succeeded: BTreeSet::new() };
 
     checker.write_examples(zone).await?;
+    for resource in model::yaml::read(ROLES)?.as_array().context("no list")? {
+        zone.apply(resource).await?;
+    }
     let kri = async |path: &str, pointer| {
         let found = zone.until(&format!("/meshes/default/{path}"), SOON, |it| it.pointer(pointer).is_some()).await?;
         found.pointer(pointer).and_then(Value::as_str).map(str::to_owned).context("no KRI")
@@ -144,6 +151,7 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
         ("{kri}", &route),
         ("{revision}", &revision),
         ("/_manifest", "/_manifest?type=Mesh&name=default"),
+        ("/_permissions", "/_permissions?group=a&verb=READ&type=Mesh"),
         ("/_schema", "/_schema?type=MeshTimeout"),
         ("/_explain/request", "/_explain/request?to=backend"),
         ("/_search", "/_search?q=backend+UH"),

@@ -99,6 +99,14 @@ impl Operator<'_> {
         let policies = ["kuma-system", "typo"]
             .map(|it| json!({"type": "MeshTimeout", "name": "half", "namespace": it, "spec": spec}));
         let rollout = policy("MeshRollout", &json!({"policies": policies, "promoted": 9}));
+        run("kubectl -n kuma-system create role rollouts --verb=create --resource=meshrollouts.kuma.io").await?;
+        run("kubectl -n kuma-system create rolebinding rollouts --role=rollouts --user=ann").await?;
+        let refused = self
+            .ns
+            .cluster
+            .kubectl(&["create", "--as=ann", "-n", "kuma-system", "-f", "-"], &rollout.to_string())
+            .await;
+        ensure!(format!("{refused:?}").contains("because the rollout changes one"), "{refused:?}");
         self.ns.cluster.kubectl(&["create", "-n", "kuma-system", "-f", "-"], &rollout.to_string()).await?;
         self.until_json("rollout list", |list| list.to_string().contains("the store refused a policy")).await?;
         self.until_json("get meshtimeouts", |list| !list.to_string().contains("half")).await.map(drop)

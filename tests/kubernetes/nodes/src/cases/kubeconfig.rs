@@ -27,7 +27,7 @@ impl ClusterUser {
         Self::new(Some(json!({"exec": exec}))).await
     }
 
-    /// An account with the Role of docs/install/kubernetes.md.
+    /// An account with the Role of docs/install/kubernetes.md, and the token of a viewer.
     pub(super) async fn reader(ns: &Namespace) -> Result<Self> {
         let (user, name) = (Self::account(ns, "reader").await?, &ns.name);
         let create = "kubectl -n kuma-system create";
@@ -35,6 +35,14 @@ impl ClusterUser {
         run(&format!("{create} rolebinding {name} --role={name} --serviceaccount={name}:reader")).await?;
         run(&format!("{create} rolebinding {name}-view --clusterrole=view --serviceaccount={name}:reader")).await?;
         until("the reader connects", async || user.kumactl("connect").await, |_| true).await?;
+        user.fails("get meshes", "not signed in").await?;
+        let spec = json!({"subjects": [{"type": "User", "name": name}], "roles": ["viewer"]});
+        ns.apply(&[json!({"apiVersion": "kuma.io/v1alpha1", "kind": "AccessRoleBinding", "metadata": {"name": name}, "spec": spec})]).await?;
+        let admin = Self::admin().await?;
+        admin.kumactl("connect").await?;
+        let token = admin.kumactl(&format!("generate user-token --name {name} --valid-for 1h")).await?;
+        std::fs::write(user.0.path().join("token"), token)?;
+        until("the reader has its role", async || user.kumactl("get meshes").await, |_| true).await?;
         Ok(user)
     }
 
@@ -52,7 +60,8 @@ impl ClusterUser {
     pub(super) fn command_line(&self, arguments: &str) -> Result<Vec<String>> {
         let (home, kumactl) = (self.0.path().display(), program("kumactl")?);
         let start = [format!("HOME={home}"), format!("KUBECONFIG={home}/kubeconfig"), kumactl.display().to_string()];
-        Ok(start.into_iter().chain(arguments.split(' ').map(str::to_owned)).collect())
+        let token = self.0.path().join("token").exists().then(|| format!("KUMACTL_TOKEN_FILE={home}/token"));
+        Ok(token.into_iter().chain(start).chain(arguments.split(' ').map(str::to_owned)).collect())
     }
 
     pub(super) async fn kumactl(&self, arguments: &str) -> Result<String> {

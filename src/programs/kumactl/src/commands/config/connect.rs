@@ -33,7 +33,7 @@ pub(crate) async fn run(namespace: &str, mut file: ConfigFile, global: &GlobalFl
     println!("you are {user}");
     if user == identity::User::anonymous().name {
         println!(
-            "secrets and tokens need the Secret {namespace}/{ADMIN_USER_TOKEN}, which is missing or which you may not read"
+            "the Secret {namespace}/{ADMIN_USER_TOKEN} is missing, or you may not read it: run `kumactl login`, or set KUMACTL_TOKEN"
         );
     }
     Ok(())

@@ -1,0 +1,12 @@
+# Lets the user `prometheus` discover the proxies of all meshes, and nothing else. See docs/operate/monitoring.md.
+type: AccessRole
+name: prometheus
+rules:
+  - types: [Dataplane]
+    access: [READ]
+---
+type: AccessRoleBinding
+name: prometheus
+subjects:
+  - {type: User, name: prometheus}
+roles: [prometheus]

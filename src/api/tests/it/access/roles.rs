@@ -1,0 +1,170 @@
+//! Roles in whole requests. The crate `access` tests single decisions.
+
+use serde_json::{Value, json};
+
+use super::with_user_key;
+use crate::server::{Answer, Server};
+
+/// The user `ann` of the group `orders`, at a control plane with the meshes `shop` and `bank`.
+struct Team {
+    server: Server,
+    bearer: String,
+}
+
+fn read(yaml: &str) -> Value {
+    model::yaml::read(yaml).unwrap()
+}
+
+fn binding(name: &str, fields: &str) -> Value {
+    read(&format!("{{type: AccessRoleBinding, name: {name}, subjects: [{{type: Group, name: orders}}], {fields}}}"))
+}
+
+fn timeout(name: &str, app: &str) -> Value {
+    let spec = json!({"targetRef": {"kind": "Dataplane", "labels": {"app": app}}, "rules": [{"default": {"idleTimeout": "1h"}}]});
+    json!({"type": "MeshTimeout", "mesh": "shop", "name": name, "spec": spec})
+}
+
+#[track_caller]
+fn assert_answer(answer: &Answer, status: u16, text: &str) {
+    assert!(answer.status == status && answer.text.contains(text), "expected {status} with {text:?}: {}", answer.text);
+}
+
+impl Team {
+    /// `rules` are those of the role `own`, which the fields of the binding `team` may name.
+    async fn new(rules: &str, fields: &str) -> Self {
+        let server = Server::new();
+        with_user_key(&server).await;
+        server.mesh("shop").await;
+        server.mesh("bank").await;
+        let role = json!({"type": "AccessRole", "name": "own", "rules": read(rules)});
+        assert_answer(
+            &server.local("POST /apply", Some(json!({"apply": [binding("team", fields), role]}))).await,
+            200,
+            "",
+        );
+        let token =
+            server.local("POST /tokens/user", Some(read("{name: ann, groups: [orders], validFor: 1h}"))).await.text;
+        Self { server, bearer: format!("Bearer {token}") }
+    }
+
+    async fn send(&self, request: &str, body: Value) -> Answer {
+        self.server.remote(request, Some(body).filter(|body| !body.is_null()), &[("authorization", &self.bearer)]).await
+    }
+}
+
+#[tokio::test]
+async fn the_target_restricts_direct_writes_transactions_and_rollouts() {
+    let rules = "[{access: [CREATE, UPDATE, DELETE], when: [{targetRef: {kind: Dataplane, labels: {app: orders}}}]},
+        {access: [CREATE, UPDATE, DELETE], types: [MeshRollout]}]";
+    let team = Team::new(rules, "roles: [viewer, own], meshes: [shop]").await;
+    let strategy = read("{stages: [{proxies: 1}, {proxies: all}]}");
+    let rollout = |name: &str, app: &str| {
+        let policies = json!([{"type": "MeshTimeout", "name": name, "spec": timeout(name, app)["spec"]}]);
+        json!({"type": "MeshRollout", "mesh": "shop", "name": name, "spec": {"strategy": strategy, "policies": policies}})
+    };
+    let others = json!({"apply": [timeout("web", "web"), rollout("staged", "web")]});
+    assert_answer(&team.server.local("POST /apply", Some(others)).await, 200, "");
+    for (request, body, status) in [
+        ("PUT /meshes/shop/meshtimeouts/a", timeout("a", "orders"), 201),
+        ("PUT /meshes/shop/meshtimeouts/a", timeout("a", "web"), 403),
+        ("PUT /meshes/shop/meshtimeouts/web", timeout("web", "orders"), 403),
+        ("DELETE /meshes/shop/meshtimeouts/web", Value::Null, 403),
+        ("POST /apply", json!({"apply": [timeout("b", "orders"), timeout("c", "web")]}), 403),
+        ("GET /meshes/shop/meshtimeouts/b", Value::Null, 404),
+        ("POST /apply", json!({"apply": [timeout("b", "web")], "rollout": strategy}), 403),
+        ("POST /apply", json!({"apply": [timeout("b", "orders")], "rollout": strategy}), 200),
+        ("PUT /meshes/shop/meshrollouts/d", rollout("d", "web"), 403),
+        ("PUT /meshes/shop/meshrollouts/web", rollout("web", "orders"), 403),
+        ("POST /meshes/shop/meshrollouts/staged/_promote", json!({"stage": 2}), 403),
+        ("POST /meshes/shop/meshrollouts/staged/_abort", json!({}), 403),
+        ("DELETE /meshes/shop/meshrollouts/staged", Value::Null, 403),
+        ("DELETE /meshes/shop/meshtimeouts/a", Value::Null, 200),
+    ] {
+        assert_answer(
+            &team.send(request, body).await,
+            status,
+            if status == 403 { "with the target app=web" } else { "" },
+        );
+    }
+    let can_i = "GET /_permissions?verb=CREATE&type=MeshRetry&mesh=shop";
+    assert_answer(&team.send(can_i, Value::Null).await, 200, "without labels in spec.targetRef");
+    assert_answer(
+        &team.send(&format!("{can_i}&target=app=orders"), Value::Null).await,
+        200,
+        "AccessRoleBinding team gives the role own",
+    );
+}
+
+#[tokio::test]
+async fn a_token_gives_no_more_than_its_issuer_has() {
+    let rules =
+        "[{access: [GENERATE_USER_TOKEN, GENERATE_ZONE_TOKEN]}, {access: [GENERATE_DATAPLANE_TOKEN], mesh: shop}]";
+    let team = Team::new(rules, "roles: [own]").await;
+    let join =
+        |grant: &str| format!("{{grant: {grant}, uses: 1, validForSeconds: 600, credentialValidForSeconds: 86400}}");
+    for (kind, body, status, text) in [
+        ("user", "{name: ann, groups: [orders], validFor: 1h}", 200, ""),
+        ("user", "{name: bob, validFor: 1h}", 403, "another user or group"),
+        ("user", "{name: ann, groups: ['mesh-system:admin'], validFor: 1h}", 403, "another user or group"),
+        ("dataplane", "{mesh: shop}", 200, ""),
+        ("dataplane", "{mesh: bank}", 403, "GENERATE_DATAPLANE_TOKEN"),
+        ("dataplane", "{mesh: shop, tags: {kuma.io/listener-zoneegress: [enabled]}}", 403, "zone egress"),
+        ("zone", "{zone: east}", 403, "a zone receives"),
+        ("join", &join("{zone: {zone: east}}"), 403, "a zone receives"),
+        ("join", &join("{zoneEgress: {mesh: shop}}"), 403, "zone egress"),
+        ("join", &join("{workload: {mesh: bank, workload: a}}"), 403, "GENERATE_DATAPLANE_TOKEN"),
+    ] {
+        assert_answer(&team.send(&format!("POST /tokens/{kind}"), read(body)).await, status, text);
+    }
+}
+
+#[tokio::test]
+async fn administrators_keep_their_own_role_and_bindings_keep_their_roles() {
+    let team = Team::new("[{access: [READ]}]", "roles: [admin, own]").await;
+    for (request, body, status, text) in [
+        ("DELETE /access-role-bindings/team", Value::Null, 400, "would lose the role admin"),
+        (
+            "PUT /access-role-bindings/team",
+            binding("team", "roles: [admin], meshes: [shop]"),
+            400,
+            "would lose the role admin",
+        ),
+        ("POST /apply", json!({"apply": [binding("team", "roles: [viewer]")]}), 400, "would lose the role admin"),
+        ("DELETE /access-roles/own", Value::Null, 400, "has this role"),
+        ("PUT /access-role-bindings/a", binding("a", "roles: [editr]"), 400, "did you mean"),
+        ("POST /apply", json!({"apply": [binding("a", "roles: [missing]")]}), 400, "there is no role"),
+        ("PUT /access-role-bindings/a", binding("a", "roles: [viewer], meshes: [shpo]"), 201, "there is no Mesh"),
+        (
+            "POST /apply",
+            json!({"apply": [binding("b", "roles: [admin]")], "delete": [read("{type: AccessRole, name: own}"), binding("team", "roles: []")]}),
+            200,
+            "",
+        ),
+    ] {
+        assert_answer(&team.send(request, body).await, status, text);
+    }
+}
+
+#[tokio::test]
+async fn a_list_has_only_readable_names_and_its_watch_ends_with_the_role() {
+    let team = Team::new("[{access: [READ], names: ['orders-*']}]", "roles: [own], meshes: [shop]").await;
+    for name in ["a", "orders-1", "web"] {
+        team.server.dataplane("shop", name).await;
+    }
+    for request in
+        ["GET /meshes/shop/dataplanes?size=1", "GET /meshes/shop/dataplanes/_overview", "GET /history?size=1"]
+    {
+        let page = team.send(request, Value::Null).await;
+        assert!(page.json()["total"] == 1 && page.text.contains("orders-1"), "{request}: {}", page.text);
+    }
+    assert_answer(&team.send("GET /meshes/shop/dataplanes/web", Value::Null).await, 403, "READ on Dataplane");
+    assert_answer(&team.send("GET /meshes/shop/_proxies", Value::Null).await, 403, "READ on all resources");
+    let request = http::Request::get("/meshes/shop/dataplanes?watch=true").header("authorization", &team.bearer);
+    let watch =
+        tower::ServiceExt::oneshot(team.server.router.clone(), request.body(axum::body::Body::empty()).unwrap())
+            .await
+            .unwrap();
+    team.server.local("DELETE /access-role-bindings/team", None).await;
+    let events = axum::body::to_bytes(watch.into_body(), usize::MAX).await.unwrap();
+    assert!(String::from_utf8_lossy(&events).contains("your roles have changed"), "{events:?}");
+}

@@ -1,0 +1,105 @@
+//! The rights that a write needs, so that nobody grants more than they have.
+
+use model::kinds::access_role::{AccessRole, AccessRoleBinding, AccessRule, AccessVerb};
+use model::kinds::mesh_rollout::MeshRollout;
+use model::kinds::references::is_stored_secret;
+use model::registry::{KINDS, MESH, MESH_PROXY_PATCH, SECRET};
+use model::{Key, Spec};
+use store::State;
+
+use crate::permissions::{AccessDenied, Permissions};
+use crate::right::{Right, list_rights};
+use crate::roles::{ADMIN_ROLE, list_grants};
+
+/// The verbs of a write that creates or replaces a resource.
+pub const PUT_VERBS: [AccessVerb; 2] = [AccessVerb::Create, AccessVerb::Update];
+
+impl Permissions {
+    /// Checks a right, and those that it includes.
+    pub fn check_with_implied(&self, right: &Right<'_>) -> Result<(), AccessDenied> {
+        self.check(right)?;
+        if right.kind == Some(MESH_PROXY_PATCH) && right.verb != AccessVerb::Read {
+            let mut policies = KINDS.iter().filter(|kind| kind.is_policy);
+            let all = policies.try_for_each(|kind| self.check(&Right { kind: Some(*kind), ..right.clone() }));
+            return all.map_err(|denied| denied.explain("because a MeshProxyPatch can do what any policy can"));
+        }
+        if right.kind == Some(MESH) && right.verb == AccessVerb::Delete {
+            return self
+                .check_mesh(&right.verb, right.mesh)
+                .map_err(|denied| denied.explain("because they are deleted with it"));
+        }
+        Ok(())
+    }
+
+    /// Checks a write: both the version in `state` and the `new` one, which is `None` for a deletion. `system_namespace` is `None`
+    /// unless the store is Kubernetes.
+    pub fn check_write(
+        &self,
+        state: &State,
+        key: &Key,
+        new: Option<&Spec>,
+        system_namespace: Option<&str>,
+    ) -> Result<(), AccessDenied> {
+        if self.is_administrator() {
+            return Ok(());
+        }
+        let stored = state.get(key).map(|stored| &stored.spec);
+        let verb = match (stored, new) {
+            (_, None) => AccessVerb::Delete,
+            (None, Some(_)) => AccessVerb::Create,
+            (Some(_), Some(_)) => AccessVerb::Update,
+        };
+        // The verb tells whether the resource exists, so it is only named to those who may write it in some way.
+        self.check_some_verb(if new.is_some() { &PUT_VERBS } else { &[AccessVerb::Delete] }, key)?;
+        let check_version = |spec: &Spec| {
+            self.check_with_implied(&Right::on_version(verb.clone(), key, spec))?;
+            self.check_granted(state, spec)
+                .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
+            let staged =
+                spec.get().map_or(Ok(()), |rollout| self.check_rollout(state, &key.mesh, rollout, system_namespace));
+            staged.map_err(|denied| denied.explain("because the rollout changes that policy"))
+        };
+        new.map_or(Ok(()), check_version)?;
+        stored.map_or(Ok(()), check_version).map_err(|denied| denied.explain("as in the stored version"))?;
+        if key.kind == MESH && new.is_none() && state.in_mesh(SECRET, &key.name).any(|secret| is_stored_secret(secret))
+        {
+            self.check(&Right::on(AccessVerb::Delete, SECRET, &key.name, ""))?;
+        }
+        Ok(())
+    }
+
+    /// The author of a role or binding must have all its rights.
+    fn check_granted(&self, state: &State, spec: &Spec) -> Result<(), AccessDenied> {
+        let check_rule = |rule: &AccessRule| list_rights(rule).iter().try_for_each(|right| self.check(right));
+        if let Some(AccessRole { rules }) = spec.get() {
+            return rules.iter().try_for_each(check_rule);
+        }
+        let Some(binding) = spec.get::<AccessRoleBinding>() else { return Ok(()) };
+        list_grants(state, "", binding).iter().try_for_each(|grant| {
+            if grant.role == ADMIN_ROLE && grant.rule.mesh.is_empty() {
+                self.check_administrator()
+            } else {
+                check_rule(&grant.rule)
+            }
+        })
+    }
+
+    /// Whoever starts, promotes or aborts a rollout must be able to write its policies directly.
+    fn check_rollout(
+        &self,
+        state: &State,
+        mesh: &str,
+        rollout: &MeshRollout,
+        system_namespace: Option<&str>,
+    ) -> Result<(), AccessDenied> {
+        rollout.policies.iter().try_for_each(|policy| {
+            let Some(key) = policy.key(mesh, system_namespace).filter(|key| key.kind.is_policy) else {
+                return self.check_administrator();
+            };
+            match policy.spec.clone().map(|spec| key.kind.codec.admit(spec)).transpose() {
+                Ok(spec) => self.check_write(state, &key, spec.as_ref(), system_namespace),
+                Err(_) => self.check_administrator(),
+            }
+        })
+    }
+}

@@ -1,0 +1,41 @@
+//! `GET /_permissions`: the rights of a user, and where they come from.
+
+use model::kinds::access_role::AccessRule;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What a user may do at this control plane.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PermissionReport {
+    /// The name of the user.
+    pub name: String,
+    /// The groups of the user.
+    pub groups: Vec<String>,
+    /// Whether the user may do everything.
+    pub administrator: bool,
+    /// The rules that apply to the user.
+    pub grants: Vec<AccessGrant>,
+    /// Only if the request has a `verb`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decision: Option<PermissionDecision>,
+}
+
+/// A rule that applies to a user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct AccessGrant {
+    /// The binding or setting, such as `AccessRoleBinding shop`.
+    pub source: String,
+    /// The role; empty if a setting gives the rule itself.
+    pub role: String,
+    /// The rule, with the mesh and the zone of the binding.
+    pub rule: AccessRule,
+}
+
+/// Whether a user has a right.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct PermissionDecision {
+    /// Whether the request would pass.
+    pub allowed: bool,
+    /// The binding that gives the right, or the right that is missing.
+    pub reason: String,
+}
