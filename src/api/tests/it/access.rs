@@ -13,7 +13,7 @@ use model::{Key, Labels, Scope, Spec, registry};
 use serde_json::json;
 use store::{Store, Txn};
 
-use crate::server::Server;
+use crate::server::{Server, allow_anonymous};
 
 pub(crate) async fn with_user_key(server: &Server) {
     with_key(server, "user-token-signing-key-1").await;
@@ -40,7 +40,7 @@ async fn with_key(server: &Server, name: &str) {
 
 #[tokio::test]
 async fn secrets_are_for_administrators() {
-    let server = Server::open("read");
+    let server = Server::with_open_reads();
     server.mesh("default").await;
     for path in ["/global-secrets", "/meshes/default/secrets", "/meshes/default/secrets/x"] {
         let answer = server.remote(&format!("GET {path}"), None, &[]).await;
@@ -88,7 +88,7 @@ async fn a_user_with_a_role_writes_and_one_setting_opens_writes_for_all() {
     let answer = server.remote("PUT /meshes/m", Some(mesh.clone()), &[("authorization", &authorization)]).await;
     assert_eq!(answer.status, 201, "{}", answer.text);
 
-    let open = Server::open("write");
+    let open = Server::with(allow_anonymous("write"));
     assert_eq!(open.remote("PUT /meshes/m", Some(mesh), &[]).await.status, 201);
     assert_eq!(open.remote("DELETE /meshes/m", None, &[]).await.status, 200);
     assert_eq!(open.remote("DELETE /global-secrets/x", None, &[]).await.status, 403);
@@ -368,7 +368,7 @@ async fn secrets_are_not_deleted_through_their_mesh() {
 
 #[tokio::test]
 async fn inline_keys_are_shown_only_to_writers() {
-    let server = Server::open("read");
+    let server = Server::with_open_reads();
     server.mesh("default").await;
     let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
     let ca = json!({"certificate": inline("the certificate"), "privateKey": inline("the key")});
@@ -412,7 +412,7 @@ async fn inline_keys_of_what_a_user_cannot_write_here_are_hidden_from_him() {
 
 #[tokio::test]
 async fn a_key_behind_the_certificate_of_a_trust_is_neither_taken_nor_shown() {
-    let server = Server::open("read");
+    let server = Server::with_open_reads();
     server.mesh("default").await;
     let block = |tag: &str| format!("-----BEGIN {tag}-----\nAAAA\n-----END {tag}-----\n");
     let bundle = json!({"type": "Pem", "pem": {"value": block("CERTIFICATE") + &block("PRIVATE KEY")}});

@@ -39,7 +39,10 @@ async fn put(store: &MemoryStore, key: Key, spec: Value) {
 }
 
 async fn ask(router: &axum::Router, name: &str, what: &str) -> (u16, String, String) {
-    let mut request = Request::get(format!("/meshes/default/dataplanes/{name}/{what}")).body(Body::empty()).unwrap();
+    let mut request = Request::get(format!("/meshes/default/dataplanes/{name}/{what}"))
+        .header("host", "localhost")
+        .body(Body::empty())
+        .unwrap();
     request.extensions_mut().insert(Connection {
         peer: ([127, 0, 0, 1], 1).into(),
         tls: false,

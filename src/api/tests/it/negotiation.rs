@@ -47,7 +47,7 @@ async fn fixed_segments_win_and_parameters_are_decoded() {
 
 #[tokio::test]
 async fn only_json_is_taken_and_given() {
-    let server = Server::new();
+    let server = Server::with_open_reads();
     let put = |content_type: Option<&str>| {
         let local = Connection { peer: ([127, 0, 0, 1], 40000).into(), tls: false, is_owner_trusted: true };
         let mut request = Request::put("/meshes/m").header("host", "localhost").extension(local);
@@ -71,7 +71,7 @@ async fn only_json_is_taken_and_given() {
 
 #[tokio::test]
 async fn answers_are_compressed_for_those_who_ask() {
-    let server = Server::new();
+    let server = Server::with_open_reads();
     let get = async |path: &str, encoding: &str| {
         let request = Request::get(path).header("accept-encoding", encoding).body(Body::empty()).unwrap();
         let (parts, body) = server.router.clone().oneshot(request).await.unwrap().into_parts();

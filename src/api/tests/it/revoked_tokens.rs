@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use crate::access::with_user_key;
 use crate::raft_routes::Noted;
-use crate::server::Server;
+use crate::server::{Server, allow_anonymous};
 
 /// A replica that has missed the latest writes of its group.
 struct Behind {
@@ -53,7 +53,7 @@ impl Store for Behind {
 
 /// A server, and the header `authorization` of its administrator.
 pub(crate) async fn with_administrator() -> (Server, String) {
-    let server = Server::new();
+    let server = Server::with_open_reads();
     with_user_key(&server).await;
     let user = json!({ "name": "thief", "groups": ["mesh-system:admin"], "validFor": "1h" });
     let bearer = format!("Bearer {}", server.local("POST /tokens/user", Some(user)).await.text);
@@ -103,7 +103,8 @@ async fn on_kubernetes_only_users_have_all_objects_read_again() {
     let (cluster, bearer) = with_administrator().await;
     let mirror =
         Behind { own: cluster.store.snapshot(), group: Arc::clone(&cluster.store), atomicity: Atomicity::Resource };
-    let server = Server::with_state(Arc::clone(&cluster.store), ApiState::new(Arc::new(mirror), Settings::default()));
+    let server =
+        Server::with_state(Arc::clone(&cluster.store), ApiState::new(Arc::new(mirror), allow_anonymous("read")));
     assert_eq!(server.remote("GET /meshes", None, &[]).await.status, 200);
     assert_eq!(server.remote("GET /meshes?consistent=true", None, &[]).await.status, 403);
     assert_eq!(server.remote("GET /meshes?consistent=true", None, &[("authorization", &bearer)]).await.status, 200);

@@ -46,11 +46,9 @@ impl Server {
         Self::with(Settings::default())
     }
 
-    /// With this value of `access.anonymous`.
-    pub(crate) fn open(anonymous: &str) -> Self {
-        let mut tree = settings::SettingsTree::defaults().clone();
-        tree.set(settings::keys::ACCESS_ANONYMOUS, anonymous);
-        Self::with(Settings::from_tree(&tree))
+    /// Anonymous clients may read.
+    pub(crate) fn with_open_reads() -> Self {
+        Self::with(allow_anonymous("read"))
     }
 
     pub(crate) fn with(settings: Settings) -> Self {
@@ -138,4 +136,11 @@ pub(crate) fn dataplane(mesh: &str, name: &str) -> Value {
         "name": name,
         "networking": { "address": "10.0.0.1", "inbound": [{ "port": 80, "name": "main" }] },
     })
+}
+
+/// The settings with this value of `access.anonymous`.
+pub(crate) fn allow_anonymous(access: &str) -> Settings {
+    let mut tree = settings::SettingsTree::defaults().clone();
+    tree.set(settings::keys::ACCESS_ANONYMOUS, access);
+    Settings::from_tree(&tree)
 }

@@ -17,14 +17,17 @@ use crate::server::{Server, dataplane};
 
 const WATCH: &str = "/meshes/m/dataplanes?watch=true";
 
-/// A stream of a client on another machine.
+/// The `authorization` of the local administrator. All other clients are on another machine.
+const LOCAL: &str = "local";
+
 struct Events(Body);
 
 impl Events {
     async fn open(server: &Server, path: &str, authorization: &str) -> Self {
         let request = http::Request::get(path).header("authorization", authorization).header("accept-encoding", "gzip");
+        let peer = (if authorization == LOCAL { [127, 0, 0, 1] } else { [10, 1, 2, 3] }, 40000).into();
         let request =
-            request.extension(Connection { peer: ([10, 1, 2, 3], 40000).into(), tls: false, is_owner_trusted: true });
+            request.header("host", "localhost").extension(Connection { peer, tls: false, is_owner_trusted: true });
         let response = server.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         assert_eq!(response.status(), 200);
         Self(response.into_body())
@@ -58,7 +61,7 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
     server.mesh("m").await;
     server.dataplane("m", "a").await;
     let listed = server.local("GET /meshes/m/dataplanes", None).await.revision();
-    let mut all = Events::open(&server, WATCH, "").await;
+    let mut all = Events::open(&server, WATCH, LOCAL).await;
     for team in ["x", "y"] {
         let mut labeled = dataplane("m", "b");
         labeled["labels"] = json!({ "team": team });
@@ -69,7 +72,7 @@ async fn a_watch_follows_its_filter_and_resumes_between_revisions() {
     for expected in ["ADDED a", "BOOKMARK 2", "ADDED b 3, MODIFIED b 4, DELETED a, DELETED b 5", "BOOKMARK 5"] {
         assert_eq!(all.summary().await, expected);
     }
-    let mut filtered = Events::open(&server, &format!("{WATCH}&from={listed}&filter[labels.team]=x"), "").await;
+    let mut filtered = Events::open(&server, &format!("{WATCH}&from={listed}&filter[labels.team]=x"), LOCAL).await;
     assert_eq!([filtered.summary().await, filtered.summary().await], ["BOOKMARK 2", "ADDED b 3, DELETED b 4"]);
 }
 
@@ -83,17 +86,17 @@ fn restart_with(state: State) -> Server {
 async fn a_lost_revision_is_neither_resumed_nor_awaited() {
     let server = Server::new();
     server.mesh("m").await;
-    let (backup, mut watch) = (server.store.snapshot(), Events::open(&server, WATCH, "").await);
+    let (backup, mut watch) = (server.store.snapshot(), Events::open(&server, WATCH, LOCAL).await);
     let resume =
         |event: &Value| format!("{WATCH}&from={}&epoch={}", event["revision"], event["epoch"]).replace('"', "");
     let kept = resume(&watch.next().await[0]);
     server.dataplane("m", "lost").await;
     let lost = resume(&watch.next().await[0]);
-    Events::open(&server, &lost, "").await;
+    Events::open(&server, &lost, LOCAL).await;
 
     let rolled_back = restart_with((*backup).clone());
     rolled_back.dataplane("m", "new").await;
-    Events::open(&rolled_back, &kept, "").await;
+    Events::open(&rolled_back, &kept, LOCAL).await;
     assert_eq!(rolled_back.local(&format!("GET {lost}"), None).await.status, 410);
 
     let restored = restart_with(State::restore(Revision(100), backup.iter().map(|resource| (**resource).clone())));
@@ -105,7 +108,7 @@ async fn a_lost_revision_is_neither_resumed_nor_awaited() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_client_that_stops_reading_falls_behind() {
-    let server = Server::new();
+    let server = Server::with_open_reads();
     server.mesh("m").await;
     let (mut watch, mut live) = (Events::open(&server, WATCH, "").await, Events::open(&server, "/_live", "").await);
     live.next().await;
@@ -149,7 +152,7 @@ async fn a_stream_ends_with_its_token_and_shows_no_later_secret() {
 
 #[tokio::test(start_paused = true)]
 async fn the_live_stream_is_paced_and_becomes_quiet() {
-    let server = Server::new();
+    let server = Server::with_open_reads();
     let mut live = Events::open(&server, "/_live", "").await;
     live.next().await;
     server.mesh("m").await;

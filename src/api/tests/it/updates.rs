@@ -34,7 +34,7 @@ async fn revision_zero_only_creates() {
 #[tokio::test]
 async fn the_placeholder_of_a_hidden_key_is_not_written_back() {
     const PUT: &str = "PUT /meshes/default/meshexternalservices/bank";
-    let server = Server::new();
+    let server = Server::with_open_reads();
     server.mesh("default").await;
     let inline = |value| json!({"type": "InsecureInline", "insecureInline": {"value": value}});
     let service = json!({"type": "MeshExternalService", "mesh": "default", "name": "bank", "spec": {

@@ -45,7 +45,7 @@ async fn the_loopback_port_serves_only_its_own_names() {
 
 #[tokio::test]
 async fn open_reads_show_no_previous_versions() {
-    let server = Server::open("read");
+    let server = Server::with_open_reads();
     server.mesh("default").await;
     server.dataplane("default", "web").await;
     assert_eq!(server.remote("GET /meshes/default/dataplanes", None, &[]).await.status, 200);

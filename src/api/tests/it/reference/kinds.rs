@@ -28,7 +28,7 @@ const EXAMPLES_MAX: usize = 3;
 #[tokio::test]
 async fn resource_reference_is_current() {
     let schemas = &openapi().await["components"]["schemas"];
-    let mut sections = ["Policies", "Meshes, services and identities", "Read-only reports"]
+    let mut sections = ["Policies", "Meshes, services, identities and roles", "Read-only reports"]
         .map(|title| format!("\n## {title}\n\n| Kind | Purpose |\n|---|---|\n"));
     let mut kinds: Vec<_> = registry::KINDS.iter().copied().filter(|kind| !kind.path.is_empty()).collect();
     kinds.sort_by_key(|kind| kind.name.to_lowercase());

@@ -1,7 +1,7 @@
 //! `GET /_permissions`: the rights of a user, and where they come from.
 
 use model::kinds::access_role::AccessRule;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
 /// What a user may do at this control plane.
@@ -28,7 +28,15 @@ pub struct AccessGrant {
     /// The role; empty if a setting gives the rule itself.
     pub role: String,
     /// The rule, with the mesh and the zone of the binding.
+    #[schemars(schema_with = "describe_rule")]
     pub rule: AccessRule,
+}
+
+/// Like all parts of specs, it restricts shared types, and so cannot refer to them.
+fn describe_rule(generator: &mut SchemaGenerator) -> Schema {
+    AccessRule::json_schema(
+        &mut generator.settings().clone().with(|settings| settings.inline_subschemas = true).into_generator(),
+    )
 }
 
 /// Whether a user has a right.
