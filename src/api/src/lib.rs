@@ -21,7 +21,7 @@
 //! | `editing` | the states of policies, and the manifests and schemas for an editor |
 //! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
 //! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |
-//! | `web` | the files of the web interface, and the permissions of its user |
+//! | `web` | the files of the web interface, single sign-on, and the permissions of its user |
 //! | `meta` | the identity of the control plane, its settings, and the kinds that it serves |
 
 mod admin;

@@ -46,6 +46,8 @@ pub struct Settings {
     pub localhost_is_admin: bool,
     /// `apiServer.authn.clientCertificates`.
     pub certificates_are_users: bool,
+    /// `apiServer.authn.oidc`.
+    pub oidc: Arc<oidc::OidcAuthenticator>,
     /// `apiServer.authn.tokens.validator.publicKeys`.
     pub user_token_public_keys: Vec<PublicKeyEntry>,
     /// `apiServer.authn.tokens.validator.useSecrets`.
@@ -103,7 +105,7 @@ pub fn read_access_rules(tree: &SettingsTree) -> AccessRules {
 }
 
 impl Settings {
-    /// Reads the settings of a control plane. The caller adds public keys, quotas, `config` and the names of the process.
+    /// Reads the settings of a control plane. The caller adds public keys, `oidc`, quotas, `config` and the names of the process.
     pub fn from_tree(tree: &SettingsTree) -> Self {
         let links = [
             ("serviceDashboard", keys::GUI_LINKS_SERVICE_DASHBOARD),
@@ -126,6 +128,7 @@ impl Settings {
             },
             localhost_is_admin: tree.get(keys::API_AUTHN_LOCALHOST_IS_ADMIN),
             certificates_are_users: tree.get(keys::API_AUTHN_CLIENT_CERTIFICATES),
+            oidc: Arc::default(),
             user_token_public_keys: Vec::new(),
             validate_user_tokens_with_secrets: tree.get(keys::USER_TOKEN_USE_SECRETS),
             access: read_access_rules(tree),

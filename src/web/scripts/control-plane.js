@@ -39,13 +39,14 @@ export async function freePort() {
 /**
  * Returns when its API answers. `kill` also removes its data.
  * @param {Record<string, string>} settings environment variables
+ * @param {string[]} flags of `kuma-cp run`
  */
-export async function startControlPlane(settings) {
+export async function startControlPlane(settings, flags = ["--log-level=off"]) {
   const home = await mkdtemp(join(tmpdir(), "kuma-web-"));
   /** @type {Record<string, string>} */
   const env = { ...settings, HOME: home };
   for (const server of SERVERS) env[`KUMA_${server}_PORT`] ??= String(await freePort());
-  const child = spawn(program("kuma-cp"), ["run", "--log-level=off"], { env, stdio: "inherit", timeout: LIFETIME_MS });
+  const child = spawn(program("kuma-cp"), ["run", ...flags], { env, stdio: "inherit", timeout: LIFETIME_MS });
   const removed = once(child, "exit").finally(() => rm(home, { recursive: true }));
   const api = `http://127.0.0.1:${env.KUMA_API_SERVER_HTTP_PORT}`;
   while (!(await fetch(`${api}/meshes/default`).catch(() => undefined))?.ok) {

@@ -6,5 +6,6 @@ import "./design/classes.css";
 
 import { mount } from "svelte";
 import App from "./layout/App.svelte";
+import { sso } from "./session/sso.svelte";
 
-mount(App, { target: document.body });
+void sso.finish().then(() => mount(App, { target: document.body }));

@@ -60,7 +60,9 @@ impl AuditLine {
     pub(crate) fn begin(request: &Request, path: &str, user: Option<&User>) -> Option<Self> {
         let (method, key) = (request.method(), key_in(path));
         let reads_secrets = SECRET_READS.contains(&path) || key.as_ref().is_some_and(|key| key.kind.admin_only);
-        (reads_secrets || !method.is_safe() && path != "/preview").then(|| Self {
+        // A sign-in writes its own line, because only its result names the user.
+        let changes_nothing = method.is_safe() || path == "/preview" || path.starts_with("/oidc/");
+        (reads_secrets || !changes_nothing).then(|| Self {
             method: method.clone(),
             path: short_reason(&path),
             key,

@@ -11,6 +11,7 @@ use http::{HeaderMap, Uri, header};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{AccessTarget, Action, LocalRequest, User};
 use model::{Key, Timestamp};
+use oidc::{OidcTokenError, OidcUser};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
@@ -29,6 +30,10 @@ pub(crate) enum Credential {
     None,
     Localhost,
     Token(Arc<str>),
+    /// A token of an OpenID Connect provider.
+    Oidc {
+        expires: Timestamp,
+    },
     Certificate {
         expires: Timestamp,
     },
@@ -47,7 +52,7 @@ pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credentia
     }
     let authorization = request.headers().get(header::AUTHORIZATION).map(|value| value.to_str().unwrap_or("Bearer "));
     if let Some(token) = authorization.and_then(|value| value.strip_prefix("Bearer ")) {
-        return Ok((validate_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+        return identify_by_token(api, token);
     }
     let certificate =
         request.extensions().get::<TlsClientCertificate>().filter(|_| api.settings.certificates_are_users);
@@ -57,6 +62,34 @@ pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credentia
         Some((_, expires)) if expires < Timestamp::now() => Err(Problem::unauthenticated()),
         Some((user, expires)) => Ok((user, Credential::Certificate { expires })),
         None => Ok((User::anonymous(), Credential::None)),
+    }
+}
+
+/// Waits for the key of an OpenID Connect token if its provider may have a new one. Call it before [`user`].
+pub(crate) async fn fetch_missing_key(api: &ApiState, headers: &HeaderMap) {
+    if let Some(token) =
+        headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()?.strip_prefix("Bearer "))
+    {
+        api.settings.oidc.fetch_missing_key(token).await;
+    }
+}
+
+/// The user of a token from a provider, or of one of our own.
+fn identify_by_token(api: &ApiState, token: &str) -> Result<(User, Credential), Problem> {
+    let as_own = || {
+        validate_token(api, &api.store.snapshot(), token, &|_| {}).map(|user| (user, Credential::Token(token.into())))
+    };
+    match api.settings.oidc.authenticate(token, Timestamp::now()) {
+        Ok(OidcUser { user, expires }) => Ok((user, Credential::Oidc { expires })),
+        Err(OidcTokenError::Malformed) => as_own(),
+        // A user token that was signed offline may name an issuer.
+        Err(error @ OidcTokenError::Issuer(_)) => as_own().map_err(|_| error.into()),
+        Err(error) => {
+            if REFUSALS.allows() {
+                tracing::info!(error = server::limits::short_reason(&error), "OpenID Connect token refused");
+            }
+            Err(error.into())
+        }
     }
 }
 
@@ -115,6 +148,7 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
+    fetch_missing_key(&api, request.headers()).await;
     let user = user(&api, &request).map(|(user, _)| user);
     let line = AuditLine::begin(&request, request.uri().path(), user.as_ref().ok());
     let response = match user.map(|user| api.settings.access.check(&user, Action::ManageDiagnostics)) {
@@ -154,7 +188,12 @@ impl Call {
         match &self.credential {
             Credential::Token(token) => validate_token(&self.api, state, token, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
-            Credential::Certificate { .. } | Credential::Localhost | Credential::None => Ok(()),
+            Credential::Oidc { expires } if *expires <= Timestamp::now() => {
+                Err(OidcTokenError::Expired(*expires).into())
+            }
+            Credential::Oidc { .. } | Credential::Certificate { .. } | Credential::Localhost | Credential::None => {
+                Ok(())
+            }
         }
     }
 

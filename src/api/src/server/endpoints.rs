@@ -63,6 +63,7 @@ pub(crate) fn table(settings: &Settings) -> Routes {
     status_routes(&mut routes);
     crate::history::add(&mut routes);
     token_routes(&mut routes);
+    crate::web::sign_in::add(&mut routes);
     certificate_routes(&mut routes);
     routes.section = "Replicas";
     raft::add(&mut routes);

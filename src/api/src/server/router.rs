@@ -88,6 +88,7 @@ async fn answer(State((api, cors)): State<(Arc<ApiState>, Arc<Cors>)>, request: 
 async fn authenticate(State(api): State<Arc<ApiState>>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().map(|path| template(&api, path.as_str()));
     let is_index = route.as_deref() == Some("/");
+    auth::fetch_missing_key(&api, request.headers()).await;
     let found = if is_index { Ok((User::anonymous(), auth::Credential::None)) } else { auth::user(&api, &request) };
     let name = found.as_ref().ok().map(|(user, _)| user.name.as_str());
     Span::current().record("route", route.as_deref()).record("user", name);

@@ -70,7 +70,7 @@ async fn admitted(router: &Router, route: &Route, query: &str) -> String {
     let mut letters = String::new();
     for (letter, user) in [('a', User::anonymous()), ('u', john), ('m', User::admin().authenticated())] {
         let status = send(router, route, query, user).await;
-        if letter == 'a' && route.operation.method != Method::GET {
+        if letter == 'a' && route.operation.method != Method::GET && !route.operation.path.starts_with("/oidc/") {
             let refusals = [StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED];
             assert!(refusals.contains(&status), "an anonymous write to {} gets {status}", route.operation.path);
         }

@@ -3,6 +3,7 @@
 use api_types::{CheckItem, UnappliedStatus};
 use checks::{CheckReport, codes};
 use identity::Action;
+use oidc::ProviderError;
 use status::with_timeout;
 
 use super::routes::state_with_zones;
@@ -28,11 +29,20 @@ async fn answer(call: Call) -> Answer {
     let settings = call.may(Action::ViewControlPlaneMetadata).is_ok().then_some(&call.settings().config);
     let report = with_timeout(timeout, call.api.status.check(&state, settings, items_max));
     let calls = Box::pin(with_timeout(timeout, check_calls(&call, &state, items_max)));
-    let (report, calls, invalid) = futures::join!(report, calls, call.api.inspector.check_proxy_clocks());
+    let providers = call.settings().oidc.check(timeout);
+    let (report, calls, invalid, providers) =
+        futures::join!(report, calls, call.api.inspector.check_proxy_clocks(), providers);
     let mut report = report?;
     report.add_traffic(calls);
     for fault in &invalid {
         report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
+    }
+    for error in providers {
+        let code = match error {
+            ProviderError::Unreachable { .. } => codes::OIDC_PROVIDER_UNREACHABLE,
+            ProviderError::Misconfigured { .. } => codes::OIDC_PROVIDER_MISCONFIGURED,
+        };
+        report.add(code, CheckItem::new("", error.to_string()));
     }
     Ok(json::response(&report))
 }

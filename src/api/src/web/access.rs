@@ -19,6 +19,7 @@ use crate::response::json;
 enum SignInMethod {
     Localhost,
     Token,
+    Oidc,
     Certificate,
     Anonymous,
 }
@@ -54,6 +55,7 @@ pub(crate) async fn access(call: Call) -> Answer {
         authentication: match call.credential {
             Credential::Localhost => SignInMethod::Localhost,
             Credential::Token(_) => SignInMethod::Token,
+            Credential::Oidc { .. } => SignInMethod::Oidc,
             Credential::Certificate { .. } => SignInMethod::Certificate,
             Credential::None => SignInMethod::Anonymous,
         },

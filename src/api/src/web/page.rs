@@ -26,6 +26,7 @@ struct PageConfig<'a> {
     environment: &'a str,
     store_type: StoreType,
     api_read_only: bool,
+    single_sign_on: bool,
     links: &'a BTreeMap<&'static str, String>,
 }
 
@@ -58,6 +59,7 @@ pub(super) fn render(template: &str, settings: &Settings, route: &str) -> String
         environment: settings.config["environment"].as_str().unwrap_or("universal"),
         store_type: settings.store_type,
         api_read_only: settings.read_only,
+        single_sign_on: settings.oidc.sign_in().is_some(),
         links: &settings.gui.links,
     };
     let config = serde_json::to_string(&config).unwrap_or_default().replace('<', "\\u003c");

@@ -127,8 +127,16 @@ codes! {
         "check that it runs, and its address in `kumactl config control-planes list`";
     TOKEN_REFUSED = Error "TokenRefused":
         "the control plane does not accept your token; it may have expired",
-        "get a new token, and run `kumactl config control-planes add` with `--auth-type=tokens --auth-conf token=TOKEN --overwrite`",
+        "run `kumactl login`; or get a new token, and run `kumactl config control-planes add` with `--auth-type=tokens --auth-conf token=TOKEN --overwrite`",
         "security/access.md";
+    OIDC_PROVIDER_UNREACHABLE = Error "OidcProviderUnreachable":
+        "an OpenID Connect provider does not answer, so its users cannot sign in",
+        "check the provider, and the network from the control plane to it; user tokens of the control plane still work",
+        "security/sso.md";
+    OIDC_PROVIDER_MISCONFIGURED = Error "OidcProviderMisconfigured":
+        "an OpenID Connect provider does not match the settings, so its users cannot sign in",
+        "correct `apiServer.authn.oidc` and restart the replicas, or correct the client at the provider",
+        "security/sso.md";
     NO_LEADER = Error "NoLeader":
         "no replica that answered knows a leader, so changes fail or are incomplete",
         "bring the store back: the database, the Kubernetes API server, or with Raft a majority of the replicas",

@@ -3,6 +3,7 @@
 pub use crate::table::access::*;
 pub use crate::table::client_limits::*;
 pub use crate::table::general::*;
+pub use crate::table::oidc::*;
 pub use crate::table::resources::*;
 pub use crate::table::runtime::*;
 pub use crate::table::servers::*;

@@ -8,7 +8,7 @@ use crate::error::SettingsError;
 use crate::setting::Entry;
 use crate::table::entries;
 use crate::tree::SettingsTree;
-use crate::warnings;
+use crate::{keys, warnings};
 
 /// Reads the file, if there is one, then the environment, and gives `check` the result. Returns what `check` makes of it,
 /// and warnings for the operator, such as unknown keys in the file. `variable` returns the value of a variable.
@@ -36,6 +36,9 @@ pub fn load<T>(
     let in_file = |cause: &dyn std::fmt::Display| SettingsError::File { file: name.clone(), cause: cause.to_string() };
     let document = read(&text).map_err(|e| in_file(&e))?;
     let unknown = tree.overlay(&document).map_err(|e| in_file(&e))?;
+    if let Some(key) = unknown.iter().find(|key| key.to_lowercase().starts_with(&keys::OIDC_SECTION.to_lowercase())) {
+        return Err(in_file(&format_args!("unknown key {key}{}", warnings::key_hint(key))));
+    }
     let mut found: Vec<_> =
         unknown.iter().map(|key| format!("unknown key {key} in {name}{}", warnings::key_hint(key))).collect();
     found.extend(

@@ -8,10 +8,11 @@ use crate::warnings::{WITHOUT_EFFECT, has_effect};
 
 /// The file, title and key prefixes of each page. A setting is on the last page that has a prefix of its key.
 #[rustfmt::skip]
-const PAGES: [(&str, &str, &[&str]); 7] = [
+const PAGES: [(&str, &str, &[&str]); 8] = [
     ("general", "General settings", &[""]),
     ("store", "Store settings", &["store.", "interCp."]),
     ("api", "API and access settings", &["apiServer.", "access."]),
+    ("sso", "Single sign-on settings", &["apiServer.authn.oidc."]),
     ("proxies", "Settings for serving proxies", &["dpServer.", "xdsServer.", "bootstrapServer.", "runtime.", "metrics.dataplane."]),
     ("zones", "Zone settings", &["multizone.", "metrics.zone."]),
     ("kubernetes", "Kubernetes settings", &["runtime.kubernetes."]),

@@ -1,6 +1,6 @@
 //! Every setting: its path, its environment variable, and its default. These are Kuma's settings, and our own
 //! `store.raft`, `clientLimits`, `access.static.writeResources`, `xdsServer.verifyViews`, `ipam.trustForwardedFor`,
-//! `quotas`,
+//! `quotas`, `apiServer.authn.oidc`,
 //! `multizone.global.kds.sendAllSecrets`, `multizone.zone.joinToken`,
 //! `policies.trustProducers`, `policies.resolveBackendsAnywhere`, `policies.allowLocalEndpoints`,
 //! `policies.resumeTls12Sessions`, `runtime.kubernetes.namespaceAllowList`,
@@ -40,6 +40,7 @@ macro_rules! settings {
 pub(crate) mod access;
 pub(crate) mod client_limits;
 pub(crate) mod general;
+pub(crate) mod oidc;
 pub(crate) mod resources;
 pub(crate) mod runtime;
 pub(crate) mod servers;
@@ -49,6 +50,7 @@ pub(crate) fn entries() -> impl Iterator<Item = &'static Entry> {
     let tables = [
         store::ENTRIES,
         servers::ENTRIES,
+        oidc::ENTRIES,
         runtime::ENTRIES,
         resources::ENTRIES,
         access::ENTRIES,

@@ -112,7 +112,7 @@ impl SettingsTree {
     pub fn masked(&self) -> Value {
         let mut tree = self.clone();
         tree.set(keys::POSTGRES_PASSWORD, MASK);
-        for token in [keys::ZONE_KDS_AUTH_TOKEN_INLINE, keys::ZONE_JOIN_TOKEN] {
+        for token in [keys::ZONE_KDS_AUTH_TOKEN_INLINE, keys::ZONE_JOIN_TOKEN, keys::OIDC_CLIENT_SECRET] {
             if !tree.get(token).is_empty() {
                 tree.set(token, MASK);
             }

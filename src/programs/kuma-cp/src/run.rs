@@ -79,6 +79,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let inputs = TaskInputs {
         status: Arc::clone(&api.status),
         inspector: Arc::new(api.inspector.clone()),
+        oidc: Arc::clone(&api.settings.oidc),
         joining: Arc::clone(&api.joining),
         proxies: proxies.clone(),
         readiness,

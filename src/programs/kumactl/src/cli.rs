@@ -19,7 +19,7 @@ use clap::{Args, Parser, Subcommand};
 use command_docs::{DocsCommand, Documented};
 use jiff::Timestamp;
 
-pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand};
+pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand, LoginFlags};
 pub(crate) use convert::ConvertFlags;
 pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags};
@@ -55,7 +55,7 @@ impl Documented for Cli {
         ("Manage access and certificates", &["generate", "revoke", "rotate"]),
         ("Operate the control plane", &["raft", "backup"]),
         ("Install and migrate", &["install", "uninstall", "export", "convert"]),
-        ("Set up kumactl", &["connect", "config", "version", "completion", "man-pages"]),
+        ("Set up kumactl", &["login", "logout", "connect", "config", "version", "completion", "man-pages"]),
     ];
 }
 
@@ -149,6 +149,13 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: UninstallCommand,
     },
+    /// Sign in with your company's account
+    ///
+    /// The tokens are stored in the configuration file, and renewed automatically. A pipeline does not sign in: it puts its
+    /// token in the variable `KUMACTL_TOKEN`, or the path of a file with it in `KUMACTL_TOKEN_FILE`.
+    Login(LoginFlags),
+    /// Delete and revoke the tokens of `login`
+    Logout,
     /// Do nothing until SIGTERM: the main container of a zone proxy's Pod
     #[command(hide = true)]
     Pause,

@@ -3,6 +3,7 @@
 mod encoding;
 mod events;
 mod json;
+mod token_source;
 mod tunnel;
 
 use std::fmt;
@@ -21,15 +22,16 @@ use tokio::sync::OnceCell;
 
 pub(crate) use self::encoding::{escaped, query_string};
 pub(crate) use self::json::{DecodeError, Json, is_unknown_path};
+pub(crate) use self::token_source::TokenSource;
 pub(crate) use self::tunnel::ClusterAddress;
 use self::tunnel::Tunnel;
-use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL};
+use crate::config::{ApiServer, HOW_TO_CONFIGURE, LOCAL_URL, OIDC_AUTH_TYPE};
 
 /// Timeout for uploads.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// An error response of the control plane.
-#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 pub(crate) struct ApiError {
     #[serde(default)]
     pub(crate) status: u16,
@@ -100,6 +102,7 @@ struct UnexpectedResponse {
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     transport: Transport,
+    token_source: Option<TokenSource>,
     timeout: Duration,
     index: OnceCell<api_types::ControlPlaneIndex>,
 }
@@ -140,11 +143,26 @@ impl Client {
                 is_default: server.url == LOCAL_URL,
             },
         };
-        Ok(Self { transport, timeout, index: OnceCell::new() })
+        Ok(Self { transport, token_source: TokenSource::find(server)?, timeout, index: OnceCell::new() })
     }
 
     /// `head` has the method and the headers.
     async fn request(
+        &self,
+        mut head: http::request::Builder,
+        path: &str,
+        body: Option<Bytes>,
+        timeout: Duration,
+    ) -> Result<Response> {
+        // The index ignores tokens.
+        if let Some(source) = self.token_source.as_ref().filter(|_| path != "/") {
+            head = head.header("Authorization", Box::pin(source.authorize(self)).await?);
+        }
+        Box::pin(self.transmit(head, path, body, timeout)).await
+    }
+
+    /// The headers in `head` replace those of the configuration.
+    async fn transmit(
         &self,
         head: http::request::Builder,
         path: &str,
@@ -158,7 +176,8 @@ impl Client {
                 // `Url` escapes the characters that `Uri` refuses.
                 let url: http::Uri = reqwest::Url::parse(&format!("{LOCAL_URL}{path}"))?.as_str().parse()?;
                 *request.uri_mut() = url.path_and_query().cloned().map(http::Uri::from).unwrap_or_default();
-                request.headers_mut().extend(headers.clone());
+                let own = std::mem::replace(request.headers_mut(), headers.clone());
+                request.headers_mut().extend(own);
                 return Ok(Box::pin(tunnel.send(request.map(Option::unwrap_or_default), timeout)).await?.into());
             }
         };
@@ -303,7 +322,7 @@ fn headers(server: &ApiServer) -> Result<HeaderMap> {
         headers.append(name, value);
     }
     match server.auth_type.as_str() {
-        "" => {}
+        "" | OIDC_AUTH_TYPE => {}
         "tokens" => {
             let token = server.auth_conf.get("token").map_or("", String::as_str);
             let value = HeaderValue::try_from(format!("Bearer {token}")).context("the token is not a valid header")?;

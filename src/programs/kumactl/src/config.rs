@@ -1,11 +1,13 @@
 //! The configuration of kumactl: the known control planes, and which one is active.
 
 mod file;
+mod login;
 
 use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use file::ConfigFile;
+pub(crate) use login::{Login, LoginLock, OIDC_AUTH_TYPE};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -63,6 +65,16 @@ pub(crate) struct ApiServer {
     pub(crate) auth_conf: std::collections::BTreeMap<String, String>,
     #[serde(alias = "skip_verify", skip_serializing_if = "std::ops::Not::not")]
     pub(crate) skip_verify: bool,
+    /// `None` if this was not read from a file.
+    #[serde(skip)]
+    pub(crate) source: Option<ConfigSource>,
+}
+
+/// The file that has a control plane, and its name there. Renewed tokens are written back to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ConfigSource {
+    path: std::path::PathBuf,
+    name: String,
 }
 
 /// A header that is added to every request.

@@ -98,6 +98,7 @@ async fn execute(cli: Cli) -> Result<()> {
     }
     let file = ConfigFile::load(&global)?;
     let now = global.now.unwrap_or_else(Timestamp::now);
+    let server = || file.config.active(&global.context).map(|active| &active.coordinates.api_server);
     let client = || connect(&file, &global);
     match command {
         Command::Docs(_)
@@ -107,24 +108,20 @@ async fn execute(cli: Cli) -> Result<()> {
         | Command::Uninstall { .. } => Ok(()),
         Command::Config { command } => commands::config::run(command, file, global.api_timeout).await,
         Command::Connect { namespace } => commands::config::connect::run(&namespace, file, &global).await,
+        Command::Login(flags) => commands::config::login::login(&flags, &file, &global).await,
+        Command::Logout => commands::config::login::logout(&file, &global).await,
         Command::Version { detailed } => {
             version::print(client(), detailed).await;
             Ok(())
         }
-        Command::Check { output } => {
-            let server = &file.config.active(&global.context)?.coordinates.api_server;
-            commands::check::run(server, &client()?, output).await
-        }
+        Command::Check { output } => commands::check::run(server()?, &client()?, output).await,
         Command::Apply(flags) => commands::write::apply::run(&flags, client()).await,
         Command::Diff(flags) => commands::write::diff::run(&flags, &client()?).await,
         Command::History(flags) => commands::write::history::run(&flags, &client()?, now).await,
         Command::Rollback(flags) => commands::write::rollback::run(&flags, &client()?).await,
         Command::Rollout { command } => commands::rollout::run(&command, &client()?, now).await,
         Command::Wait(flags) => commands::wait::run(&flags, &client()?).await,
-        Command::Rotate { command } => {
-            let server = &file.config.active(&global.context)?.coordinates.api_server;
-            commands::rotate::run(&command, server, global.api_timeout).await
-        }
+        Command::Rotate { command } => commands::rotate::run(&command, server()?, global.api_timeout).await,
         Command::Raft { command } => commands::raft::run(&command, &client()?).await,
         Command::Backup { command: BackupCommand::Create { file } } => {
             commands::backup::create(&file, &client()?).await

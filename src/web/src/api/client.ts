@@ -2,7 +2,7 @@
 
 import createClient from "openapi-fetch";
 import { config } from "../session/config";
-import { credentials } from "../session/credentials.svelte";
+import { credentials, storeToken } from "../session/credentials.svelte";
 import type { components, paths } from "./schema";
 
 const baseUrl = new URL(`${config.apiUrl}/`, document.baseURI).href.slice(0, -1);
@@ -43,8 +43,33 @@ export class ApiError extends Error {
   }
 }
 
+/** The client for the routes of single sign-on, which would refuse an expired token. */
+export const anonymousApi = createClient<paths, "application/json">({
+  baseUrl,
+  fetch: (request) => fetch(request, { signal: AbortSignal.timeout(TIMEOUT_MS) }),
+});
+
+/** All requests share one renewal, because a provider may accept each refresh token only once. */
+let renewal: Promise<void> | undefined;
+
+/** After a failure, the previous token is used until the control plane refuses it. */
+async function renewToken(refreshToken: string) {
+  const body = { type: "refreshToken", refreshToken } as const;
+  const result = await data(anonymousApi.POST("/oidc/token", { body })).catch(ApiError.from);
+  if (refreshToken !== credentials.refreshToken.get()) return;
+  if (result.status === "granted") storeToken(result.tokens.idToken, result.tokens);
+  else if (result.status === 401) credentials.refreshToken.set("");
+}
+
+async function getToken(): Promise<string> {
+  const refreshToken = credentials.refreshToken.get();
+  if (refreshToken && Date.now() >= Number(credentials.renewAt.get()))
+    await (renewal ??= renewToken(refreshToken).finally(() => (renewal = undefined)));
+  return credentials.token.get();
+}
+
 async function fetchAsUser(request: Request): Promise<Response> {
-  const token = request.headers.has("authorization") ? "" : credentials.token.get();
+  const token = request.headers.has("authorization") ? "" : await getToken();
   if (token) request.headers.set("authorization", `Bearer ${token}`);
   const response = await fetch(request).catch((thrown) => Promise.reject(ApiError.from(thrown)));
   if (response.status === 401 && token && token === credentials.token.get()) credentials.rejected = true;

@@ -35,6 +35,8 @@ class LiveStream {
     return () => this.#subscribers.delete(changed);
   }
 
+  disconnect = () => this.#stop.abort();
+
   /** Opens the stream anew, with the current token. */
   connect = async () => {
     this.#stop.abort();
@@ -72,6 +74,8 @@ class LiveStream {
   }
 
   #receive(event: Schema<"LiveEvent">) {
+    // The next request renews the token, or finds that the user must sign in.
+    if (event.end?.reason === "unauthenticated") void this.connect();
     if (event.end) return;
     const reload = event.reload || Boolean(event.stale) !== Boolean(this.cutOff);
     const proxiesChanged = event.proxies !== this.#last?.proxies;

@@ -1,7 +1,6 @@
 // Data from the API that keeps itself up to date.
 
 import { untrack } from "svelte";
-import { credentials } from "../session/credentials.svelte";
 import { ApiError, TIMEOUT_MS } from "./client";
 import { live, type Interest } from "./live.svelte";
 
@@ -89,8 +88,7 @@ export class Query<Data> {
     } catch (thrown) {
       if (stop.aborted) return;
       const error = (this.error = ApiError.from(thrown));
-      // An expired token keeps the data, so that an editor that shows it is not closed.
-      if (untrack(() => this.loading || !(error.temporary || credentials.rejected))) this.data = undefined;
+      if (untrack(() => this.loading || !error.temporary)) this.data = undefined;
     }
     this.loading = false;
   }

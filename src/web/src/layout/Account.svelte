@@ -1,7 +1,6 @@
 <!-- @component Who the user is, and their theme. -->
 <script lang="ts">
   import type { Schema } from "../api/client";
-  import { credentials } from "../session/credentials.svelte";
   import { session } from "../session/session.svelte";
   import { stored } from "../session/storage";
 
@@ -10,6 +9,7 @@
   const METHODS = {
     localhost: "On the same machine",
     token: "Signed in with a token",
+    oidc: "Signed in with single sign-on",
     certificate: "Signed in with a certificate",
     anonymous: "Not signed in",
   };
@@ -26,7 +26,7 @@
   {#if access}
     <p>
       {#if access.authentication !== "anonymous"}<strong>{access.name}</strong><br />{/if}
-      <span class="muted">{credentials.rejected ? "Token no longer valid" : METHODS[access.authentication]}</span>
+      <span class="muted">{METHODS[access.authentication]}</span>
     </p>
   {/if}
   <div class="row spread">
@@ -35,7 +35,7 @@
       <option value="light">Light</option>
       <option value="dark">Dark</option>
     </select>
-    {#if access?.authentication === "token"}
+    {#if access?.authentication === "token" || access?.authentication === "oidc"}
       <button onclick={() => session.signOut()}>Sign out</button>
     {:else if access?.authentication === "anonymous"}
       <button class="primary" onclick={() => (session.signingIn = true)}>Sign in</button>

@@ -4,15 +4,15 @@
   import Dialog from "../components/Dialog.svelte";
   import Loaded from "../components/Loaded.svelte";
   import { route } from "../routing/route.svelte";
-  import { credentials } from "../session/credentials.svelte";
   import { session } from "../session/session.svelte";
-  import SignInDialog from "../session/SignInDialog.svelte";
+  import SignInForm from "../session/SignInForm.svelte";
   import CurrentPage from "./CurrentPage.svelte";
   import Sidebar from "./Sidebar.svelte";
+  import SignInPage from "./SignInPage.svelte";
   import StaleBanner from "./StaleBanner.svelte";
 
   const started = session.start();
-  let main: HTMLElement;
+  let main = $state<HTMLElement>();
   let searching = $state(false);
   let shownPath = route.path;
 
@@ -20,14 +20,10 @@
   route.match?.load().catch(() => {});
 
   $effect(() => {
-    if (credentials.rejected) session.signingIn = true;
-  });
-
-  $effect(() => {
     if (route.path === shownPath) return;
     shownPath = route.path;
     searching = false;
-    main.focus({ preventScroll: true });
+    main?.focus({ preventScroll: true });
     scrollTo(0, 0);
   });
 
@@ -38,33 +34,37 @@
   }
 </script>
 
-<svelte:document {onkeydown} onvisibilitychange={live.connect} />
+<svelte:document {onkeydown} />
 
-<div class={["frame", { stale: live.lost }]}>
-  <Sidebar access={started.data?.access} onsearch={() => (searching = true)} onskip={() => main.focus()} />
-  <main tabindex="-1" bind:this={main}>
-    <StaleBanner />
-    <div class="page stack">
-      {#if started.data}
-        {#key `${session.mesh}/${route.path}`}<CurrentPage />{/key}
-      {:else}
-        <h1 class="sr-only">Kuma</h1>
-        <Loaded query={started}>{""}</Loaded>
-      {/if}
-    </div>
-  </main>
-  {#if searching && started.data}
-    {const onclose = () => (searching = false)}
-    {#await import("../pages/search/SearchDialog.svelte") then { default: SearchDialog }}
-      <SearchDialog {onclose} />
-    {:catch}
-      <Dialog title="The search could not be loaded" {onclose}>
-        Reload the page when the control plane is reachable.
-      </Dialog>
-    {/await}
-  {/if}
-  {#if session.signingIn}<SignInDialog />{/if}
-</div>
+{#if session.lockedOut}<SignInPage access={started.data?.access} />{:else}
+  <div class={["frame", { stale: live.lost }]}>
+    <Sidebar access={started.data?.access} onsearch={() => (searching = true)} onskip={() => main?.focus()} />
+    <main tabindex="-1" bind:this={main}>
+      <StaleBanner />
+      <div class="page stack">
+        {#if started.data}
+          {#key `${session.mesh}/${route.path}`}<CurrentPage />{/key}
+        {:else}
+          <h1 class="sr-only">Kuma</h1>
+          <Loaded query={started}>{""}</Loaded>
+        {/if}
+      </div>
+    </main>
+    {#if searching && started.data}
+      {const onclose = () => (searching = false)}
+      {#await import("../pages/search/SearchDialog.svelte") then { default: SearchDialog }}
+        <SearchDialog {onclose} />
+      {:catch}
+        <Dialog title="The search could not be loaded" {onclose}>
+          Reload the page when the control plane is reachable.
+        </Dialog>
+      {/await}
+    {/if}
+    {#if session.signingIn}
+      <Dialog title="Sign in" onclose={() => (session.signingIn = false)}><SignInForm /></Dialog>
+    {/if}
+  </div>
+{/if}
 
 <style>
   main {

@@ -12,6 +12,7 @@ interface PageConfig {
   environment: "universal" | "kubernetes";
   storeType: string;
   apiReadOnly: boolean;
+  singleSignOn: boolean;
   /** URL templates with {mesh}, {zone}, {namespace}, {service} and {dataplane}. */
   links: { serviceDashboard?: string; proxyDashboard?: string; traces?: string };
 }

@@ -38,8 +38,8 @@ export const test = base.extend<Fixtures, { zones: boolean; mesh: Mesh }>({
 
   controlPlane: async ({ page }, use) => {
     const started: { kill: () => Promise<void> }[] = [];
-    await use(async (settings) => {
-      const controlPlane = await startControlPlane(settings);
+    await use(async (settings, flags) => {
+      const controlPlane = await startControlPlane(settings, flags);
       started.push(controlPlane);
       return controlPlane;
     });

@@ -49,6 +49,7 @@ impl Settings {
     /// Settings of the REST API.
     pub(crate) fn api(&self, instance_id: &str, hostname: &str) -> api::Settings {
         api::Settings {
+            oidc: Arc::clone(&self.api.oidc),
             user_token_public_keys: self.api.user_token_keys.clone(),
             quotas: self.quotas(),
             config: self.tree.masked(),

@@ -146,6 +146,7 @@ fn api(tree: &SettingsTree) -> Result<ApiSettings, SettingsError> {
         http: http.then(|| listener(tree, http_interface, keys::API_HTTP_PORT)),
         https: https.then(|| listener(tree, https_interface, keys::API_HTTPS_PORT)),
         tls: TlsSection::API.certificate(tree),
+        oidc: oidc::OidcAuthenticator::from_tree(tree)?.into(),
         user_token_keys: public_keys(tree, keys::USER_TOKEN_PUBLIC_KEYS)?,
         bootstrap_admin_token: tree.get(keys::USER_TOKEN_BOOTSTRAP_ADMIN_TOKEN),
         client_ca_file: client_ca_file(tree)?,

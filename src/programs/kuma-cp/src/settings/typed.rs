@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use identity::AccessRules;
@@ -136,6 +137,8 @@ pub(crate) struct ApiSettings {
     pub(crate) tls: Option<TlsFiles>,
     /// Public keys of user tokens.
     pub(crate) user_token_keys: Vec<PublicKeyEntry>,
+    /// The trusted OpenID Connect providers.
+    pub(crate) oidc: Arc<oidc::OidcAuthenticator>,
     /// The CAs of clients, if clients are asked for a certificate.
     pub(crate) client_ca_file: Option<PathBuf>,
     /// `apiServer.authn.tokens.bootstrapAdminToken`.

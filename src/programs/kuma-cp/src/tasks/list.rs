@@ -30,6 +30,7 @@ use crate::zones::zone_connection;
 pub(crate) struct TaskInputs {
     pub(crate) status: Arc<StatusService>,
     pub(crate) inspector: Arc<Inspector>,
+    pub(crate) oidc: Arc<oidc::OidcAuthenticator>,
     pub(crate) joining: Arc<joining::JoinService>,
     /// `None` on a global control plane.
     pub(crate) proxies: Option<ControlPlane>,
@@ -137,6 +138,9 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
     if inputs.proxies.is_some() && (open.settings.dp_server.tls.is_some() || open.settings.general_tls.is_some()) {
         tasks.always("CA announcement", ca_announcement::run(Arc::clone(&open.store), Arc::clone(&inputs.joining)));
     }
+    // Every minute, and every 5 seconds while a provider fails.
+    let oidc = Arc::clone(&inputs.oidc);
+    tasks.always("OpenID Connect keys", async move { oidc.run().await });
     // Every 3 seconds, and every 200 ms until it is ready.
     if SystemdState::is_watched() {
         tasks.always("systemd status", Arc::clone(&inputs.readiness).report_to_systemd(Arc::clone(&open.store)));

@@ -1,4 +1,4 @@
-//! The arguments of `config`.
+//! The arguments of `config` and `login`.
 
 use clap::{ArgAction, Args, Subcommand};
 
@@ -71,4 +71,15 @@ pub(crate) struct AddFlags {
     /// skip the check that the Control Plane can be reached
     #[arg(long)]
     pub(crate) skip_check: bool,
+}
+
+/// `login`.
+#[derive(Debug, Args)]
+pub(crate) struct LoginFlags {
+    /// URL of a control plane to add and make active; its name is --context, or else its host and port
+    #[arg(long)]
+    pub(crate) address: Option<String>,
+    /// path to the certificate authority which is used to verify that control plane
+    #[arg(long, requires = "address")]
+    pub(crate) ca_cert_file: Option<std::path::PathBuf>,
 }

@@ -128,10 +128,11 @@ fn check_client(report: &mut Report, Facts { server, index, user, config }: &Fac
     }
     let is_anonymous = user.groups.iter().any(|group| group == UNAUTHENTICATED);
     let is_unencrypted = server.url.starts_with("http:") && server.url.split(',').any(is_remote);
+    let has_token = !server.auth_type.is_empty() || crate::client::TokenSource::overriding_variable().is_some();
     let is_in_cluster = ClusterAddress::parse(&server.url).is_some();
     for (code, is_found) in [
         (codes::NOT_AUTHENTICATED, is_anonymous && checks::writes_are_open(config) == Some(false)),
-        (codes::TOKEN_NOT_ENCRYPTED, is_unencrypted && !server.auth_type.is_empty()),
+        (codes::TOKEN_NOT_ENCRYPTED, is_unencrypted && has_token),
         (codes::SERVER_NOT_VERIFIED, server.skip_verify),
         (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && checks::localhost_is_admin(config)),
     ] {

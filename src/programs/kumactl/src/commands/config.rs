@@ -1,6 +1,7 @@
 //! `kumactl config`.
 
 pub(crate) mod connect;
+pub(crate) mod login;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -134,6 +135,7 @@ fn described(flags: &AddFlags) -> Result<ControlPlane> {
                 auth_type: flags.auth_type.clone(),
                 auth_conf,
                 skip_verify: flags.skip_verify,
+                source: None,
             },
         },
     })

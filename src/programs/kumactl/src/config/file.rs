@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use super::Config;
+use super::{Config, ConfigSource};
 use crate::cli::GlobalFlags;
 
 /// A loaded configuration and its path.
@@ -40,12 +40,20 @@ impl ConfigFile {
             file.save()?;
             return Ok(file);
         }
-        let text = private_files::check(&path)
-            .and_then(|()| std::fs::read_to_string(&path))
+        Self::read(&path)
+    }
+
+    pub(super) fn read(path: &Path) -> Result<Self> {
+        let text = private_files::check(path)
+            .and_then(|()| std::fs::read_to_string(path))
             .with_context(|| format!("Failed to read configuration from file {:?}", path.display().to_string()))?;
-        let config = parse(&text)
+        let mut config = parse(&text)
             .with_context(|| format!("Failed to parse configuration from file {:?}", path.display().to_string()))?;
-        Ok(Self { config, path: Some(path) })
+        for control_plane in &mut config.control_planes {
+            let source = ConfigSource { path: path.to_owned(), name: control_plane.name.clone() };
+            control_plane.coordinates.api_server.source = Some(source);
+        }
+        Ok(Self { config, path: Some(path.to_owned()) })
     }
 
     /// Writes the configuration.
@@ -103,7 +111,7 @@ mod tests {
         let file = ConfigFile::load(&flags(&path)).unwrap();
         assert_eq!(file.config, Config::local());
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(ConfigFile::load(&flags(&path)).unwrap().config, Config::local());
+        assert_eq!(ConfigFile::load(&flags(&path)).unwrap().text().unwrap(), file.text().unwrap());
     }
 
     #[test]

@@ -1,0 +1,56 @@
+//! One trusted issuer with one audience.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::claims::{ClaimRules, OidcUser};
+use crate::error::OidcTokenError;
+use crate::jwt::Jwt;
+use crate::key_cache::KeyCache;
+
+#[derive(Debug)]
+pub(crate) struct Issuer {
+    pub(crate) audience: String,
+    pub(crate) rules: ClaimRules,
+    pub(crate) cache: KeyCache,
+}
+
+impl Issuer {
+    pub(crate) fn url(&self) -> &str {
+        &self.cache.provider.issuer
+    }
+
+    /// The first issuer that has the `iss` and an `aud` of the token.
+    pub(crate) fn select<'a>(
+        issuers: impl Iterator<Item = &'a Self>,
+        token: &Jwt<'_>,
+    ) -> Result<&'a Self, OidcTokenError> {
+        let named: Vec<_> = issuers.filter(|issuer| issuer.url() == token.issuer).collect();
+        if named.is_empty() {
+            return Err(OidcTokenError::Issuer(token.issuer.clone()));
+        }
+        let audiences = token.strings("aud").unwrap_or_default();
+        named.iter().copied().find(|issuer| audiences.contains(&&*issuer.audience)).ok_or_else(|| {
+            OidcTokenError::Audience {
+                found: audiences.into_iter().map(str::to_owned).collect(),
+                expected: named.iter().map(|issuer| issuer.audience.clone()).collect(),
+            }
+        })
+    }
+
+    pub(crate) async fn fetch_missing_key(&self, token: &Jwt<'_>) {
+        if !self.cache.published().is_ok_and(|published| published.keys.has_key_for(token)) {
+            self.cache.refresh(Duration::ZERO).await;
+        }
+    }
+
+    /// Checks the signature and the claims of a token for which [`Self::select`] has returned this issuer.
+    pub(crate) fn verify(&self, token: &Jwt<'_>, now: Timestamp) -> Result<OidcUser, OidcTokenError> {
+        match (self.cache.published()?.keys.verify(token), self.cache.error()) {
+            (Ok(()), _) => self.rules.identify(token, now),
+            (Err(OidcTokenError::UnknownKey), Some(outage)) => Err(outage.into()),
+            (Err(error), _) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! The parts of a JSON Web Token (RFC 7519), before anything is verified.
+
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+/// Maximum size of a token, in bytes. Anonymous clients can send one.
+const TOKEN_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Deserialize)]
+pub(crate) struct Header {
+    pub(crate) alg: String,
+    pub(crate) kid: Option<String>,
+    /// Extensions that a recipient must understand (RFC 7515, section 4.1.11). We understand none.
+    crit: Option<Vec<String>>,
+}
+
+pub(crate) struct Jwt<'a> {
+    pub(crate) header: Header,
+    pub(crate) issuer: String,
+    claims: Map<String, Value>,
+    /// The text that the signature covers.
+    pub(crate) signed: &'a str,
+    pub(crate) signature: Vec<u8>,
+}
+
+impl<'a> Jwt<'a> {
+    /// `None` if the token is malformed, or names no issuer.
+    pub(crate) fn parse(token: &'a str) -> Option<Self> {
+        let (signed, signature) = token.rsplit_once('.').filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
+        let (header, claims) = signed.split_once('.')?;
+        let header = serde_json::from_slice::<Header>(&decode(header)?).ok().filter(|header| header.crit.is_none())?;
+        let claims: Map<String, Value> = serde_json::from_slice(&decode(claims)?).ok()?;
+        let issuer = claims.get("iss")?.as_str()?.to_owned();
+        Some(Self { header, issuer, claims, signed, signature: decode(signature)? })
+    }
+
+    /// A missing claim is null.
+    pub(crate) fn claim(&self, name: &str) -> &Value {
+        self.claims.get(name).unwrap_or(&Value::Null)
+    }
+
+    /// The strings in a claim that is missing, a string, or a list of them; `None` for other types.
+    pub(crate) fn strings(&self, name: &str) -> Option<Vec<&str>> {
+        match self.claim(name) {
+            Value::Null => Some(Vec::new()),
+            Value::Array(items) => items.iter().map(Value::as_str).collect(),
+            other => Some(vec![other.as_str()?]),
+        }
+    }
+}
+
+pub(crate) fn decode(base64url: &str) -> Option<Vec<u8>> {
+    BASE64_URL_SAFE_NO_PAD.decode(base64url).ok()
+}

@@ -1,0 +1,34 @@
+//! Single sign-on with OpenID Connect: who the user of a token is, and how people get one.
+//!
+//! The credential is the provider's ID token. Browsers and `kumactl` request it through the control plane, so that they need
+//! neither the client secret nor the provider's CA. They keep all state of a sign-in, so any replica can serve any step.
+//!
+//! | module | what it contains |
+//! |---|---|
+//! | `config` | reads and validates `apiServer.authn.oidc` |
+//! | `provider` | requests to a provider: discovery, keys, and forms |
+//! | `key_cache` | keeps the keys of a provider current |
+//! | `jwt`, `key_set`, `claims` | without I/O: the parts of a token, its signature, and its user |
+//! | `issuer`, `authenticator` | one trusted issuer, and all of them |
+//! | `sign_in`, `messages` | the authorization code flow, the device flow and renewal; the bodies of their routes |
+
+mod authenticator;
+mod claims;
+mod config;
+mod error;
+mod issuer;
+mod jwt;
+mod key_cache;
+mod key_set;
+pub mod messages;
+mod provider;
+mod sign_in;
+#[cfg(test)]
+mod tests;
+
+pub use authenticator::OidcAuthenticator;
+pub use claims::OidcUser;
+pub use error::{OidcTokenError, ProviderError, SignInError};
+pub use key_set::JsonWebKeySet;
+pub use provider::{ProviderClient, ProviderMetadata};
+pub use sign_in::SignIn;

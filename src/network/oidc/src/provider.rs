@@ -1,0 +1,187 @@
+//! Requests to a provider. Each has a timeout and a maximum size, and follows no redirect.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use failover::ConnectFailure;
+use identity::client_tls::{Trust, client_config};
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{RequestBuilder, StatusCode, Url};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::ProviderError;
+use crate::key_set::JsonWebKeySet;
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// What a provider says about itself (OpenID Connect Discovery 1.0, section 3). Issuers for pipelines have only keys.
+#[derive(Clone, Debug, Deserialize)]
+pub struct ProviderMetadata {
+    issuer: String,
+    /// The URL of its keys.
+    pub jwks_uri: String,
+    pub(crate) authorization_endpoint: Option<String>,
+    pub(crate) device_authorization_endpoint: Option<String>,
+    pub(crate) token_endpoint: Option<String>,
+    pub(crate) revocation_endpoint: Option<String>,
+    token_endpoint_auth_methods_supported: Option<Vec<String>>,
+}
+
+/// The control plane as a client of the provider.
+pub(crate) struct Registration {
+    pub(crate) id: String,
+    pub(crate) secret: Option<String>,
+    /// Separated by spaces.
+    pub(crate) scopes: String,
+}
+
+impl std::fmt::Debug for Registration {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Registration").field("id", &self.id).finish_non_exhaustive()
+    }
+}
+
+/// An error response (RFC 6749, section 5.2).
+#[derive(Deserialize)]
+pub(crate) struct Refusal {
+    pub(crate) error: String,
+    pub(crate) error_description: Option<String>,
+}
+
+/// An HTTP client for one provider. It respects `HTTPS_PROXY` and `NO_PROXY`.
+#[derive(Clone, Debug)]
+pub struct ProviderClient {
+    pub(crate) issuer: String,
+    http: reqwest::Client,
+}
+
+impl ProviderClient {
+    /// Sends no request.
+    ///
+    /// # Errors
+    /// If `trust` has no usable CA.
+    pub fn new(issuer: &str, trust: &Trust) -> Result<Self, ProviderError> {
+        let tls = client_config(trust, None).map_err(|error| ProviderError::misconfigured(issuer, error))?;
+        let mut builder = reqwest::Client::builder()
+            .tls_backend_preconfigured(tls)
+            .redirect(reqwest::redirect::Policy::none())
+            .user_agent("kuma-cp")
+            .timeout(REQUEST_TIMEOUT);
+        if Url::parse(issuer).is_ok_and(|url| is_loopback(&url)) {
+            builder = builder.no_proxy();
+        }
+        let http = builder.build().map_err(|error| ProviderError::misconfigured(issuer, error))?;
+        Ok(Self { issuer: issuer.to_owned(), http })
+    }
+
+    /// Reads the discovery document.
+    ///
+    /// # Errors
+    /// If the request fails, or the document names another issuer.
+    pub async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
+        let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
+        let metadata: ProviderMetadata = self.get(&url).await?;
+        if metadata.issuer != self.issuer {
+            let cause = format!("its issuer is {:?}; use exactly that in the settings", metadata.issuer);
+            return Err(ProviderError::misconfigured(&self.issuer, cause));
+        }
+        Ok(metadata)
+    }
+
+    /// Reads the signing keys at a URL.
+    ///
+    /// # Errors
+    /// If the request fails, or there is no supported key.
+    pub async fn fetch_keys(&self, url: &str) -> Result<JsonWebKeySet, ProviderError> {
+        let keys = self.get::<JsonWebKeySet>(url).await?.into_signing_keys();
+        keys.ok_or_else(|| ProviderError::misconfigured(url, "it has no RSA or EC signing key"))
+    }
+
+    /// The URL of an endpoint in the discovery document. It is unencrypted only if the issuer is, too.
+    pub(crate) fn parse_endpoint(&self, url: &str) -> Result<Url, ProviderError> {
+        let parsed = parse_secure_url(url).filter(|url| url.scheme() == "https" || self.issuer.starts_with("http:"));
+        parsed.ok_or_else(|| ProviderError::misconfigured(url, "this is not an HTTPS URL"))
+    }
+
+    async fn get<T: DeserializeOwned>(&self, url: &str) -> Result<T, ProviderError> {
+        match send(url, self.http.get(self.parse_endpoint(url)?)).await? {
+            (StatusCode::OK, body) => decode(url, &body),
+            (status, _) => Err(ProviderError::misconfigured(url, format!("it answers {status}; check the issuer"))),
+        }
+    }
+
+    /// Posts a form with the credentials of the client (RFC 6749, section 2.3.1), and returns the body of the response.
+    pub(crate) async fn post(
+        &self,
+        url: &str,
+        client: &Registration,
+        metadata: &ProviderMetadata,
+        fields: &[(&str, &str)],
+    ) -> Result<Result<Vec<u8>, Refusal>, ProviderError> {
+        let mut request =
+            self.http.post(self.parse_endpoint(url)?).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let mut fields = [fields, &[("client_id", &client.id)]].concat();
+        if let Some(secret) = &client.secret {
+            // The form comes first, because providers disagree on the encoding of the header.
+            if metadata.token_endpoint_auth_methods_supported.iter().flatten().any(|it| it == "client_secret_post") {
+                fields.push(("client_secret", secret));
+            } else {
+                let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+                request = request.basic_auth(encode(&client.id), Some(encode(secret)));
+            }
+        }
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+        let (status, body) = send(url, request.body(form)).await?;
+        if status.is_success() {
+            return Ok(Ok(body));
+        }
+        let refusal = decode::<Refusal>(url, &body);
+        let code = refusal.as_ref().map_or("", |refusal| &refusal.error);
+        if code == "invalid_client" || status == StatusCode::UNAUTHORIZED && code != "invalid_grant" {
+            let cause = format!("it refuses the client {:?}; check clientId and clientSecret", client.id);
+            return Err(ProviderError::misconfigured(url, cause));
+        }
+        refusal.map(Err)
+    }
+}
+
+/// Accepts HTTPS, and HTTP on this machine.
+pub(crate) fn parse_secure_url(text: &str) -> Option<Url> {
+    Url::parse(text).ok().filter(|url| url.scheme() == "https" || url.scheme() == "http" && is_loopback(url))
+}
+
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>), ProviderError> {
+    let explain = |error: reqwest::Error| match ConnectFailure::from_error(&error) {
+        cause @ (ConnectFailure::Lookup | ConnectFailure::Other(_) | ConnectFailure::Timeout) => {
+            ProviderError::unreachable(url, cause)
+        }
+        cause @ ConnectFailure::UnknownCa => {
+            ProviderError::misconfigured(url, format!("{cause}; put its CA in caFile"))
+        }
+        cause => ProviderError::misconfigured(url, cause),
+    };
+    let mut response = request.header(ACCEPT, "application/json").send().await.map_err(explain)?;
+    let (status, mut body) = (response.status(), Vec::new());
+    if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+        return Err(ProviderError::unreachable(url, format!("it answers {status}")));
+    }
+    while let Some(chunk) = response.chunk().await.map_err(explain)? {
+        body.extend_from_slice(&chunk);
+        if body.len() > RESPONSE_BYTES_MAX {
+            return Err(ProviderError::misconfigured(url, format!("its response exceeds {RESPONSE_BYTES_MAX} bytes")));
+        }
+    }
+    Ok((status, body))
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(url: &str, body: &[u8]) -> Result<T, ProviderError> {
+    serde_json::from_slice(body)
+        .map_err(|error| ProviderError::misconfigured(url, format!("its response is invalid: {error}")))
+}

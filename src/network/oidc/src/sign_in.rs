@@ -1,0 +1,194 @@
+//! The flows in which people get tokens: authorization code with PKCE (RFC 7636), device code (RFC 8628), and renewal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use jiff::Timestamp;
+use serde::Deserialize;
+use tokio::sync::{Notify, watch};
+
+use crate::error::{OidcTokenError, ProviderError, SignInError};
+use crate::issuer::Issuer;
+use crate::jwt::Jwt;
+use crate::key_cache::Published;
+use crate::messages::{OidcAuthorization, OidcDeviceAuthorization, OidcGrant, OidcGrantResult, OidcTokens};
+use crate::provider::{ProviderMetadata, Refusal, Registration, decode};
+
+/// Clients renew a token so many seconds before it expires, but not in the first half of its lifetime.
+const RENEWAL_MARGIN_SECONDS: u32 = 30;
+const PROBE_PAUSE: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy)]
+enum Endpoint {
+    Authorization,
+    Device,
+    Token,
+    Revocation,
+}
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    id_token: Option<String>,
+    refresh_token: Option<String>,
+}
+
+impl From<Refusal> for SignInError {
+    fn from(Refusal { error, error_description }: Refusal) -> Self {
+        Self::Refused(error_description.map(|description| format!("{error} ({description})")).unwrap_or(error))
+    }
+}
+
+/// The provider for people, and our client at it. Each step fails with a [`SignInError`].
+#[derive(Debug)]
+pub struct SignIn {
+    pub(crate) issuer: Issuer,
+    client: Registration,
+    /// Why the last probe of the client has failed.
+    probe_error: watch::Sender<Option<ProviderError>>,
+    probe_wanted: Notify,
+}
+
+impl SignIn {
+    pub(crate) fn new(issuer: Issuer, client: Registration) -> Self {
+        Self { issuer, client, probe_error: watch::Sender::default(), probe_wanted: Notify::new() }
+    }
+
+    /// Starts the authorization code flow. The provider checks `redirect_uri`.
+    pub async fn authorize(&self, redirect_uri: &str) -> Result<OidcAuthorization, SignInError> {
+        let published = self.discover().await?;
+        let mut url =
+            self.issuer.cache.provider.parse_endpoint(self.locate(Endpoint::Authorization, &published.metadata)?)?;
+        let [state, nonce, code_verifier] = std::array::from_fn(|_| generate_secret());
+        url.query_pairs_mut().extend_pairs([
+            ("response_type", "code"),
+            ("client_id", &self.client.id),
+            ("scope", &self.client.scopes),
+            ("redirect_uri", redirect_uri),
+            ("state", &state),
+            ("nonce", &nonce),
+            ("code_challenge_method", "S256"),
+            ("code_challenge", &BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, code_verifier.as_bytes()))),
+        ]);
+        Ok(OidcAuthorization { url: url.into(), state, nonce, code_verifier })
+    }
+
+    /// Starts the device flow.
+    pub async fn authorize_device(&self) -> Result<OidcDeviceAuthorization, SignInError> {
+        let body = self.post(Endpoint::Device, &[("scope", &self.client.scopes)]).await??;
+        Ok(decode(self.issuer.url(), &body)?)
+    }
+
+    /// Requests tokens, and validates the ID token.
+    pub async fn exchange(&self, grant: &OidcGrant) -> Result<OidcGrantResult, SignInError> {
+        let fields: &[(&str, &str)] = match grant {
+            OidcGrant::AuthorizationCode { code, redirect_uri, code_verifier, .. } => &[
+                ("grant_type", "authorization_code"),
+                ("code", code),
+                ("redirect_uri", redirect_uri),
+                ("code_verifier", code_verifier),
+            ],
+            OidcGrant::DeviceCode { device_code } => {
+                &[("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code)]
+            }
+            OidcGrant::RefreshToken { refresh_token } => {
+                &[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]
+            }
+        };
+        match self.post(Endpoint::Token, fields).await.inspect_err(|_| self.probe_wanted.notify_one())? {
+            Ok(body) => {
+                Ok(OidcGrantResult::Granted { tokens: self.accept(grant, decode(self.issuer.url(), &body)?).await? })
+            }
+            Err(refusal) if refusal.error == "authorization_pending" => Ok(OidcGrantResult::Pending),
+            Err(refusal) if refusal.error == "slow_down" => Ok(OidcGrantResult::SlowDown),
+            Err(refusal) => Err(refusal.into()),
+        }
+    }
+
+    async fn accept(&self, grant: &OidcGrant, response: TokenResponse) -> Result<OidcTokens, SignInError> {
+        let id_token = response.id_token.ok_or(SignInError::NoIdToken)?;
+        let token = Jwt::parse(&id_token).ok_or(OidcTokenError::Malformed)?;
+        let issuer = Issuer::select(std::iter::once(&self.issuer), &token)?;
+        issuer.fetch_missing_key(&token).await;
+        let now = Timestamp::now();
+        let verified = issuer.verify(&token, now)?;
+        let previous = match grant {
+            OidcGrant::AuthorizationCode { nonce, .. } if token.claim("nonce") != nonce => {
+                return Err(SignInError::Nonce);
+            }
+            OidcGrant::AuthorizationCode { .. } | OidcGrant::DeviceCode { .. } => None,
+            OidcGrant::RefreshToken { refresh_token } => Some(refresh_token.clone()),
+        };
+        let lifetime = u32::try_from(verified.expires.duration_since(now).as_secs()).unwrap_or(u32::MAX);
+        Ok(OidcTokens {
+            user: verified.user.name,
+            id_token,
+            refresh_token: response.refresh_token.or(previous),
+            renew_in_seconds: lifetime.saturating_sub(RENEWAL_MARGIN_SECONDS).max(lifetime / 2),
+        })
+    }
+
+    /// Revokes a refresh token (RFC 7009), if the provider offers that.
+    pub async fn revoke(&self, refresh_token: &str) -> Result<(), SignInError> {
+        if self.discover().await?.metadata.revocation_endpoint.is_none() {
+            return Ok(());
+        }
+        self.post(Endpoint::Revocation, &[("token", refresh_token), ("token_type_hint", "refresh_token")]).await??;
+        Ok(())
+    }
+
+    /// Why nobody can sign in.
+    pub(crate) fn error(&self) -> Option<ProviderError> {
+        self.issuer.cache.error().or_else(|| self.probe_error.borrow().clone())
+    }
+
+    /// Tests the ID and the secret of the client with an invalid refresh token: at the start, and after a failed exchange. The
+    /// failure itself proves nothing, because an anonymous client may have provoked it. It never returns.
+    pub(crate) async fn watch_registration(&self) {
+        loop {
+            let fields = [("grant_type", "refresh_token"), ("refresh_token", &generate_secret())];
+            let error = self.post(Endpoint::Token, &fields).await.err();
+            if error.is_some() {
+                self.probe_wanted.notify_one();
+            }
+            // The cache reports an outage of the whole provider, and notices its end sooner.
+            self.probe_error.send_replace(error.filter(|_| self.issuer.cache.error().is_none()));
+            tokio::time::sleep(PROBE_PAUSE).await;
+            self.probe_wanted.notified().await;
+        }
+    }
+
+    async fn discover(&self) -> Result<Arc<Published>, ProviderError> {
+        let cache = &self.issuer.cache;
+        if cache.published().is_err() {
+            cache.refresh(Duration::from_secs(1)).await;
+        }
+        cache.published()
+    }
+
+    fn locate<'a>(&self, endpoint: Endpoint, metadata: &'a ProviderMetadata) -> Result<&'a str, ProviderError> {
+        let (url, feature) = match endpoint {
+            Endpoint::Authorization => (&metadata.authorization_endpoint, "the authorization code flow"),
+            Endpoint::Device => (&metadata.device_authorization_endpoint, "the device flow"),
+            Endpoint::Token => (&metadata.token_endpoint, "a token endpoint"),
+            Endpoint::Revocation => (&metadata.revocation_endpoint, "the revocation of tokens"),
+        };
+        url.as_deref()
+            .ok_or_else(|| ProviderError::misconfigured(self.issuer.url(), format!("it does not offer {feature}")))
+    }
+
+    async fn post(
+        &self,
+        endpoint: Endpoint,
+        fields: &[(&str, &str)],
+    ) -> Result<Result<Vec<u8>, Refusal>, ProviderError> {
+        let metadata = &self.discover().await?.metadata;
+        self.issuer.cache.provider.post(self.locate(endpoint, metadata)?, &self.client, metadata, fields).await
+    }
+}
+
+fn generate_secret() -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
+}
