@@ -38,13 +38,16 @@ async fn answer(call: Call) -> Answer {
         report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
     }
     for error in providers {
-        let code = match error {
-            ProviderError::Unreachable { .. } => codes::OIDC_PROVIDER_UNREACHABLE,
-            ProviderError::Misconfigured { .. } => codes::OIDC_PROVIDER_MISCONFIGURED,
-        };
-        report.add(code, CheckItem::new("", error.to_string()));
+        report.add(classify(&error), CheckItem::new("", error.to_string()));
     }
     Ok(json::response(&report))
+}
+
+fn classify(error: &ProviderError) -> checks::CheckCode {
+    match error {
+        ProviderError::Unreachable { .. } => codes::OIDC_PROVIDER_UNREACHABLE,
+        ProviderError::Misconfigured { .. } => codes::OIDC_PROVIDER_MISCONFIGURED,
+    }
 }
 
 async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>) -> CheckReport<CheckItem> {
@@ -54,4 +57,31 @@ async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>
     let mut report = CheckReport::default();
     report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", "You need the permission access.static.viewStats."));
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+    use settings::{SettingsTree, keys};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failing_oidc_provider_gets_its_code() {
+        for (status, code) in [
+            (StatusCode::BAD_GATEWAY, codes::OIDC_PROVIDER_UNREACHABLE),
+            (StatusCode::NOT_FOUND, codes::OIDC_PROVIDER_MISCONFIGURED),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let mut tree = SettingsTree::defaults().clone();
+            tree.set(keys::OIDC_ISSUER, &format!("http://{}", listener.local_addr().unwrap()));
+            tree.set(keys::OIDC_CLIENT_ID, "kuma");
+            tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async move || status)).into_future());
+            let oidc = oidc::OidcAuthenticator::from_tree(&tree).unwrap();
+            tokio::select! {
+                () = oidc.run() => unreachable!(),
+                errors = oidc.check(None) => assert_eq!(Vec::from_iter(errors.iter().map(classify)), [code]),
+            }
+        }
+    }
 }
