@@ -53,6 +53,8 @@ pub struct Settings {
     pub is_http_local: bool,
     /// `apiServer.authn.clientCertificates`.
     pub certificates_are_users: bool,
+    /// `apiServer.authn.oidc`.
+    pub oidc: Arc<oidc::OidcAuthenticator>,
     /// `apiServer.authn.tokens.validator.publicKeys`.
     pub user_token_public_keys: Vec<PublicKeyEntry>,
     /// `apiServer.authn.tokens.validator.useSecrets`.
@@ -87,7 +89,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Reads the settings of a control plane. The caller adds public keys, quotas, `config` and the names of the process.
+    /// Reads the settings of a control plane. The caller adds public keys, `oidc`, quotas, `config` and the names of the process.
     pub fn from_tree(tree: &SettingsTree) -> Self {
         let links = [
             ("serviceDashboard", keys::GUI_LINKS_SERVICE_DASHBOARD),
@@ -112,6 +114,7 @@ impl Settings {
             local_token: None,
             is_http_local: identity::is_loopback_host(tree.get(keys::API_HTTP_INTERFACE)),
             certificates_are_users: tree.get(keys::API_AUTHN_CLIENT_CERTIFICATES),
+            oidc: Arc::default(),
             user_token_public_keys: Vec::new(),
             validate_user_tokens_with_secrets: tree.get(keys::USER_TOKEN_USE_SECRETS),
             access: StaticAccess::from_tree(tree),

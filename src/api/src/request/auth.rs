@@ -13,6 +13,7 @@ use http::{HeaderMap, Uri, header};
 use identity::token::{KeyRing, UserClaims, Validator, secret_data};
 use identity::{LocalRequest, User};
 use model::{Key, Timestamp};
+use oidc::{OidcTokenError, OidcUser};
 use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
@@ -34,6 +35,10 @@ pub(crate) enum Credential {
     Localhost,
     LocalToken,
     Token(Arc<str>),
+    /// A token of an OpenID Connect provider.
+    Oidc {
+        expires: Timestamp,
+    },
     Certificate {
         expires: Timestamp,
     },
@@ -47,7 +52,7 @@ pub(crate) enum Credential {
 pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
     let token = read_bearer(request.headers());
     if let Some(token) = token.filter(|token| !token.starts_with(LocalToken::PREFIX)) {
-        return Ok((validate_token(api, &api.store.snapshot(), token, &|_| {})?, Credential::Token(token.into())));
+        return identify_by_token(api, token);
     }
     let has_local_token = api.settings.local_token.as_ref().zip(token).is_some_and(|(own, token)| own.matches(token));
     let is_owner_trusted = request.extensions().get::<Connection>().is_some_and(|it| it.is_owner_trusted);
@@ -90,6 +95,32 @@ pub(crate) fn has_foreign_host(settings: &Settings, request: &Request) -> bool {
     request.extensions().get().is_some_and(is_local_port)
         && read_bearer(request.headers()).is_none()
         && !host(request.uri(), request.headers()).is_none_or(is_own)
+}
+
+/// Waits for the key of an OpenID Connect token if its provider may have a new one. Call it before [`user`].
+pub(crate) async fn fetch_missing_key(api: &ApiState, headers: &HeaderMap) {
+    if let Some(token) = read_bearer(headers) {
+        api.settings.oidc.fetch_missing_key(token).await;
+    }
+}
+
+/// The user of a token from a provider, or of one of our own.
+fn identify_by_token(api: &ApiState, token: &str) -> Result<(User, Credential), Problem> {
+    let as_own = || {
+        validate_token(api, &api.store.snapshot(), token, &|_| {}).map(|user| (user, Credential::Token(token.into())))
+    };
+    match api.settings.oidc.authenticate(token, Timestamp::now()) {
+        Ok(OidcUser { user, expires }) => Ok((user, Credential::Oidc { expires })),
+        Err(OidcTokenError::Malformed) => as_own(),
+        // A user token that was signed offline may name an issuer.
+        Err(error @ OidcTokenError::Issuer(_)) => as_own().map_err(|_| error.into()),
+        Err(error) => {
+            if REFUSALS.allows() {
+                tracing::info!(error = server::limits::short_reason(&error), "OpenID Connect token refused");
+            }
+            Err(error.into())
+        }
+    }
 }
 
 /// Lets `identify` find a user by the connection of a request.
@@ -147,6 +178,7 @@ pub(crate) fn has_several_hosts(headers: &HeaderMap) -> bool {
 
 /// A layer for other servers that lets only administrators pass.
 pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Request, next: Next) -> Response {
+    fetch_missing_key(&api, request.headers()).await;
     let user = user(&api, &request).map(|(user, _)| user);
     let line = AuditLine::begin(&request, request.uri().path(), user.as_ref().ok());
     let permissions = user.map(|user| api.settings.load_permissions(&user, &api.store.snapshot()));
@@ -159,6 +191,7 @@ pub async fn administrators_only(State(api): State<Arc<ApiState>>, request: Requ
 
 /// A layer for other servers that lets users pass who may read some Dataplanes. It adds their `Permissions` to the request.
 pub async fn dataplane_readers_only(State(api): State<Arc<ApiState>>, mut request: Request, next: Next) -> Response {
+    fetch_missing_key(&api, request.headers()).await;
     let permissions = user(&api, &request).and_then(|(user, _)| {
         let permissions = api.settings.load_permissions(&user, &api.store.snapshot());
         permissions.check_some(&Right::on(AccessVerb::Read, model::registry::DATAPLANE, "", ""))?;
@@ -205,9 +238,14 @@ impl Call {
         match &self.credential {
             Credential::Token(token) => validate_token(&self.api, state, token, &|_| {}).map(drop),
             Credential::Certificate { expires } if *expires < Timestamp::now() => Err(Problem::unauthenticated()),
-            Credential::Certificate { .. } | Credential::Localhost | Credential::LocalToken | Credential::None => {
-                Ok(())
+            Credential::Oidc { expires } if *expires <= Timestamp::now() => {
+                Err(OidcTokenError::Expired(*expires).into())
             }
+            Credential::Oidc { .. }
+            | Credential::Certificate { .. }
+            | Credential::Localhost
+            | Credential::LocalToken
+            | Credential::None => Ok(()),
         }
     }
 }

@@ -93,7 +93,7 @@ async fn admitted([closed, readable, writable]: &[Router; 3], route: &Route, que
         };
         letters += if letter == 'r' { "  " } else { "" };
         let status = send(router, route, query, user).await;
-        if letter == 'a' && route.operation.method != Method::GET {
+        if letter == 'a' && route.operation.method != Method::GET && !route.operation.path.starts_with("/oidc/") {
             let refusals = [StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED];
             assert!(refusals.contains(&status), "an anonymous write to {} gets {status}", route.operation.path);
         }

@@ -3,6 +3,7 @@
 use access::{AccessVerb, Right};
 use api_types::{CheckItem, UnappliedStatus};
 use checks::{CheckReport, codes};
+use oidc::ProviderError;
 use status::with_timeout;
 
 use super::routes::state_with_zones;
@@ -30,13 +31,25 @@ async fn answer(call: Call) -> Answer {
         call.permissions.allows(&Right::new(AccessVerb::ViewControlPlane, "")).then_some(&call.settings().config);
     let report = with_timeout(timeout, call.api.status.check(&state, &meshes, settings, items_max));
     let calls = Box::pin(with_timeout(timeout, check_calls(&call, &state, items_max)));
-    let (report, calls, invalid) = futures::join!(report, calls, call.api.inspector.check_proxy_clocks());
+    let providers = call.settings().oidc.check(timeout);
+    let (report, calls, invalid, providers) =
+        futures::join!(report, calls, call.api.inspector.check_proxy_clocks(), providers);
     let mut report = report?;
     report.add_traffic(calls);
     for fault in invalid.iter().filter(|fault| meshes.contains(&fault.key.mesh)) {
         report.add(fault.reason.into(), UnappliedStatus::from(fault).into());
     }
+    for error in providers {
+        report.add(classify(&error), CheckItem::new("", error.to_string()));
+    }
     Ok(json::response(&report))
+}
+
+fn classify(error: &ProviderError) -> checks::CheckCode {
+    match error {
+        ProviderError::Unreachable { .. } => codes::OIDC_PROVIDER_UNREACHABLE,
+        ProviderError::Misconfigured { .. } => codes::OIDC_PROVIDER_MISCONFIGURED,
+    }
 }
 
 async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>) -> CheckReport<CheckItem> {
@@ -50,4 +63,31 @@ async fn check_calls(call: &Call, state: &store::State, items_max: Option<usize>
         report.traffic = None;
     }
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+    use settings::{SettingsTree, keys};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failing_oidc_provider_gets_its_code() {
+        for (status, code) in [
+            (StatusCode::BAD_GATEWAY, codes::OIDC_PROVIDER_UNREACHABLE),
+            (StatusCode::NOT_FOUND, codes::OIDC_PROVIDER_MISCONFIGURED),
+        ] {
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let mut tree = SettingsTree::defaults().clone();
+            tree.set(keys::OIDC_ISSUER, &format!("http://{}", listener.local_addr().unwrap()));
+            tree.set(keys::OIDC_CLIENT_ID, "kuma");
+            tokio::spawn(axum::serve(listener, axum::Router::new().fallback(async move || status)).into_future());
+            let oidc = oidc::OidcAuthenticator::from_tree(&tree).unwrap();
+            tokio::select! {
+                () = oidc.run() => unreachable!(),
+                errors = oidc.check(None) => assert_eq!(Vec::from_iter(errors.iter().map(classify)), [code]),
+            }
+        }
+    }
 }

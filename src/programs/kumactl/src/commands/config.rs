@@ -2,6 +2,7 @@
 
 pub(crate) mod auth;
 pub(crate) mod connect;
+pub(crate) mod login;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -135,6 +136,7 @@ fn described(flags: &AddFlags) -> Result<ControlPlane> {
                 auth_type: flags.auth_type.clone(),
                 auth_conf,
                 skip_verify: flags.skip_verify,
+                source: None,
             },
         },
     })
