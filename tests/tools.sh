@@ -5,7 +5,7 @@ set -euo pipefail
 packages=(
     kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0
     etcd=3.4.16 coredns=1.8.4 cargo-nextest=0.9.132 cargo-deny=0.19.0
-    postgresql=17.10 redis-server=8.6.2 prometheus=2.34.0 mdbook=0.5.2 actionlint=1.7.12 shellcheck=0.11.0
+    postgresql=17.10 redis-server=8.6.2 prometheus=2.34.0 mdbook=0.5.2 actionlint=1.7.12 shellcheck=0.11.0 vault=2.0.1
 )
 # Arguments name other packages, for release.sh.
 [ $# = 0 ] || packages=("$@")

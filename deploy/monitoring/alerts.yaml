@@ -166,7 +166,7 @@ groups:
         expr: |
           max by (zone, reason) (unapplied_resources{job="kuma-control-plane", severity="error",
             reason!~"KubernetesUnavailable|DatabaseUnavailable|RejectedByEnvoy|NoCertificate|CertificateNotRenewed|ZoneDisconnected",
-            reason!~"CertificateNotYetValid|CredentialExpired"}) > 0
+            reason!~"CertificateNotYetValid|CredentialExpired|CaAboutToExpire"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -192,15 +192,15 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "A token or certificate in {{ $labels.zone }} has expired or is not valid yet."
+          summary: "A token or certificate in {{ $labels.zone }} has expired, is about to, or is not valid yet."
           runbook: docs/operate/monitoring.md#kumacredentialinvalid
 
       - alert: KumaCredentialExpiring
-        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason="CredentialExpiring"}) > 0
+        expr: max by (zone, reason) (unapplied_resources{job="kuma-control-plane", reason=~"CredentialExpiring|CaRenewalFailed"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A token or certificate in {{ $labels.zone }} expires soon."
+          summary: "A token or certificate in {{ $labels.zone }} expires soon, or cannot be renewed."
           runbook: docs/operate/monitoring.md#kumacredentialexpiring
 
       - alert: KumaJoinRefused

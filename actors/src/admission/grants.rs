@@ -262,7 +262,7 @@ impl Grants {
         let Some(token) = self.token().filter(|_| is_called) else { return Ok(()) };
         let identities = || state.in_mesh(MESH_IDENTITY, &claimant.id.mesh);
         let issuing = mesh_identity::best_match(identities(), claimant.labels)
-            .filter(|best| mesh_ca::bundled(best).is_some())
+            .filter(|best| mesh_ca::has_ca(best))
             .map(|best| &best.key);
         let granted_ids = LazyCell::new(|| -> BTreeSet<String> {
             let granted = granted(token, state, settings, claimant);
@@ -296,7 +296,7 @@ impl Grants {
         let granted = granted(token, state, settings, claimant);
         if spiffe_id(state, mesh, zone, &granted).is_some_and(|id| id == claimed) {
             let identity = mesh_identity::best_match(state.in_mesh(MESH_IDENTITY, mesh), claimant.labels);
-            let is_issued = identity.is_some_and(|identity| mesh_ca::bundled(identity).is_some());
+            let is_issued = identity.is_some_and(|identity| mesh_ca::has_ca(identity));
             return if is_issued { Ok(()) } else { check_workload(token, state, settings, claimant) };
         }
         let decides = |label: &&String| {

@@ -7,7 +7,7 @@ use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
 use identity::x509::{LeafKey, authority_key, validity};
 use jiff::SignedDuration;
-use model::kinds::mesh_identity::{self, Bundled, MeshIdentity, ProviderType};
+use model::kinds::mesh_identity::{self, Provider, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
 use model::kinds::mesh_trust::MeshTrust;
 use model::labels::{EFFECT, NAMESPACE, POLICY_ROLE, ZONE};
@@ -81,13 +81,13 @@ impl IdentityNeed {
         if let Err(error) = grants.check_identity(state, settings, claimant) {
             return Self::Unavailable(error.to_string());
         }
-        let Some(bundled) = mesh_ca::bundled(identity) else {
+        let Some(provider) = mesh_ca::provider(identity).filter(|provider| provider.has_ca()) else {
             return match spire(identity, dataplane, zone) {
                 Ok(workload) => workload.map_or(Self::Nothing, Self::Spire),
                 Err(error) => Self::Unavailable(error.to_string()),
             };
         };
-        match build_request(state, identity, bundled, dataplane, settings) {
+        match build_request(state, identity, provider, dataplane, settings) {
             Ok(request) => Self::Certificate(Box::new(request)),
             Err(error) => Self::Unavailable(error.to_string()),
         }
@@ -102,7 +102,7 @@ pub(crate) fn has_identity(view: &MeshView, proxy: &str) -> bool {
 
 /// The identity of a proxy that uses SPIRE; `None` for other providers.
 fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option<WorkloadIdentity>, IdentityError> {
-    let provider = identity.spec::<MeshIdentity>().and_then(|spec| spec.provider.as_ref());
+    let provider = mesh_ca::provider(identity);
     let Some(provider) = provider.filter(|provider| provider.kind == ProviderType::Spire) else { return Ok(None) };
     let spiffe_id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, zone)?;
     let timeout = provider.spire.as_ref().and_then(|spire| spire.agent.as_ref()?.timeout.as_ref());
@@ -114,14 +114,14 @@ fn spire(identity: &Resource, dataplane: &Resource, zone: &str) -> Result<Option
 fn build_request(
     state: &State,
     identity: &Resource,
-    bundled: &Bundled,
+    provider: &Provider,
     dataplane: &Resource,
     settings: &ActorSettings,
 ) -> Result<CertificateRequest, IdentityError> {
     let id = mesh_identity::spiffe_id(identity, &dataplane.meta.labels, &settings.zone)?;
     let spiffe_id = SpiffeId::parse(&id)?;
-    let pair = mesh_ca::load(state, identity, bundled, &settings.local_sources)?;
-    let expiry = bundled.certificate_parameters.as_ref().and_then(|parameters| parameters.expiry.as_ref());
+    let pair = mesh_ca::load(state, identity, &settings.local_sources)?;
+    let expiry = provider.certificate_expiry();
     let validity = validity(expiry.map(|expiry| SignedDuration::from_nanos(expiry.nanos)));
     let kri = Kri::from_resource(identity);
     let authority_hash = ContentHash::from_content(pair.to_bundle().as_bytes());

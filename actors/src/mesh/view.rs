@@ -67,7 +67,7 @@ pub(crate) fn fold(view: &MeshView, changes: &[Change]) -> (MeshView, Touched) {
 /// Whether a secret contains the certificate or key of a CA.
 fn keeps(identity: &Resource, secret: &Key) -> bool {
     let own = authority_secrets(identity);
-    let given = mesh_ca::bundled(identity).and_then(|bundled| bundled.ca.as_ref());
+    let given = mesh_ca::provider(identity).and_then(|provider| provider.bundled()?.ca.as_ref());
     let mut references = given.into_iter().flat_map(|ca| [&ca.certificate, &ca.private_key]).flatten();
     own.contains(secret)
         || references.any(|source| source.secret_ref.as_ref().is_some_and(|named| *named.name == *secret.name))

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
-use controllers::identities::mesh_ca::has_provider;
-use controllers::identities::rotation::{check_rotatable, published};
+use controllers::identities::mesh_ca::{find_identity, has_provider};
+use controllers::identities::rotation::{check_rotatable, is_moving, published};
 use controllers::identities::rotation_request::{choose_name, find_old_cas, record_old_cas};
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{
@@ -50,6 +50,8 @@ async fn progress(call: Call) -> Answer {
         let zone = zones.entry(zone_of(&call, trust).unwrap_or_default().to_owned()).or_default();
         zone.stage = zone.stage.into_iter().chain(TrustStage::from_trust(trust)).min();
         zone.outdated |= predates(trust, asked);
+        let name = zone_of(&call, trust).or(call.settings().site.zone()).unwrap_or_default();
+        zone.outdated |= find_identity(&state, trust).is_some_and(|identity| is_moving(&state, identity, trust, name));
     }
     let left = find_old_cas(&state, mesh).filter(|trust| !is_published(trust) || !predates(trust, rotation));
     let still_trusted_by = left.map(|trust| trust.key.name.to_string()).collect();

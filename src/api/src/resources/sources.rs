@@ -8,7 +8,8 @@ use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{
-    authority_secrets_of, has_own_authority, identity_of_authority_secret, redact_inline_keys, source_fields,
+    authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, redact_inline_keys,
+    source_fields,
 };
 use model::registry::{MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
@@ -37,6 +38,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
             DataSourceType::InsecureInline | DataSourceType::Unknown(_) => {}
         }
     }
+    check_connection(call, spec)?;
     check_zone_egress(call, spec)?;
     state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
@@ -71,6 +73,13 @@ fn display_name<'a>(key: &'a Key, labels: &'a Labels) -> &'a str {
     labels.get(labels::DISPLAY_NAME).map_or(&*key.name, String::as_str)
 }
 
+fn check_connection(call: &Call, spec: &Spec) -> Result<(), Problem> {
+    if let Some(field) = connection_field(spec) {
+        call.may(Action::ReferenceLocal(field))?;
+    }
+    Ok(())
+}
+
 /// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.
 pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem> {
     if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
@@ -82,7 +91,9 @@ pub(crate) fn check_zone_egress(call: &Call, spec: &Spec) -> Result<(), Problem>
 /// Whether the client may read Secrets, or write this resource here. Copies from another control plane are written by nobody.
 fn may_see_keys(call: &Call, resource: &Resource) -> bool {
     let (kind, settings) = (resource.key.kind, call.settings());
-    let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
+    let is_writable = !is_read_only(kind, settings)
+        && settings.site.is_origin_of(&resource.meta.labels)
+        && check_connection(call, &resource.spec).is_ok();
     let secrets = AccessTarget { kind: SECRET, mesh: &resource.key.mesh, name: "" };
     is_writable && call.may_write(&resource.key).is_ok() || call.may_read(secrets).is_ok()
 }

@@ -18,5 +18,6 @@ mod revoked_tokens;
 mod server;
 mod streams;
 mod updates;
+mod vault;
 mod writing;
 mod zones;

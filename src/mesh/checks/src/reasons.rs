@@ -64,6 +64,10 @@ reasons! {
     IdentityNotReady:
         "a MeshIdentity issues no certificates",
         "fix its provider or CA";
+    CaAboutToExpire:
+        "an intermediate CA from Vault was not replaced in time, and calls fail when it expires",
+        "fix the cause that `CaRenewalFailed` or `WaitingForTrust` names",
+        "security/vault.md#when-renewal-fails";
     MissingTrust:
         "calls between two zones fail",
         "let the zones trust each other",
@@ -175,6 +179,10 @@ reasons! {
     ZoneUnreachable:
         "services of another zone cannot be called",
         "add a MeshIdentity, and a zone ingress there";
+    CaRenewalFailed:
+        "the control plane cannot get an intermediate CA from Vault",
+        "do what the message says; the control plane retries at least every minute",
+        "security/vault.md#when-renewal-fails";
     CredentialExpiring:
         "a token or certificate expires soon",
         "renew it as the message says",

@@ -22,6 +22,7 @@ pub struct Pass {
     ops: Vec<Op>,
     now: Timestamp,
     system_time: Timestamp,
+    is_forecast: bool,
     /// When the next pass is due even without a change.
     deadline: Option<Timestamp>,
     /// Errors, for the log.
@@ -33,13 +34,35 @@ impl Pass {
     pub fn new(base: Snapshot, index: Index, work_set: WorkSet, now: Timestamp) -> Self {
         let scratch = (*base).clone();
         let (guards, ops, errors) = (BTreeMap::new(), Vec::new(), Vec::new());
-        Self { base, scratch, index, work_set, guards, ops, now, system_time: now, deadline: None, errors }
+        Self {
+            base,
+            scratch,
+            index,
+            work_set,
+            guards,
+            ops,
+            now,
+            system_time: now,
+            is_forecast: false,
+            deadline: None,
+            errors,
+        }
     }
 
     /// Sets the time of the system clock, which differs from `now` if it has jumped during this term.
     #[must_use]
     pub fn with_system_time(self, system_time: Timestamp) -> Self {
         Self { system_time, ..self }
+    }
+
+    /// Marks a pass whose writes go to a draft. A generated CA then stands in for the first one from Vault.
+    #[must_use]
+    pub(crate) fn for_forecast(self) -> Self {
+        Self { is_forecast: true, ..self }
+    }
+
+    pub(crate) fn is_forecast(&self) -> bool {
+        self.is_forecast
     }
 
     pub fn index(&self) -> &Index {

@@ -23,6 +23,7 @@ use super::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_
 mod clocks;
 mod incremental;
 mod trust;
+mod vault;
 mod zone_addresses;
 
 struct World {

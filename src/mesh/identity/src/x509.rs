@@ -5,6 +5,7 @@ mod authority;
 mod bundle;
 mod ca_update;
 mod inspect;
+mod intermediate;
 mod renewal;
 mod server;
 mod server_ca;
@@ -15,6 +16,7 @@ pub use authority::{Authority, CertificateSubject, generate_authority};
 pub use bundle::{append_to_bundle, first_certificate};
 pub use ca_update::CaUpdate;
 pub use inspect::{hosts_of, leading_chain, validity_period};
+pub use intermediate::{INTERMEDIATE_UNIT, Intermediate, SigningRequest};
 pub use renewal::RenewableCertificate;
 pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,

@@ -67,7 +67,8 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
-    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe())?);
+    let (vault_health, vault) = watch::channel(vault_ca::VaultHealth::default());
+    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe(), vault)?);
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     startup.stop().await;
@@ -85,6 +86,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         default_resources,
         keys,
         global_status,
+        vault_health,
         admitted_writes,
     };
     let tasks = tasks::start(&open, context, inputs)?;

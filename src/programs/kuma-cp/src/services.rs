@@ -5,9 +5,11 @@ use std::sync::Arc;
 use actors::ControlPlane;
 use anyhow::Result;
 use api::ApiState;
+use controllers::identities::ca_expiry;
 use inspection::DirectAdmin;
 use status::{StatusService, ZoneLinks};
 use tokio::sync::watch;
+use vault_ca::VaultHealth;
 use zones::zone::GlobalStatus;
 
 use crate::replica::store::OpenStore;
@@ -27,6 +29,7 @@ pub(crate) fn connect(
     proxies: Option<&ControlPlane>,
     context: &mut ServerContext,
     global_status: watch::Receiver<GlobalStatus>,
+    vault_health: watch::Receiver<VaultHealth>,
 ) -> Result<ApiState> {
     let (settings, store) = (&open.settings, &open.store);
     let api_settings = settings.api(&context.instance_id, &hostname());
@@ -36,6 +39,7 @@ pub(crate) fn connect(
     context.certificate_status.report_to(&mut status);
     if let Some(proxies) = proxies {
         report_proxies(proxies, &mut status);
+        report_mesh_cas(vault_health, &mut status);
     }
     let has_catalog = open.cluster.is_some() || open.postgres.is_some();
     let status = if has_catalog { peers::start(settings, status, context) } else { Arc::new(status) };
@@ -94,9 +98,19 @@ fn report_zones(
 }
 
 fn report_proxies(proxies: &ControlPlane, status: &mut StatusService) {
-    let (refusing, serving, store) = (proxies.clone(), proxies.clone(), Arc::clone(&status.store));
+    let (refusing, serving) = (proxies.clone(), proxies.clone());
     status.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
     status.expiry_sources.push(Arc::new(move || serving.token_expiries()));
-    status.expiry_sources.push(Arc::new(move || controllers::identities::rotation::expiries(&store.snapshot())));
     status.running = Some(Arc::new(proxies.clone()));
+}
+
+fn report_mesh_cas(vault: watch::Receiver<VaultHealth>, status: &mut StatusService) {
+    let (store, health) = (Arc::clone(&status.store), vault.clone());
+    status.expiry_sources.push(Arc::new(move || ca_expiry::list_expiries(&store.snapshot())));
+    status.expiry_sources.push(Arc::new(move || health.borrow().tokens.clone()));
+    let store = Arc::clone(&status.store);
+    status
+        .unapplied_sources
+        .push(Arc::new(move || ca_expiry::list_critical(&store.snapshot(), model::Timestamp::now())));
+    status.unapplied_sources.push(Arc::new(move || vault.borrow().failures.clone()));
 }

@@ -43,6 +43,7 @@ mod tls;
 mod tls_sessions;
 mod top;
 mod upgrades;
+mod vault;
 mod warming;
 mod watch;
 mod world;

@@ -15,7 +15,7 @@ use crate::world::SOON;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Permission for the workloads of both zones to call everything.
-fn allow_both() -> Value {
+pub(crate) fn allow_both() -> Value {
     let of =
         |zone: &str| json!({"spiffeID": {"type": "Prefix", "value": format!("spiffe://default.{zone}.mesh.local")}});
     let rules = json!([{"default": {"allow": [of("east"), of("west")]}}]);
@@ -33,7 +33,7 @@ fn locality(awareness: &Value) -> Value {
     })
 }
 
-fn calls(client: &Proxy, outbound: usize) -> Result<Calls> {
+pub(crate) fn calls(client: &Proxy, outbound: usize) -> Result<Calls> {
     Calls::start(client.outbound_port(outbound).context("no outbound")?, PAUSE)
 }
 
@@ -50,7 +50,7 @@ async fn until_answered_by(calls: &mut Calls, names: &[&str]) -> Result<()> {
 }
 
 /// Ends the requests; none may have failed.
-fn finish(calls: Calls) -> Result<()> {
+pub(crate) fn finish(calls: Calls) -> Result<()> {
     let made = calls.finish();
     let failed: Vec<_> = made.iter().filter_map(|call| call.answer.as_ref().err()).collect();
     ensure!(failed.is_empty(), "of {} requests these failed: {failed:?}", made.len());

@@ -1,14 +1,17 @@
 //! The certificate authority (CA) of a MeshIdentity.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use identity::x509::{CertificatePair, first_certificate};
+use identity::x509::{CertificatePair, Intermediate, constrained_anchor, first_certificate};
 use model::kinds::data_source::DataSourceType;
-use model::kinds::mesh_identity::{Bundled, MeshIdentity, MeshTrustCreation, ProviderType};
+use model::kinds::mesh_identity::vault::VaultConfig;
+use model::kinds::mesh_identity::{MeshIdentity, Provider};
 use model::kinds::mesh_trust::rollout::{ROTATING, TrustStage};
 use model::kinds::mesh_trust::{MeshTrust, MeshTrustStatus};
 use model::kinds::references::{
-    Material, SourceField, authority_secrets, is_own_secret, source_fields, takes_stored_authority,
+    Material, SourceField, authority_secrets, has_own_authority, is_own_secret, is_reserved_for_tokens, source_fields,
+    takes_stored_authority,
 };
 use model::kinds::secret::Secret;
 use model::kri::display_name;
@@ -49,7 +52,7 @@ pub enum MeshCaError {
     Source { field: &'static str, reason: CaSourceError },
 }
 
-/// Why a data source gives no certificate or key. Everybody may read the message, so it does not reveal whether the source is
+/// Why a data source gives no usable value. Everybody may read the message, so it does not reveal whether the source is
 /// missing, forbidden or holds something else.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CaSourceError {
@@ -70,23 +73,50 @@ pub enum CaSourceError {
     UnknownType(String),
 }
 
-/// The settings of the bundled provider; `None` for other providers.
-pub fn bundled(identity: &Resource) -> Option<&Bundled> {
-    let provider = identity.spec::<MeshIdentity>()?.provider.as_ref()?;
-    if provider.kind == ProviderType::Bundled { provider.bundled.as_ref() } else { None }
+/// The provider of a MeshIdentity.
+pub fn provider(identity: &Resource) -> Option<&Provider> {
+    identity.spec::<MeshIdentity>()?.provider.as_ref()
 }
 
 /// Whether a MeshIdentity gives certificates, and not only SPIFFE IDs.
 pub fn has_provider(identity: &Resource) -> bool {
-    identity.spec::<MeshIdentity>().is_some_and(|spec| spec.provider.is_some())
+    provider(identity).is_some()
+}
+
+/// Whether the control plane signs the certificates of a MeshIdentity.
+pub fn has_ca(identity: &Resource) -> bool {
+    provider(identity).is_some_and(Provider::has_ca)
+}
+
+/// The Vault that signs the CA of an identity in a zone. A zone that the identity does not select may have no access to it, and
+/// generates a CA that issues nothing.
+pub fn vault_in<'a>(identity: &'a Resource, zone: &str) -> Option<&'a VaultConfig> {
+    let selected = identity.spec::<MeshIdentity>()?.selected_zone();
+    provider(identity)?.vault().filter(|_| selected.is_none_or(|selected| selected == zone))
+}
+
+/// A CA as its MeshTrust has it. An intermediate from Vault becomes a trust anchor: if proxies trusted Vault's root, every zone and
+/// every other user of that root could issue the identities of this zone.
+pub(super) fn trust_anchor<'a>(certificate_pem: &'a str, trust: &MeshTrust) -> Cow<'a, str> {
+    let anchor =
+        Intermediate::parse(certificate_pem).and_then(|_| constrained_anchor(certificate_pem, &trust.trust_domain));
+    anchor.map_or(Cow::Borrowed(certificate_pem), Cow::Owned)
 }
 
 /// Whether an identity has been ready: its MeshTrust is published. Its traffic must not use plaintext
 /// while it is not ready, for example while its CA is replaced.
 pub fn was_ready(state: &State, identity: &Resource) -> bool {
-    let trust = trust_of(state, identity);
-    let origin = trust.and_then(|trust| trust.status::<MeshTrustStatus>()?.origin.as_ref()?.kri.as_deref());
-    bundled(identity).is_some() && origin == Some(&*Kri::from_resource(identity).to_string())
+    has_ca(identity) && trust_of(state, identity).is_some_and(|trust| is_published_for(trust, identity))
+}
+
+/// The MeshIdentity of a published MeshTrust, also on a global control plane, where their names differ.
+pub fn find_identity<'a>(state: &'a State, trust: &'a Resource) -> Option<&'a Arc<Resource>> {
+    state.in_mesh(MESH_IDENTITY, &trust.key.mesh).find(|identity| is_published_for(trust, identity))
+}
+
+fn is_published_for(trust: &Resource, identity: &Resource) -> bool {
+    let origin = trust.status::<MeshTrustStatus>().and_then(|status| status.origin.as_ref()?.kri.as_deref());
+    origin == Some(&*Kri::from_resource(identity).to_string())
 }
 
 /// The MeshTrust with the CAs of an identity.
@@ -96,13 +126,18 @@ pub(super) fn trust_of<'a>(state: &'a State, identity: &Resource) -> Option<&'a 
 
 /// Whether some proxies may not trust this CA of an identity yet.
 pub fn is_unacknowledged(state: &State, identity: &Resource, certificate_pem: &str) -> bool {
-    let publishes = bundled(identity).is_some_and(|it| it.mesh_trust_creation != Some(MeshTrustCreation::Disabled));
+    let publishes = provider(identity).is_some_and(Provider::publishes_trust);
     let Some(trust) = trust_of(state, identity).filter(|_| publishes) else { return false };
-    let mut known: Vec<_> = trust.spec::<MeshTrust>().into_iter().flat_map(MeshTrust::pems).collect();
+    let Some(spec) = trust.spec::<MeshTrust>() else { return true };
+    let mut known: Vec<_> = spec.pems().collect();
     if TrustStage::pending(trust) == Some(TrustStage::Distributing) {
         known.pop();
     }
-    !known.into_iter().any(|pem| pem == certificate_pem || first_certificate(pem) == first_certificate(certificate_pem))
+    if known.contains(&certificate_pem) {
+        return false;
+    }
+    let anchor = first_certificate(&trust_anchor(certificate_pem, spec));
+    !known.into_iter().any(|pem| first_certificate(pem) == anchor)
 }
 
 /// Whether a MeshTrust is in the first stage of a rotation.
@@ -110,7 +145,7 @@ pub(super) fn distributes_next(trust: &Resource) -> bool {
     trust.label(ROTATING).is_some() && TrustStage::from_trust(trust) == Some(TrustStage::Distributing)
 }
 
-/// The Secret with the certificate and key of the new CA during that stage.
+/// The Secret with the certificate and key of the new CA, until the end of that stage.
 pub(super) fn next_secret(identity: &Resource) -> Key {
     Key::new(SECRET, &identity.key.mesh, &format!("{}-next-ca", display_name(identity)))
 }
@@ -122,17 +157,17 @@ pub(super) fn next_authority(state: &State, identity: &Resource) -> Option<Certi
     Some(CertificatePair { certificate_pem: take(Material::Certificates)?, key_pem: take(Material::PrivateKey)? })
 }
 
-/// Loads the CA of an identity with the bundled provider. Only certificates and the key are taken from the sources.
+/// Whether the Secrets of a CA would have the names of those for tokens, which all zones get.
+pub(super) fn has_reserved_name(identity: &Resource) -> bool {
+    authority_secrets(identity).iter().any(|secret| is_reserved_for_tokens(&secret.name))
+}
+
+/// Loads the CA of an identity for which [`has_ca`] holds. Only certificates and the key are taken from the sources.
 ///
 /// # Errors
 /// When it does not exist or cannot be read.
-pub fn load(
-    state: &State,
-    identity: &Resource,
-    bundled: &Bundled,
-    local: &LocalSources,
-) -> Result<CertificatePair, MeshCaError> {
-    if bundled.is_autogenerated() {
+pub fn load(state: &State, identity: &Resource, local: &LocalSources) -> Result<CertificatePair, MeshCaError> {
+    if has_own_authority(&identity.spec) {
         return generated(state, identity);
     }
     let fields = source_fields(&identity.spec);
@@ -171,8 +206,11 @@ fn generated(state: &State, identity: &Resource) -> Result<CertificatePair, Mesh
     }
 }
 
-/// Reads a data source of a resource in `mesh`.
-fn read_source(
+/// Reads a data source of a resource in `mesh`. A file can block for half a second.
+///
+/// # Errors
+/// If it is missing, may not be read, or holds something else.
+pub fn read_source(
     state: &State,
     mesh: &str,
     field: &SourceField<'_>,

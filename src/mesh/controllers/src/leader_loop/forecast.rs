@@ -13,7 +13,7 @@ use crate::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_
 const PASSES_MAX: usize = 64;
 
 /// Adds the writes of the controllers to a draft, and returns whether they came to an end. It assumes that proxies acknowledge new
-/// CAs, and that no timeout passes.
+/// CAs, that Vault signs them, and that no timeout passes.
 ///
 /// # Errors
 /// If a controller writes what the state refuses.
@@ -32,7 +32,7 @@ pub fn forecast(draft: &mut DraftState, settings: &ControllerSettings) -> Result
     for _ in 0..PASSES_MAX {
         changes.iter().for_each(|change| index.follow(change, draft.state(), &mut work_set));
         let state = Snapshot::new(draft.state().clone());
-        let mut pass = Pass::new(state, index.clone(), std::mem::take(&mut work_set), Timestamp::now());
+        let mut pass = Pass::new(state, index.clone(), std::mem::take(&mut work_set), Timestamp::now()).for_forecast();
         // The log must not report deletions that do not happen.
         with_default(NoSubscriber::default(), || reconcile_all(&mut pass, false, settings, &mut remembered));
         changes = draft.apply(&pass.finish(0).0)?;

@@ -28,7 +28,7 @@ impl World {
     fn issuer(&self) -> (String, String) {
         let state = self.store.snapshot();
         let identity = best_match(state.in_mesh(MESH_IDENTITY, "default"), &Labels::new()).unwrap();
-        let ca = mesh_ca::load(&state, identity, mesh_ca::bundled(identity).unwrap(), &Default::default()).unwrap();
+        let ca = mesh_ca::load(&state, identity, &Default::default()).unwrap();
         (identity.key.name.to_string(), ca.certificate_pem)
     }
 }

@@ -66,7 +66,7 @@ pub fn hosts_of(pem: &str) -> BTreeSet<String> {
     hosts.unwrap_or_default()
 }
 
-fn read<T>(pem: &str, take: impl FnOnce(&X509Certificate<'_>) -> Option<T>) -> Option<T> {
+pub(super) fn read<T>(pem: &str, take: impl FnOnce(&X509Certificate<'_>) -> Option<T>) -> Option<T> {
     let der = first_certificate(pem)?;
     let (_, certificate) = X509Certificate::from_der(&der).ok()?;
     take(&certificate)

@@ -198,6 +198,12 @@ fn ca(job: &mut ResourceJob<'_>, backend: &mut CaBackend) -> Result<Option<Value
             }
             json!({"cert": {"secret": cert}, "key": {"secret": key}})
         }
+        "vault" => {
+            return refuse(
+                "mtls.backends.type",
+                "\"vault\" is not converted: use builtin, and then give the MeshIdentity the extension vault",
+            );
+        }
         other => {
             return refuse(
                 "mtls.backends.type",

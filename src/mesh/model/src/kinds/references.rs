@@ -12,7 +12,7 @@ use crate::identifiers::kri;
 use crate::key::Key;
 use crate::kinds::data_source::{DataSourceType, SecureDataSource};
 use crate::kinds::mesh_external_service::MeshExternalService;
-use crate::kinds::mesh_identity::{Bundled, MeshIdentity};
+use crate::kinds::mesh_identity::{MeshIdentity, Provider};
 use crate::labels::{self, GENERATED_AUTHORITY_ONLY, Site};
 use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRUST, SECRET};
 use crate::resource::{Resource, Spec};
@@ -24,6 +24,8 @@ pub enum Material {
     Certificates,
     /// One PEM private key.
     PrivateKey,
+    /// A token or password: one word of printable ASCII characters.
+    Token,
 }
 
 /// A field of a resource that the control plane reads a value for.
@@ -43,20 +45,21 @@ impl Material {
         match self {
             Self::Certificates => "a certificate",
             Self::PrivateKey => "a private key",
+            Self::Token => "a token",
         }
     }
 
     /// Takes this material out of a text and encodes it anew; `None` when there is none.
     pub fn take(self, text: &[u8]) -> Option<String> {
+        let (is_wanted, limit): (fn(&Pem) -> bool, _) = match self {
+            Self::Certificates => (|block| block.tag() == "CERTIFICATE", usize::MAX),
+            Self::PrivateKey => (|block| block.tag().ends_with("PRIVATE KEY"), 1),
+            Self::Token => {
+                let word = str::from_utf8(text).ok()?.trim();
+                return (!word.is_empty() && word.bytes().all(|byte| byte.is_ascii_graphic())).then(|| word.to_owned());
+            }
+        };
         let blocks = pem::parse_many(text).ok()?;
-        let is_wanted = |block: &Pem| match self {
-            Self::Certificates => block.tag() == "CERTIFICATE",
-            Self::PrivateKey => block.tag().ends_with("PRIVATE KEY"),
-        };
-        let limit = match self {
-            Self::Certificates => usize::MAX,
-            Self::PrivateKey => 1,
-        };
         // Headers are left behind: only the content counts.
         let taken = blocks.into_iter().filter(is_wanted).take(limit);
         let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
@@ -79,16 +82,32 @@ pub fn without_private_keys(text: &str) -> Option<String> {
 /// Every field of a spec that the control plane reads a value for. What reads such a field, and what
 /// decides who may write it, both go by this list.
 pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
-    use Material::{Certificates, PrivateKey};
+    use Material::{Certificates, PrivateKey, Token};
     let mut fields = Vec::new();
     let mut add = |path, source, takes| {
         if let Some(source) = source {
             fields.push(SourceField { path, source, takes });
         }
     };
-    if let Some(ca) = spec.get::<MeshIdentity>().and_then(bundled).and_then(|bundled| bundled.ca.as_ref()) {
+    if let Some(ca) = provider(spec).and_then(|it| it.bundled.as_ref()?.ca.as_ref()) {
         add("spec.provider.bundled.ca.certificate", ca.certificate.as_ref(), Certificates);
         add("spec.provider.bundled.ca.privateKey", ca.private_key.as_ref(), PrivateKey);
+    }
+    if let Some(server) =
+        provider(spec).and_then(|it| it.extension.as_ref()?.config.as_ref()?.connection.server.as_ref())
+    {
+        macro_rules! path {
+            ($field:literal) => {
+                concat!("spec.provider.extension.config.connection.server.", $field)
+            };
+        }
+        let auth = &server.auth;
+        add(path!("tls.caCert"), server.tls.as_ref().and_then(|it| it.ca_cert.as_ref()), Certificates);
+        add(path!("auth.token"), auth.token.as_ref(), Token);
+        add(path!("auth.appRole.secretId"), auth.app_role.as_ref().and_then(|it| it.secret_id.as_ref()), Token);
+        add(path!("auth.kubernetes.token"), auth.kubernetes.as_ref().and_then(|it| it.token.as_ref()), Token);
+        add(path!("auth.tls.clientCert"), auth.tls.as_ref().and_then(|it| it.client_cert.as_ref()), Certificates);
+        add(path!("auth.tls.clientKey"), auth.tls.as_ref().and_then(|it| it.client_key.as_ref()), PrivateKey);
     }
     let tls = spec.get::<MeshExternalService>().and_then(|service| service.tls.as_ref());
     if let Some(verification) = tls.and_then(|tls| tls.verification.as_ref()) {
@@ -99,12 +118,18 @@ pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
     fields
 }
 
-/// The spec of a resource with its inline private keys redacted; `None` if it has none.
+/// The field of a spec that makes the control plane send requests to an address of the author's choice. That needs the same right
+/// as reading its files: the requests come from its network, and carry its service account token or the value of a Secret.
+pub fn connection_field(spec: &Spec) -> Option<&'static str> {
+    provider(spec)?.vault().map(|_| "spec.provider.extension.config.connection")
+}
+
+/// The spec of a resource with its inline private keys and tokens redacted; `None` if it has none.
 pub fn redact_inline_keys(resource: &Resource) -> Option<Value> {
     let mut keys = source_fields(&resource.spec);
     keys.retain(|field| {
         let inline = field.source.insecure_inline.as_ref();
-        inline.is_some_and(|inline| field.takes == Material::PrivateKey || has_private_key(&inline.value))
+        inline.is_some_and(|inline| field.takes != Material::Certificates || has_private_key(&inline.value))
     });
     // A MeshTrust that Kuma wrote may have a key after its certificate.
     let is_trust_with_key = resource.key.kind == MESH_TRUST && has_private_key(resource.spec.json());
@@ -210,7 +235,7 @@ const AUTHORITY_SUFFIXES: [&str; 2] = ["-root-ca", "-private-key"];
 
 /// Whether a spec is that of a MeshIdentity whose authority the control plane makes.
 pub fn has_own_authority(spec: &Spec) -> bool {
-    spec.get().and_then(bundled).is_some_and(Bundled::is_autogenerated)
+    provider(spec).is_some_and(Provider::generates_key)
 }
 
 /// Whether a MeshIdentity that would generate its authority takes the Secrets of these names, whoever has stored them, as with Kuma.
@@ -220,8 +245,8 @@ pub fn takes_stored_authority(identity: &Resource) -> bool {
     has_own_authority(&identity.spec) && identity.label(GENERATED_AUTHORITY_ONLY).is_none()
 }
 
-fn bundled(identity: &MeshIdentity) -> Option<&Bundled> {
-    identity.provider.as_ref()?.bundled.as_ref()
+fn provider(spec: &Spec) -> Option<&Provider> {
+    spec.get::<MeshIdentity>()?.provider.as_ref()
 }
 
 #[cfg(test)]

@@ -48,6 +48,7 @@ pub struct SecretBytes {
     bytes: Vec<u8>,
     certificates: OnceLock<Option<String>>,
     private_key: OnceLock<Option<String>>,
+    token: OnceLock<Option<String>>,
 }
 
 impl From<Vec<u8>> for SecretBytes {
@@ -79,6 +80,7 @@ impl Secret {
         let known = match takes {
             Material::Certificates => &data.certificates,
             Material::PrivateKey => &data.private_key,
+            Material::Token => &data.token,
         };
         known.get_or_init(|| takes.take(&data.bytes)).as_deref()
     }

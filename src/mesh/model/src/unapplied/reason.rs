@@ -48,6 +48,8 @@ reasons! {
     RolloutPaused,
     /// A MeshIdentity cannot issue certificates.
     IdentityNotReady,
+    /// An intermediate CA from Vault was not replaced in time. All calls fail when it expires.
+    CaAboutToExpire,
     /// A zone does not trust the CA of another one, so calls between them fail.
     MissingTrust,
     /// A proxy gets no configuration until it has a certificate.
@@ -116,6 +118,8 @@ reasons! {
     ZoneUnreachable,
     /// Warning: a new CA waits for the acknowledgements of proxies or zones.
     WaitingForTrust,
+    /// Warning: the control plane cannot log in to Vault, or gets no new intermediate CA from it.
+    CaRenewalFailed,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// Warning: a token or certificate expires soon.
@@ -154,6 +158,7 @@ impl UnappliedReason {
                 | Self::HostnameSkipped
                 | Self::DnsLookupFailed
                 | Self::WaitingForTrust
+                | Self::CaRenewalFailed
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints
                 | Self::ExternalTrafficRefused

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::kinds::matches::{SpiffeIdMatch, SpiffeMatchType};
-use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus, ProviderType};
+use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus};
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use model::kinds::mesh_trust::MeshTrust;
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
@@ -25,7 +25,7 @@ impl<'a> KnownTrustDomains<'a> {
         for identity in in_mesh(registry::MESH_IDENTITY) {
             let domain = identity.status::<MeshIdentityStatus>().and_then(|status| status.trust_domain.as_deref());
             let provider = identity.spec::<MeshIdentity>()?.provider.as_ref();
-            if provider.is_some_and(|provider| provider.kind != ProviderType::Bundled || domain.is_none()) {
+            if provider.is_some_and(|provider| !provider.has_ca() || domain.is_none()) {
                 return None;
             }
             domains.extend(domain);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api_types::PropagationTotal;
+use controllers::identities::intermediate_age::StageSkip;
 use futures::future::join_all;
 use model::kinds::mesh_trust::rollout::{
     ACKNOWLEDGED, SKIP_DURATION_S, SKIP_UNTIL, STAGE, TrustStage, is_managed_copy, is_published, time_label,
@@ -86,7 +87,9 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
         let left_s = mesh.map_or(0, |mesh| time_label(mesh, SKIP_UNTIL).saturating_sub(Timestamp::now().as_second()));
         // A later end is from a wrong clock, and could hold for years.
         let skips = (1..=SKIP_DURATION_S + identity::BACKDATE.as_secs()).contains(&left_s);
-        match wait.message(state, trust, &zones, since.elapsed(), skips) {
+        let requested = if skips { StageSkip::Unreachable } else { StageSkip::Nobody };
+        let skip = requested.max(StageSkip::to_avoid_expiry(trust, Timestamp::now()));
+        match wait.message(state, trust, &zones, since.elapsed(), skip) {
             Some(message) => waits.push(Unapplied::new(&trust.key, UnappliedReason::WaitingForTrust, message)),
             None => done.push(Arc::clone(trust)),
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api_types::PropagationTotal;
+use controllers::identities::intermediate_age::StageSkip;
 use controllers::identities::rotation::published;
 use controllers::identities::zone_trust::authorities;
 use model::kinds::mesh_trust::rollout::{TrustStage, is_managed_copy};
@@ -85,10 +86,11 @@ impl StageWait {
         trust: &Resource,
         zones: &[String],
         age: Duration,
-        skips: bool,
+        skip: StageSkip,
     ) -> Option<String> {
+        let skips = skip != StageSkip::Nobody;
         let mut obstacles: Vec<_> = zones.iter().flat_map(|zone| self.obstacles_in(zone)).collect();
-        if trust.is_local() {
+        if trust.is_local() && (skip != StageSkip::OtherZones || age < GRACE_PERIOD) {
             obstacles.extend(self.other_zones(state, trust, age));
         }
         obstacles.retain(|obstacle| !(obstacle.can_skip && skips && age >= GRACE_PERIOD));
@@ -217,7 +219,13 @@ mod tests {
         }
         let (key, meta) = (Key::new(MESH_TRUST, "m", "t"), Meta::new(Timestamp::UNIX_EPOCH));
         let trust = Resource { key, meta, spec: Spec::from_typed(serde_json::json!({})).unwrap(), status: None };
-        wait.message(&state, &trust, &["east".to_owned()], age, skips)
+        wait.message(
+            &state,
+            &trust,
+            &["east".to_owned()],
+            age,
+            if skips { StageSkip::Unreachable } else { StageSkip::Nobody },
+        )
     }
 
     #[test]

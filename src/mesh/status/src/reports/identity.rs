@@ -15,13 +15,15 @@ use crate::check::proxies::has_identity;
 use crate::faults::credentials;
 use crate::service::StatusService;
 
-const REASONS: [UnappliedReason; 7] = [
+const REASONS: [UnappliedReason; 9] = [
+    UnappliedReason::CaAboutToExpire,
     UnappliedReason::NoIdentity,
     UnappliedReason::IdentityNotReady,
     UnappliedReason::MissingTrust,
     UnappliedReason::NoCertificate,
     UnappliedReason::CertificateNotRenewed,
     UnappliedReason::LockedOut,
+    UnappliedReason::CaRenewalFailed,
     UnappliedReason::WaitingForTrust,
 ];
 

@@ -38,6 +38,7 @@ pub(crate) struct TaskInputs {
     pub(crate) default_resources: Part,
     pub(crate) keys: defaults::Keys,
     pub(crate) global_status: watch::Sender<GlobalStatus>,
+    pub(crate) vault_health: watch::Sender<vault_ca::VaultHealth>,
     /// The writes that the webhook has allowed; `None` without Kubernetes.
     pub(crate) admitted_writes: Option<Arc<AdmittedWrites>>,
 }
@@ -73,12 +74,19 @@ pub(crate) fn start(open: &OpenStore, mut context: ServerContext, inputs: TaskIn
 fn start_leader_tasks(
     tasks: &Tasks,
     settings: &Settings,
-    TaskInputs { status, inspector, .. }: &TaskInputs,
+    TaskInputs { status, inspector, proxies, vault_health, .. }: &TaskInputs,
 ) -> Result<()> {
     let store = &status.store;
     tasks.on_leader("controllers", (Arc::clone(store), settings.controllers()?), |(store, settings), now| {
         controllers::run(store, settings, now.term)
     });
+    // After changes, and at least every minute.
+    if proxies.is_some() {
+        let input = (Arc::clone(store), settings.controllers()?, vault_health.clone());
+        tasks.on_leader("Vault", input, |(store, settings, health), now| {
+            vault_ca::run(store, settings, now.term, health)
+        });
+    }
     // Every 0.5 to 5 seconds while a stage of a new CA is pending.
     tasks.on_leader(
         "CA stages",

@@ -18,6 +18,10 @@ export function identityVerdict(report: Schema<"IdentityReport">, now: number): 
   if (first?.state === "NotYetValid") {
     return { tone: "bad", title: `A ${first.credential} is not valid yet.`, detail: "Check the clocks." };
   }
+  const hasFault = (reason: string) => report.faults.some(({ first }) => first.reason === reason);
+  if (hasFault("CaAboutToExpire")) {
+    return { tone: "bad", title: "A CA from Vault is about to expire.", detail: "The causes are below." };
+  }
   if (fault) {
     const title =
       fault.first.reason === "MissingTrust" ? "Some zones do not trust each other." : "Some identities do not work.";
@@ -29,6 +33,9 @@ export function identityVerdict(report: Schema<"IdentityReport">, now: number): 
       title: `A ${first.credential} expires in ${distance(first.expires)}.`,
       detail: `${capitalize(first.remedy)}.`,
     };
+  }
+  if (hasFault("CaRenewalFailed")) {
+    return { tone: "warn", title: "Vault cannot renew a CA.", detail: "Calls work until the current CA expires." };
   }
   if (report.withoutIdentity) {
     return {

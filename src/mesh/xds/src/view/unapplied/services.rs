@@ -9,7 +9,7 @@ use model::UnappliedReason::{
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::destination::HostnameGeneratorStatus;
 use model::kinds::mesh_external_service::MeshExternalServiceStatus;
-use model::kinds::mesh_identity::{MeshIdentity, ProviderType};
+use model::kinds::mesh_identity::{MeshIdentity, Provider};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneServiceStatus;
 use model::kinds::mesh_service::{EndpointState, GENERATOR, MeshService, MeshServiceStatus};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
@@ -137,10 +137,7 @@ fn missing_trust(view: &MeshView, service: &Destination) -> Option<Unapplied> {
     let (Details::Service { spiffe_ids, .. }, zone) = (&service.details, &service.kri.zone) else { return None };
     // Proxies that use SPIRE get their CAs from it.
     let mut providers = view.identities().filter_map(|identity| identity.spec::<MeshIdentity>()?.provider.as_ref());
-    if service.is_local
-        || !view.zone_addresses.contains_key(zone)
-        || !providers.any(|it| it.kind == ProviderType::Bundled)
-    {
+    if service.is_local || !view.zone_addresses.contains_key(zone) || !providers.any(Provider::has_ca) {
         return None;
     }
     let ids = || spiffe_ids.iter().filter_map(|id| SpiffeId::parse(id).ok());

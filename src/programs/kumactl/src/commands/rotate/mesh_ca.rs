@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use api_types::{MeshRotationReport, MeshRotationStart, UnappliedList, UnreachablePeer};
-use model::UnappliedReason::{IdentityNotReady, MissingTrust, WaitingForTrust};
+use model::UnappliedReason::{CaRenewalFailed, IdentityNotReady, MissingTrust, WaitingForTrust};
 use model::kinds::mesh_trust::rollout::{TrustStage, fulfills};
 
 use super::progress::{Progress, follow};
@@ -86,7 +86,7 @@ fn progress(
         Some(Some(TrustStage::Removing)) => "[3/3] Removing the old CA from all proxies",
     };
     let explains = |it: &&api_types::UnappliedStatus| {
-        it.mesh == mesh && [WaitingForTrust, MissingTrust, IdentityNotReady].contains(&it.reason)
+        it.mesh == mesh && [WaitingForTrust, MissingTrust, IdentityNotReady, CaRenewalFailed].contains(&it.reason)
     };
     // The CAs of all zones wait for the same proxies.
     let mut seen = BTreeSet::new();

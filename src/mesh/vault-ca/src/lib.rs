@@ -1,0 +1,18 @@
+//! Gets the intermediate CAs of a zone from Vault or OpenBao. It runs on the leader, and only hands each new CA to the staged rotation
+//! of `controllers`. Nothing else depends on Vault, so proxies get certificates while it is sealed.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `task` | the loop over all MeshIdentities, and what it reports |
+//! | `renewer` | for one of them: when to contact Vault, and the requests |
+//! | `access` | reads the address and the credentials |
+//! | `wanted` | decides whether a CA has to be replaced, and checks what Vault has signed |
+//! | `error` | failures and their remedies |
+
+mod access;
+mod error;
+mod renewer;
+mod task;
+mod wanted;
+
+pub use task::{VaultHealth, run};
