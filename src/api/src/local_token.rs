@@ -2,6 +2,7 @@
 //!
 //! It depends on no stored key, role or quorum, so no change of resources can lock its reader out.
 
+use api_types::LOCAL_TOKEN_PREFIX;
 use sha2::{Digest, Sha256};
 
 /// The hash of a random token that this process accepts from its own machine.
@@ -9,12 +10,9 @@ use sha2::{Digest, Sha256};
 pub struct LocalToken([u8; 32]);
 
 impl LocalToken {
-    /// Tells it from a JWT.
-    pub(crate) const PREFIX: &str = "local-";
-
-    /// A new token, and its text.
-    pub fn generate() -> (Self, String) {
-        let text = format!("{}{}", Self::PREFIX, uuid::Uuid::new_v4().simple());
+    /// A new token, and its text. `port` is that of plain HTTP on `localhost`.
+    pub fn generate(port: Option<u16>) -> (Self, String) {
+        let text = format!("{LOCAL_TOKEN_PREFIX}{}-{}", port.unwrap_or(0), uuid::Uuid::new_v4().simple());
         (Self(Sha256::digest(&text).into()), text)
     }
 

@@ -5,22 +5,9 @@ import { once } from "node:events";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { expect } from "./support/fixtures";
 import { PIPELINE_AUDIENCE, signInAtProvider } from "./support/provider";
-import { test, type Site } from "./support/sso";
+import { test } from "./support/sso";
 
 const startSignIn = (page: Page) => page.getByRole("button", { name: "Use your company's account" }).click();
-
-/** Makes `/_access` report no right to read for everybody except alice. */
-async function hideRights(page: Page, { api }: Site) {
-  await page.route("**/_access", async (route) => {
-    const headers = { ...route.request().headers(), "x-forwarded-for": "192.0.2.1" };
-    const response = await fetch(`${api}/_access`, { headers });
-    const access = await response.json();
-    await route.fulfill({
-      status: response.status,
-      json: access.name?.includes("alice") ? access : { ...access, read: [] },
-    });
-  });
-}
 
 /** Returns the arguments that apply a policy with this name. */
 function apply(name: string): string[] {
@@ -35,7 +22,6 @@ test("a person signs in, returns to their page, and stays signed in while the pr
   site,
   allowErrors,
 }) => {
-  await hideRights(page, site);
   site.provider.state.idTokenSeconds = 4;
   await page.goto(`${site.web}policies?mesh=default`);
   await startSignIn(page);
@@ -52,7 +38,6 @@ test("a person signs in, returns to their page, and stays signed in while the pr
 });
 
 test("somebody without a role is told so, and signs out", async ({ page, site, expectAccessible, picture }) => {
-  await hideRights(page, site);
   const fetched = new Set<string>();
   page.on("request", (request) => request.resourceType() === "fetch" && fetched.add(new URL(request.url()).pathname));
   await page.goto(site.web);

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use access::{AccessVerb, Right};
-use api_types::StoreType;
+use api_types::{LOCAL_TOKEN_PREFIX, StoreType};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -18,7 +18,6 @@ use server::http::{Connection, TlsClientCertificate, TlsServerName};
 use server::limits::LogLimit;
 use store::{Snapshot, Txn};
 
-use crate::local_token::LocalToken;
 use crate::request::audit::AuditLine;
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -51,7 +50,7 @@ pub(crate) enum Credential {
 /// When the bearer token is invalid, or the certificate has expired since the handshake.
 pub(crate) fn user(api: &ApiState, request: &Request) -> Result<(User, Credential), Problem> {
     let token = read_bearer(request.headers());
-    if let Some(token) = token.filter(|token| !token.starts_with(LocalToken::PREFIX)) {
+    if let Some(token) = token.filter(|token| !token.starts_with(LOCAL_TOKEN_PREFIX)) {
         return identify_by_token(api, token);
     }
     let has_local_token = api.settings.local_token.as_ref().zip(token).is_some_and(|(own, token)| own.matches(token));

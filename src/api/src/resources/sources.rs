@@ -8,7 +8,8 @@ use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::references::{
-    authority_secrets_of, has_own_authority, identity_of_authority_secret, redact_inline_keys, source_fields,
+    authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, redact_inline_keys,
+    source_fields,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::registry::{MESH_IDENTITY, SECRET};
@@ -52,6 +53,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
             DataSourceType::InsecureInline | DataSourceType::Unknown(_) => {}
         }
     }
+    check_connection(call, spec)?;
     check_zone_egress(call, &key.mesh, spec)?;
     state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &key.mesh, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
@@ -87,6 +89,10 @@ fn display_name<'a>(key: &'a Key, labels: &'a Labels) -> &'a str {
     labels.get(labels::DISPLAY_NAME).map_or(&*key.name, String::as_str)
 }
 
+fn check_connection(call: &Call, spec: &Spec) -> Result<(), Problem> {
+    connection_field(spec).map_or(Ok(()), |field| check_local_source(call, field))
+}
+
 /// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.
 pub(crate) fn check_zone_egress(call: &Call, mesh: &str, spec: &Spec) -> Result<(), Problem> {
     if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
@@ -102,11 +108,13 @@ pub(crate) fn check_egress_secrets(call: &Call, mesh: &str) -> Result<(), Proble
 }
 
 /// Whether the client may read Secrets, or write this resource here. Copies from another control plane are written by nobody.
+/// Credentials for Vault are for administrators alone.
 fn may_see_keys(call: &Call, resource: &Resource) -> bool {
     let (kind, settings) = (resource.key.kind, call.settings());
     let is_writable = !is_read_only(kind, settings) && settings.site.is_origin_of(&resource.meta.labels);
-    is_writable && call.permissions.allows(&Right::on_key(AccessVerb::Update, &resource.key))
-        || call.permissions.allows(&read_secret(&resource.key.mesh, ""))
+    let may_write = is_writable && call.permissions.allows(&Right::on_key(AccessVerb::Update, &resource.key));
+    (may_write || call.permissions.allows(&read_secret(&resource.key.mesh, "")))
+        && check_connection(call, &resource.spec).is_ok()
 }
 
 /// A resource as the client may see it: without the private keys that stand in it, unless [`may_see_keys`], and

@@ -68,9 +68,16 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
     let global_status = watch::Sender::new(GlobalStatus::default());
-    let (local_token, token_text) = api::LocalToken::generate();
-    let api =
-        Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global_status.subscribe(), local_token)?);
+    let (vault_health, vault) = watch::channel(vault_ca::VaultHealth::default());
+    let (local_token, token_text) = api::LocalToken::generate(find_localhost_port(&settings));
+    let api = Arc::new(services::connect(
+        &open,
+        proxies.as_ref(),
+        &mut context,
+        global_status.subscribe(),
+        vault,
+        local_token,
+    )?);
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     write_local_token(&settings, &token_text)?;
@@ -90,6 +97,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         default_resources,
         keys,
         global_status,
+        vault_health,
         admitted_writes,
     };
     let tasks = tasks::start(&open, context, inputs)?;
@@ -118,6 +126,12 @@ fn restart() -> Result<()> {
     let mut arguments = std::env::args_os();
     let program = arguments.next().context("could not restart: the name of the program is unknown")?;
     Err(std::process::Command::new(program).args(arguments).exec()).context("could not restart")
+}
+
+/// The port of plain HTTP, if this process occupies it for `localhost`.
+fn find_localhost_port(settings: &Settings) -> Option<u16> {
+    let is_on_localhost = ["127.0.0.1", "::1", "0.0.0.0", "::"].contains(&settings.tree.get(keys::API_HTTP_INTERFACE));
+    settings.api.http.as_ref().filter(|_| is_on_localhost).map(|listener| listener.port)
 }
 
 /// This comes after the ports are bound. Before, another local user could listen on them, and be sent the token.

@@ -155,8 +155,10 @@ impl Client {
         timeout: Duration,
     ) -> Result<Response> {
         // The index ignores tokens.
-        if let Some(source) = self.token_source.as_ref().filter(|_| path != "/") {
-            head = head.header("Authorization", Box::pin(source.authorize(self)).await?);
+        if let Some(source) = self.token_source.as_ref().filter(|_| path != "/")
+            && let Some(authorization) = Box::pin(source.authorize(self)).await?
+        {
+            head = head.header("Authorization", authorization);
         }
         Box::pin(self.transmit(head, path, body, timeout)).await
     }

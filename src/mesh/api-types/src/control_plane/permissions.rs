@@ -47,3 +47,7 @@ pub struct PermissionDecision {
     /// The binding that gives the right, or the right that is missing.
     pub reason: String,
 }
+
+/// The token in `apiServer.authn.localTokenFile` is `local-PORT-RANDOM`. `kumactl` sends it only to that port of `localhost`, because
+/// another user can listen on any other.
+pub const LOCAL_TOKEN_PREFIX: &str = "local-";

@@ -1,8 +1,10 @@
-//! Tokens from the environment and from `kumactl login`. They are looked up for each request, because a command can outlast them.
+//! Tokens from the environment, from `kumactl login` and from the local service. They are looked up for each request, because
+//! a command can outlast them.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
+use api_types::LOCAL_TOKEN_PREFIX;
 use http::{HeaderValue, Method};
 use oidc::messages::{OidcGrant, OidcGrantResult};
 use serde::Serialize;
@@ -12,6 +14,8 @@ use crate::config::{ApiServer, Login, LoginLock, OIDC_AUTH_TYPE};
 
 const TOKEN_VARIABLE: &str = "KUMACTL_TOKEN";
 const FILE_VARIABLE: &str = "KUMACTL_TOKEN_FILE";
+/// As in `kuma-cp.service`.
+const SERVICE_TOKEN_FILE: &str = "/run/kuma-cp/admin.token";
 
 /// Where the token of a request comes from. It takes precedence over all other credentials.
 #[derive(Clone, Debug)]
@@ -19,6 +23,10 @@ pub(crate) enum TokenSource {
     Variable(HeaderValue),
     File(PathBuf),
     Login(Box<ApiServer>),
+    /// The file of the service on this machine, if the user can read it and the service has this port.
+    Service {
+        port: u16,
+    },
 }
 
 impl TokenSource {
@@ -34,13 +42,18 @@ impl TokenSource {
                 Some(Self::Variable(format_bearer(&token.to_string_lossy()).context(TOKEN_VARIABLE)?))
             }
             (None, Some(path)) => Some(Self::File(path.into())),
-            (None, None) => (server.auth_type == OIDC_AUTH_TYPE).then(|| Self::Login(Box::new(server.clone()))),
+            (None, None) if server.auth_type == OIDC_AUTH_TYPE => Some(Self::Login(Box::new(server.clone()))),
+            (None, None) => find_local_port(server).map(|port| Self::Service { port }),
         })
     }
 
     /// The value of the header `Authorization`.
-    pub(super) async fn authorize(&self, client: &Client) -> Result<HeaderValue> {
-        match self {
+    pub(super) async fn authorize(&self, client: &Client) -> Result<Option<HeaderValue>> {
+        let header = match self {
+            Self::Service { port } => match std::fs::read_to_string(SERVICE_TOKEN_FILE) {
+                Ok(token) if token.starts_with(&format!("{LOCAL_TOKEN_PREFIX}{port}-")) => format_bearer(&token),
+                Ok(_) | Err(_) => return Ok(None),
+            },
             Self::Variable(header) => Ok(header.clone()),
             Self::File(path) => {
                 let read = || format_bearer(&std::fs::read_to_string(path)?);
@@ -54,8 +67,15 @@ impl TokenSource {
                 };
                 format_bearer(&login.id_token)
             }
-        }
+        };
+        header.map(Some)
     }
+}
+
+/// The port of a control plane on `localhost` for which no credential is configured.
+fn find_local_port(server: &ApiServer) -> Option<u16> {
+    let port = ["http://localhost:", "http://127.0.0.1:"].iter().find_map(|prefix| server.url.strip_prefix(prefix))?;
+    port.parse().ok().filter(|_| server.auth_type.is_empty() && server.headers.is_empty())
 }
 
 fn format_bearer(token: &str) -> Result<HeaderValue> {
