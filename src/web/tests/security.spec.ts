@@ -85,7 +85,7 @@ test("on the same machine, only our own page is the administrator", async ({ pag
   await refusal;
 
   // As after DNS rebinding, a foreign name leads to this machine.
-  expect(await signIn(page, `http://rebound.localhost:${site.http}`)).toContain("by anonymous");
+  expect((await page.goto(`http://rebound.localhost:${site.http}/meshes`))?.status()).toBe(421);
 
   const proxy = await listen(({ url = "", headers }, response) => {
     const forwarded = request(api + url.replace("/prefix", ""), { headers: { ...headers, via: "1.1 proxy" } });

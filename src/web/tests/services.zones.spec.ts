@@ -99,9 +99,9 @@ test("nothing of a silent zone is green", async ({ page, mesh, picture, expectAc
   await expect(status("west-orders")).toHaveText("Online", { timeout: 60_000 });
 });
 
-test("an anonymous user sees why a call is denied, but is offered no write", async ({ page, mesh }) => {
-  const web = mesh.web.replace("127.0.0.1", "remote.test");
-  await page.goto(`${web}services?explain=request&from=orders&to=backend@west`);
+test("a viewer sees why a call is denied, but is offered no write", async ({ page, api }) => {
+  await page.setExtraHTTPHeaders({ authorization: `Bearer ${await api.issueToken("bob", "viewer")}` });
+  await page.goto("services?explain=request&from=orders&to=backend@west");
   await expect(page.getByText("Ask the owner of the service")).toBeVisible();
   await expect(page.getByRole("button", { name: "Preview the permission" })).toHaveCount(0);
 });

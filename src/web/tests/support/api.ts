@@ -29,6 +29,13 @@ export class TestApi {
     return this.#send("DELETE", path);
   }
 
+  /** The token of a user who has a role in the mesh `default`. */
+  async issueToken(name: string, role: string): Promise<string> {
+    const binding = { subjects: [{ type: "User", name }], roles: [role], meshes: ["default"] };
+    await this.put(`/access-role-bindings/${name}`, { type: "AccessRoleBinding", name, ...binding });
+    return (await this.post("/tokens/user", { name, validFor: "1h" })).text();
+  }
+
   /** Returns the output. Writes are not undone. */
   kumactl(...args: string[]): string {
     const config = `--config-file=${test.info().outputPath("kumactl.yaml")}`;
