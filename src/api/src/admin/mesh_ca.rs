@@ -6,14 +6,13 @@ use api_types::{MeshRotationReport, MeshRotationStart, ZoneProgress};
 use controllers::identities::mesh_ca::{find_identity, has_provider};
 use controllers::identities::rotation::{check_rotatable, is_moving, published};
 use controllers::identities::rotation_request::{choose_name, find_old_cas, record_old_cas};
-use controllers::identities::zone_trust::authorities;
+use controllers::identities::zone_trust::{authorities, find_manual_copies};
 use model::kinds::mesh_trust::rollout::{
-    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_managed_copy, is_published, predates,
-    time_label,
+    ROTATING, ROTATION, SKIP_DURATION_S, SKIP_UNTIL, TRUST_ZONES, TrustStage, is_published, predates, time_label,
 };
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels::ZONE;
-use model::registry::{MESH_IDENTITY, MESH_TRUST, SECRET};
+use model::registry::{MESH_IDENTITY, SECRET};
 use model::{Resource, Timestamp};
 use store::{State, Txn};
 
@@ -112,8 +111,7 @@ fn obstacles(state: &State, mesh: &str) -> Vec<String> {
     if obstacles.is_empty() && (cas.is_empty() || identities().next().is_none()) {
         obstacles.push(format!("the mesh {mesh:?} has no CA: create a MeshIdentity"));
     }
-    let manual = state.list_kind(MESH_TRUST).filter(|trust| !is_published(trust) && !is_managed_copy(trust));
-    obstacles.extend(manual.filter(|trust| authorities(trust).iter().any(|ca| cas.contains(ca))).map(|trust| {
+    obstacles.extend(find_manual_copies(state, &cas).map(|trust| {
         format!(
             "{} is a manual copy of the old CA, and would not get the new one: delete it. If zones need it, first give the Mesh \
              the label `{TRUST_ZONES}: enabled`",

@@ -5,8 +5,9 @@ use controllers::identities::rotation::MeshRotationError;
 use identity::client_tls::ClientTlsError;
 use identity::x509::X509Error;
 use jiff::SignedDuration;
-use model::Timestamp;
+use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::spiffe::SpiffeTemplateError;
+use model::{Key, Timestamp};
 use store::CommitError;
 use vault_client::VaultError;
 
@@ -27,6 +28,11 @@ pub(crate) enum RenewalError {
     Clock(Timestamp),
     #[error("Vault did not return the requested certificate: check that pki.mount is a PKI secrets engine")]
     Unusable,
+    #[error(
+        "{0} is a manual copy of the CA, and would not get the next one: delete it. If zones need it, first give the Mesh the label \
+         `{TRUST_ZONES}: enabled`"
+    )]
+    Copied(Key),
     #[error("cannot read the service account token of the control plane ({0}): mount it, or set auth.kubernetes.token")]
     ServiceAccount(std::io::Error),
     #[error("connection is incomplete, or has an unknown type: apply the MeshIdentity again to see the field")]

@@ -20,7 +20,7 @@ use crate::access::{AccessReader, VaultAccess};
 use crate::error::RenewalError;
 use crate::wanted::WantedCa;
 
-/// The longest time between two checks. A broken login is so reported long before a CA is needed.
+/// The longest time between two checks. They find a broken login long before a new CA is needed.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
@@ -45,7 +45,7 @@ impl Inputs {
         Ok(Self {
             access: AccessReader { state, identity, local: &settings.local_sources }.read(&config.connection)?,
             wanted: WantedCa::new(config, &identity.key.mesh, trust_domain(identity, &settings.zone)?),
-            demand: find_demand(state, identity)?,
+            demand: find_demand(state, identity, Timestamp::now())?,
         })
     }
 }
@@ -136,6 +136,7 @@ async fn sign_if_needed(
     let issuer = client.read_issuer(&wanted.issuer).await.map_err(RenewalError::ReadIssuer)?;
     match demand {
         CaDemand::Blocked => return Ok(None),
+        CaDemand::Copied(copy) => return Err(RenewalError::Copied(copy.clone())),
         CaDemand::Optional(ca) if wanted.is_met_by(ca, &issuer.certificate, Timestamp::now()) => return Ok(None),
         CaDemand::Optional(_) | CaDemand::Required => {}
     }

@@ -2,20 +2,24 @@
 //! the signed CA with [`offer`] in the Secret in which a rotation keeps its new CA.
 
 use identity::x509::{CertificatePair, Intermediate};
-use model::kinds::mesh_trust::rollout::TrustStage;
+use model::kinds::mesh_trust::rollout::{TrustStage, is_published};
 use model::kinds::secret::Secret;
-use model::{Resource, Spec};
+use model::{Key, Resource, Spec, Timestamp};
 use store::{State, Txn};
 
+use super::intermediate_age::IntermediateAge;
 use super::local_sources::LocalSources;
 use super::mesh_ca::{self, MeshCaError, next_authority, next_secret, trust_of};
 use super::rotation::{self, MeshRotationError};
+use super::zone_trust::{authorities, find_manual_copies};
 
 /// Whether a MeshIdentity would take a new CA from Vault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CaDemand {
     /// No: a rotation is in progress, or the status of the identity reports an error.
     Blocked,
+    /// Not before its CA is overdue: this MeshTrust is a manual copy, and calls that depend on it would fail.
+    Copied(Key),
     /// It needs one: it has none from Vault, or a rotation was requested.
     Required,
     /// It has this one, which can be replaced.
@@ -26,20 +30,27 @@ pub enum CaDemand {
 ///
 /// # Errors
 /// If its CA cannot be replaced.
-pub fn find_demand(state: &State, identity: &Resource) -> Result<CaDemand, MeshRotationError> {
+pub fn find_demand(state: &State, identity: &Resource, now: Timestamp) -> Result<CaDemand, MeshRotationError> {
     rotation::check_rotatable(state, identity)?;
     rotation::check_next_secret(state, identity)?;
     if next_authority(state, identity).is_some() || mesh_ca::has_reserved_name(identity) {
         return Ok(CaDemand::Blocked);
     }
-    Ok(match (mesh_ca::load(state, identity, &LocalSources::default()), trust_of(state, identity)) {
-        (Err(MeshCaError::Missing), _) => CaDemand::Required,
-        (Ok(_), Some(trust)) if rotation::is_due(state, trust) => CaDemand::Required,
-        (Ok(current), Some(trust)) if TrustStage::from_trust(trust).is_none() => {
-            Intermediate::parse(&current.certificate_pem).map_or(CaDemand::Required, CaDemand::Optional)
+    let (current, trust) = match (mesh_ca::load(state, identity, &LocalSources::default()), trust_of(state, identity)) {
+        (Err(MeshCaError::Missing), _) => return Ok(CaDemand::Required),
+        (Ok(current), Some(trust)) if is_published(trust) && TrustStage::from_trust(trust).is_none() => {
+            (Intermediate::parse(&current.certificate_pem), trust)
         }
-        _ => CaDemand::Blocked,
-    })
+        _ => return Ok(CaDemand::Blocked),
+    };
+    if rotation::is_due(state, trust) {
+        return Ok(CaDemand::Required);
+    }
+    let can_wait = current.as_ref().is_none_or(|ca| IntermediateAge::at(ca, now) < IntermediateAge::Overdue);
+    if can_wait && let Some(copy) = find_manual_copies(state, &authorities(trust)).next() {
+        return Ok(CaDemand::Copied(copy.key.clone()));
+    }
+    Ok(current.map_or(CaDemand::Required, CaDemand::Optional))
 }
 
 /// The transaction that hands a CA to the controller. `state` must be from before its key was generated.

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use identity::x509::{authority_key, constrained_anchor};
 use model::kinds::mesh_identity::{self, MeshIdentity};
 use model::kinds::mesh_service::MeshService;
-use model::kinds::mesh_trust::rollout::{TRUST_ZONES, TRUSTED_ZONE, TrustStage, is_managed_copy, trusts_zones};
+use model::kinds::mesh_trust::rollout::{
+    TRUST_ZONES, TRUSTED_ZONE, TrustStage, is_managed_copy, is_published, trusts_zones,
+};
 use model::kinds::mesh_trust::{CaBundle, MeshTrust};
 use model::names::DISPLAY_NAME_LEN_MAX;
 use model::registry::{MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRUST, MESH_ZONE_ADDRESS, ZONE};
@@ -145,6 +147,12 @@ fn put_copy(pass: &mut Pass, source: &Resource, key: &Key, copy: MeshTrust) {
 pub fn authorities(trust: &Resource) -> Vec<(&str, Vec<u8>)> {
     let Some(spec) = trust.spec::<MeshTrust>() else { return Vec::new() };
     spec.pems().filter_map(authority_key).map(|key| (spec.trust_domain.as_str(), key)).collect()
+}
+
+/// The MeshTrusts of all meshes into which users have copied one of these [`authorities`]. They would not get a new CA.
+pub fn find_manual_copies<'a>(state: &'a State, cas: &[(&str, Vec<u8>)]) -> impl Iterator<Item = &'a Resource> {
+    let manual = state.list_kind(MESH_TRUST).filter(|trust| !is_published(trust) && !is_managed_copy(trust));
+    manual.map(|trust| &**trust).filter(|trust| authorities(trust).iter().any(|ca| cas.contains(ca)))
 }
 
 /// On a global control plane: the CAs of zones that another zone does not trust, in meshes that have a zone ingress.

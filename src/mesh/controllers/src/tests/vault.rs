@@ -76,7 +76,7 @@ impl Zone {
     }
 
     fn demand(&self) -> CaDemand {
-        find_demand(&self.state, self.get(MESH_IDENTITY)).unwrap()
+        find_demand(&self.state, self.get(MESH_IDENTITY), self.now).unwrap()
     }
 
     fn skip(&self) -> StageSkip {
@@ -130,4 +130,13 @@ fn a_requested_rotation_takes_no_key_from_before_the_request() {
         zone.acknowledge(stage);
     }
     assert_eq!(zone.get(MESH_TRUST).label(ROTATION), Some("7"));
+}
+
+#[test]
+fn a_manual_copy_delays_a_renewal_until_it_is_overdue() {
+    let (mut zone, copy) = (Zone::new(), Key::new(MESH_TRUST, "other", "copy"));
+    zone.commit(Txn::new().put(copy.clone(), Labels::new(), zone.get(MESH_TRUST).spec.clone()));
+    assert_eq!(zone.demand(), CaDemand::Copied(copy));
+    zone.advance_to(481);
+    assert!(matches!(zone.demand(), CaDemand::Optional(_)));
 }

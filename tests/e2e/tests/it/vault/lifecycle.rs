@@ -30,7 +30,7 @@ async fn no_call_fails_during_a_move_a_renewal_and_an_outage_of_vault() -> Resul
     vault.create_root("second").await?;
     let second = until_new_ca(&world.control_plane, TRUST, &first).await?;
     assert_ne!(world.client.certificate().await?, certificate);
-    assert!(world.backend.handshakes().await?.total > 20);
+    assert!(world.client.handshakes().await?.total > 20);
 
     vault.run("vault operator seal").await?;
     world.control_plane.process().stop().await?;

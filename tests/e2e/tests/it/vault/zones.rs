@@ -46,6 +46,6 @@ async fn each_zone_moves_to_its_own_intermediate_without_a_failed_call() -> Resu
     let late = zones.join_client(sandbox, &zones.east, "late").await?;
     calls(&late, TwoZones::ORDERS)?.until(SOON, |made| made.last().is_some_and(|call| call.answer.is_ok())).await?;
     traffic.more(10, SOON).await?;
-    assert!(zones.orders.handshakes().await?.total > 20);
+    assert!(zones.clients[0].handshakes().await?.total > 20);
     finish(traffic)
 }
