@@ -5,7 +5,6 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::error::SettingsError;
-use crate::keys;
 use crate::setting::Entry;
 use crate::table::entries;
 use crate::tree::SettingsTree;
