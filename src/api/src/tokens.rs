@@ -12,7 +12,7 @@ use identity::token::{
 use jiff::SignedDuration;
 use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
-use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, ZONE};
+use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
 use model::{Key, Timestamp, Violations, registry};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -95,7 +95,7 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
     call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, &request.mesh))?;
-    if has_tag(LISTENER_ZONE_EGRESS) {
+    if has_tag(LISTENER_ZONE_EGRESS) || names_stored_egress(&call, &request.mesh, &request.name, &request.workload) {
         sources::check_egress_secrets(&call, &request.mesh)?;
     }
     allowed(call.settings().issue_dataplane_tokens)?;
@@ -115,6 +115,14 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
         ensure_own_key(&call, &request.mesh).await?;
     }
     signed(call, KeyRing::dataplane(&request.mesh), claims, valid_for.unwrap_or(TEN_YEARS)).await
+}
+
+/// Whether a token for this name or workload can run a stored zone egress, which needs no tag.
+pub(crate) fn names_stored_egress(call: &Call, mesh: &str, name: &str, workload: &str) -> bool {
+    let state = call.api.store.snapshot();
+    let mut egresses = state.in_mesh(registry::DATAPLANE, mesh).filter(|it| it.label(LISTENER_ZONE_EGRESS).is_some());
+    egresses
+        .any(|it| [&*it.key.name, model::kri::display_name(it)].contains(&name) || it.label(WORKLOAD) == Some(workload))
 }
 
 /// Makes a key for a mesh that has none: after a restore, and in a zone. That gets only the public halves of the keys of its global

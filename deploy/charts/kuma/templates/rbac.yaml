@@ -67,7 +67,7 @@ rules:
   - apiGroups: [kuma.io]
     resources: [dataplanes/finalizers, meshes/finalizers]
     verbs: [update]
-  # Whether the author of a MeshRollout may write its policies.
+  # Whether the author of a MeshRollout may write its policies, and that of a MeshIdentity may use Vault.
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]
     verbs: [create]

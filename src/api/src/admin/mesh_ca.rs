@@ -116,11 +116,14 @@ fn obstacles(call: &Call, state: &State, mesh: &str) -> Vec<String> {
     if obstacles.is_empty() && (cas.is_empty() || identities().next().is_none()) {
         obstacles.push(format!("the mesh {mesh:?} has no CA: create a MeshIdentity"));
     }
-    obstacles.extend(find_manual_copies(state, &cas).map(|trust| {
+    // The owner of another mesh must not be able to prevent a rotation.
+    let copies =
+        find_manual_copies(state, &cas).filter(|trust| *trust.key.mesh == *mesh || call.permissions.may_read(trust));
+    obstacles.extend(copies.map(|trust| {
         format!(
             "{} is a manual copy of the old CA, and would not get the new one: delete it. If zones need it, first give the Mesh \
              the label `{TRUST_ZONES}: enabled`",
-if call.permissions.may_read(trust) { trust.key.to_string() } else { "a MeshTrust that you may not read".to_owned() }
+trust.key
         )
     }));
     obstacles

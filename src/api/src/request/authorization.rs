@@ -2,6 +2,7 @@
 
 use access::{AccessVerb, MeshFilter, Permissions};
 use model::kinds::access_role::grants_access;
+use model::kinds::mesh_rollout::MeshRollout;
 use model::{Key, Spec};
 use store::State;
 
@@ -21,7 +22,16 @@ impl Call {
 
     /// Checks that the user may replace the version in `state` with a `new` one, or delete it.
     pub(crate) fn check_write(&self, state: &State, key: &Key, new: Option<&Spec>) -> Result<(), Problem> {
-        Ok(self.permissions.check_write(state, key, new, self.api.store.namespace_of_copies())?)
+        let namespace = self.api.store.namespace_of_copies();
+        self.permissions.check_write(state, key, new, namespace)?;
+        let rollouts = self.rollouts(state).list_writing(key).filter_map(|rollout| rollout.spec::<MeshRollout>());
+        for staged in
+            rollouts.flat_map(|it| &it.policies).filter(|it| it.key(&key.mesh, namespace).as_ref() == Some(key))
+        {
+            let decision = self.permissions.check_staged(state, &key.mesh, staged, namespace);
+            decision.map_err(|denied| denied.explain("because this write would end a rollout of that version"))?;
+        }
+        Ok(())
     }
 
     /// Fails if the user has other rights in this state than the request has begun with.

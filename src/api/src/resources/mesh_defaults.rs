@@ -35,13 +35,13 @@ pub(super) async fn add(
             checked.txn = puts.into_iter().fold(checked.txn, Txn::put_with);
         }
     } else if is_imported {
-        return Ok(replace_by_import(&mesh.name, state, checked));
+        return replace_by_import(call, &mesh.name, state, checked);
     }
     Ok(checked)
 }
 
 /// An import often replaces the mesh `default`, which the control plane has created with all default policies.
-fn replace_by_import(mesh: &str, state: &State, mut checked: Checked) -> Checked {
+fn replace_by_import(call: &Call, mesh: &str, state: &State, mut checked: Checked) -> Result<Checked, Problem> {
     let join_names = |keys: &[Key]| keys.iter().map(|key| &*key.name).collect::<Vec<_>>().join(", ");
     let defaults = DefaultPolicies { mesh, spec: None, namespace: None };
     match defaults.find_replaced(state) {
@@ -51,11 +51,12 @@ fn replace_by_import(mesh: &str, state: &State, mut checked: Checked) -> Checked
             join_names(&keys)
         )),
         Some(ReplacedPolicies::Unused(keys)) => {
+            keys.iter().try_for_each(|key| call.check_write(state, key, None))?;
             checked.warnings.push(format!("deleted {}: {IMPORT_NOTICE}", join_names(&keys)));
             checked.txn = keys.into_iter().fold(checked.txn, |txn, key| txn.require_as_in(state, key.clone()).delete(key));
         }
     }
-    checked
+    Ok(checked)
 }
 
 /// A new key that signs the dataplane tokens of a mesh. Errors have this title.

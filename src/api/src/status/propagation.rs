@@ -40,8 +40,8 @@ pub(crate) async fn propagation(call: Call) -> Answer {
     let (awaited, timeout) = (read_awaited(&call).await?, call.query.duration("timeout")?);
     let meshes = call.readable_meshes();
     let mut total = call.api.status.await_propagation(awaited.clone(), &meshes, deadline, timeout).await?;
-    if awaited.is_outside(&*call.api.store, &meshes) {
-        return Err(call.permissions.deny("the right READ on all resources of the mesh of this write").into());
+    if awaited.reaches_beyond(&call.api.store.snapshot(), &meshes) {
+        return Err(call.permissions.deny("the right READ on all resources of the meshes of this write").into());
     }
     if call.query.get("proxies") != Some("true") {
         total.propagation.acknowledged_by.clear();

@@ -102,15 +102,18 @@ impl<'a> DraftWrites<'a> {
 
     async fn prune(&mut self, set: &ApplySet) {
         let kept = self.outcomes.iter().filter_map(|outcome| outcome.resource.key()).collect();
-        let unwritten = &apply_set::list_unwritten(self.call.rollouts(self.draft.base()), set) - &kept;
-        let pruned = apply_set::list_pruned(self.draft.state(), &self.call.settings().site, set, &kept);
+        let mut unwritten = &apply_set::list_unwritten(self.call.rollouts(self.draft.base()), set) - &kept;
+        let mut pruned = apply_set::list_pruned(self.draft.state(), &self.call.settings().site, set, &kept);
         let permissions = &self.call.permissions;
-        // The refusal must tell neither the name nor the mesh.
+        // The team of another mesh may have chosen the same name for its set.
+        unwritten.retain(|key| permissions.may_write_in(&key.mesh));
+        pruned.retain(|key| permissions.may_write_in(&key.mesh));
+        // The refusal must not tell the name of a secret.
         if let Some(key) =
-            unwritten.iter().chain(&pruned).find(|key| permissions.check_some_verb(&[AccessVerb::Delete], key).is_err())
+            unwritten.iter().chain(&pruned).find(|key| self.call.check_write(self.draft.state(), key, None).is_err())
         {
             let denied = permissions.deny(format!("the right DELETE on every {} of the set {:?}", key.kind, set.name));
-            let resource = NamedResource { kind: key.kind.name.to_owned(), mesh: String::new(), name: String::new() };
+            let resource = NamedResource { name: String::new(), ..key.into() };
             return self
                 .refuse(resource, denied.explain("or another name for the set if another team uses this one").into());
         }
@@ -175,10 +178,9 @@ impl<'a> DraftWrites<'a> {
         self.draft.apply(&txn).map_err(|failure| Problem::from_commit(title, key, &CommitError::Guard(failure)))?;
         self.read.extend(txn.guards.iter().filter_map(Guard::key).chain(txn.ops.iter().map(Op::key)).cloned());
         self.ops.extend(txn.ops);
-        Ok(WriteOutcome {
-            warnings,
-            ..outcome(&Change { before, after: self.draft.state().get(key).cloned(), key: key.clone() })
-        })
+        let is_readable = before.as_ref().is_none_or(|stored| self.call.permissions.may_read(stored));
+        let outcome = outcome(&Change { before, after: self.draft.state().get(key).cloned(), key: key.clone() });
+        Ok(WriteOutcome { warnings, fields: if is_readable { outcome.fields } else { Excerpt::new([]) }, ..outcome })
     }
 
     fn key(&self, document: &Value, named: &NamedResource) -> Result<Option<Key>, Problem> {

@@ -55,6 +55,11 @@ async fn errors_name_the_field() {
         ("extension.config.connection.type", json!("Agent"), "connection.agent"),
         ("extension.config.connection.server.address", json!("vault:8200"), "server.address"),
         ("extension.config.connection.server.address", json!("https://a:b@vault"), "server.address"),
+        (
+            "extension.config.connection.server.tls.caCert",
+            json!({"type": "Secret", "secretRef": {"kind": "Secret", "name": "a"}}),
+            "tls.caCert",
+        ),
         ("extension.config.connection.server.auth.type", json!("AWS"), "auth.type"),
         ("extension.config.connection.server.auth.type", json!("AppRole"), "auth.appRole"),
         ("extension.config.connection.server.auth.token.type", json!("File"), "auth.token.file"),

@@ -4,6 +4,7 @@
 //! HTTPS. Where nobody gives it a certificate, it keeps one in a Secret.
 
 mod api_server;
+mod author_rights;
 mod body;
 mod certificate;
 mod cluster;
@@ -11,7 +12,6 @@ mod control_plane;
 mod endpoints;
 mod facts;
 mod injection;
-mod rollout_author;
 mod server;
 mod settings;
 mod webhook;

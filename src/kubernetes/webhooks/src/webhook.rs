@@ -8,10 +8,10 @@ use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, A
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
 use store::{QuotaTracker, Store, Txn};
 
+use crate::author_rights;
 use crate::body::check_room;
 use crate::cluster::{ClusterReader, unreadable};
 use crate::facts::{Facts, SharedLists};
-use crate::rollout_author;
 
 /// A webhook, named by what it does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ impl Webhooks {
                     Facts::read_for_resource(cluster, request, settings, &self.lists).await.map_err(unreadable)?;
                 let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
-                rollout_author::check(cluster, request, settings).await?;
+                author_rights::check(cluster, request, settings).await?;
                 allowance.warnings.extend(self.policy_warnings(request));
                 Ok(allowance)
             }

@@ -102,6 +102,12 @@ impl Permissions {
         self.find_grant(right).is_some()
     }
 
+    /// Whether the user may write anything in this mesh; with an empty name, outside meshes.
+    pub fn may_write_in(&self, mesh: &str) -> bool {
+        let rules = self.grants.iter().map(|grant| &grant.rule).filter(|rule| ["", mesh].contains(&rule.mesh.as_str()));
+        rules.flat_map(|rule| &rule.access).any(|verb| AccessVerb::WRITES.contains(verb))
+    }
+
     /// Whether the user may read a stored resource.
     pub fn may_read(&self, resource: &Resource) -> bool {
         // Only the second parses the spec.

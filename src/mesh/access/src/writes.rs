@@ -1,8 +1,9 @@
 //! The rights that a write needs, so that nobody grants more than they have.
 
 use model::kinds::access_role::{AccessRole, AccessRoleBinding, AccessRule, AccessVerb};
-use model::kinds::mesh_rollout::MeshRollout;
-use model::kinds::references::is_stored_secret;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
+use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
+use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
 use model::registry::{KINDS, MESH, MESH_PROXY_PATCH, SECRET};
 use model::{Key, Spec};
 use store::State;
@@ -55,12 +56,17 @@ impl Permissions {
             self.check_with_implied(&Right::on_version(verb.clone(), key, spec))?;
             self.check_granted(state, spec)
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
-            let staged =
-                spec.get().map_or(Ok(()), |rollout| self.check_rollout(state, &key.mesh, rollout, system_namespace));
+            let mut policies = spec.get::<MeshRollout>().into_iter().flat_map(|rollout| &rollout.policies);
+            let staged = policies.try_for_each(|policy| self.check_staged(state, &key.mesh, policy, system_namespace));
             staged.map_err(|denied| denied.explain("because the rollout changes that policy"))
         };
         new.map_or(Ok(()), check_version)?;
         stored.map_or(Ok(()), check_version).map_err(|denied| denied.explain("as in the stored version"))?;
+        if key.kind == SECRET && verb == AccessVerb::Create && has_foreign_name(key) {
+            return self
+                .check_administrator()
+                .map_err(|denied| denied.explain("because the name of this Secret is reserved"));
+        }
         if key.kind == MESH && new.is_none() && state.in_mesh(SECRET, &key.name).any(|secret| is_stored_secret(secret))
         {
             self.check(&Right::on(AccessVerb::Delete, SECRET, &key.name, ""))?;
@@ -84,22 +90,32 @@ impl Permissions {
         })
     }
 
-    /// Whoever starts, promotes or aborts a rollout must be able to write its policies directly.
-    fn check_rollout(
+    /// Checks the write that a rollout will make for one of its policies.
+    pub fn check_staged(
         &self,
         state: &State,
         mesh: &str,
-        rollout: &MeshRollout,
+        policy: &RolloutPolicy,
         system_namespace: Option<&str>,
     ) -> Result<(), AccessDenied> {
-        rollout.policies.iter().try_for_each(|policy| {
-            let Some(key) = policy.key(mesh, system_namespace).filter(|key| key.kind.is_policy) else {
-                return self.check_administrator();
-            };
-            match policy.spec.clone().map(|spec| key.kind.codec.admit(spec)).transpose() {
-                Ok(spec) => self.check_write(state, &key, spec.as_ref(), system_namespace),
-                Err(_) => self.check_administrator(),
-            }
-        })
+        let Some(key) = policy.key(mesh, system_namespace).filter(|key| key.kind.is_policy) else {
+            return self.check_administrator();
+        };
+        match policy.spec.clone().map(|spec| key.kind.codec.admit(spec)).transpose() {
+            Ok(spec) => self.check_write(state, &key, spec.as_ref(), system_namespace),
+            Err(_) => self.check_administrator(),
+        }
     }
+}
+
+/// Whether the control plane may need the name of a Secret for itself or for another mesh. On Kubernetes, also in a zone, all Secrets and
+/// GlobalSecrets share their names.
+fn has_foreign_name(secret: &Key) -> bool {
+    let Key { mesh, name, .. } = secret;
+    let number = name.strip_prefix(&format!("dataplane-token-signing-key-{mesh}-"));
+    let is_own = number.is_some_and(|it| it.parse::<u32>().is_ok())
+        || name.strip_prefix("dataplane-token-revocations-") == Some(mesh);
+    is_reserved_for_tokens(name) && !is_own
+        || ["user-token-", "zone-token-", "kuma-"].iter().any(|prefix| name.starts_with(prefix))
+        || [ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP].contains(&&**name)
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use controllers::ControllerSettings;
 use controllers::identities::mesh_ca::vault_in;
+use controllers::identities::signed_ca::warn_of_foreign_copies;
 use futures::future::join_all;
 use model::registry::{MESH, MESH_IDENTITY, MESH_TRUST, SECRET};
 use model::{Expiry, Key, Unapplied};
@@ -47,8 +48,12 @@ pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, term: u64,
             }
         }));
         renewers = steps.await.into_iter().collect();
+        let copies = renewers
+            .keys()
+            .filter_map(|key| state.get(key))
+            .flat_map(|identity| warn_of_foreign_copies(&state, identity));
         health.0.send_replace(VaultHealth {
-            failures: renewers.values().filter_map(|it| it.failure.clone()).collect(),
+            failures: renewers.values().filter_map(|it| it.failure.clone()).chain(copies).collect(),
             tokens: renewers.values().filter_map(|it| it.token.clone()).collect(),
         });
         let kinds = KindFilter::Only(vec![MESH, MESH_IDENTITY, MESH_TRUST, SECRET]);

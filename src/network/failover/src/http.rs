@@ -53,7 +53,7 @@ impl Connector {
     /// Returns redirects instead of following them. A server that is not verified must not send requests to other ports.
     #[must_use]
     pub fn without_redirects(self) -> Self {
-        Self { follows_redirects: false, ..self }
+        Self { follows_redirects: false, chosen: Arc::default(), ..self }
     }
 
     /// See [`AddressList::for_attempt`].

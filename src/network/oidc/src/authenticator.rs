@@ -51,9 +51,15 @@ impl OidcAuthenticator {
 
     /// If a token names a trusted issuer and an unknown key, waits a few seconds for that issuer's current keys.
     pub async fn fetch_missing_key(&self, token: &str) {
-        let Some(token) = self.issuers().next().and_then(|_| Jwt::parse(token)) else { return };
-        let Ok(issuer) = Issuer::select(self.issuers(), &token) else { return };
-        issuer.fetch_missing_key(&token).await;
+        if let Some(issuer) = self.find_issuer_without_key(token) {
+            issuer.cache.refresh(Duration::ZERO).await;
+        }
+    }
+
+    /// The parsed token is dropped before the wait: anybody can send one, and it can need a hundred times its size.
+    fn find_issuer_without_key(&self, token: &str) -> Option<&Issuer> {
+        let token = self.issuers().next().and_then(|_| Jwt::parse(token))?;
+        Issuer::select(self.issuers(), &token).ok().filter(|issuer| issuer.lacks_key_for(&token))
     }
 
     /// Validates a token with the keys that are known.

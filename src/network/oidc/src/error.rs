@@ -72,4 +72,6 @@ pub enum SignInError {
     NoIdToken,
     #[error("the nonce of the ID token belongs to another sign-in; sign in again")]
     Nonce,
+    #[error("codeVerifier is empty; send the one from the start of this sign-in")]
+    NoVerifier,
 }

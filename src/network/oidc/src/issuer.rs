@@ -1,7 +1,5 @@
 //! One trusted issuer with one audience.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 
 use crate::claims::{ClaimRules, OidcUser};
@@ -39,10 +37,8 @@ impl Issuer {
         })
     }
 
-    pub(crate) async fn fetch_missing_key(&self, token: &Jwt<'_>) {
-        if !self.cache.published().is_ok_and(|published| published.keys.has_key_for(token)) {
-            self.cache.refresh(Duration::ZERO).await;
-        }
+    pub(crate) fn lacks_key_for(&self, token: &Jwt<'_>) -> bool {
+        !self.cache.published().is_ok_and(|published| published.keys.has_key_for(token))
     }
 
     /// Checks the signature and the claims of a token for which [`Self::select`] has returned this issuer.

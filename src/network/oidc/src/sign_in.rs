@@ -84,6 +84,10 @@ impl SignIn {
     /// Requests tokens, and validates the ID token.
     pub async fn exchange(&self, grant: &OidcGrant) -> Result<OidcGrantResult, SignInError> {
         let fields: &[(&str, &str)] = match grant {
+            // A provider takes an empty parameter for a missing one, and would then redeem a code without PKCE.
+            OidcGrant::AuthorizationCode { code_verifier, .. } if code_verifier.trim().is_empty() => {
+                return Err(SignInError::NoVerifier);
+            }
             OidcGrant::AuthorizationCode { code, redirect_uri, code_verifier, .. } => &[
                 ("grant_type", "authorization_code"),
                 ("code", code),
@@ -111,7 +115,9 @@ impl SignIn {
         let id_token = response.id_token.ok_or(SignInError::NoIdToken)?;
         let token = Jwt::parse(&id_token).ok_or(OidcTokenError::Malformed)?;
         let issuer = Issuer::select(std::iter::once(&self.issuer), &token)?;
-        issuer.fetch_missing_key(&token).await;
+        if issuer.lacks_key_for(&token) {
+            issuer.cache.refresh(Duration::ZERO).await;
+        }
         let now = Timestamp::now();
         let verified = issuer.verify(&token, now)?;
         let previous = match grant {

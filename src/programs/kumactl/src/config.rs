@@ -4,6 +4,7 @@ mod file;
 mod login;
 
 use anyhow::{Result, bail};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use file::ConfigFile;
@@ -75,6 +76,20 @@ pub(crate) struct ApiServer {
 pub(crate) struct ConfigSource {
     path: std::path::PathBuf,
     name: String,
+}
+
+impl ApiServer {
+    /// Whether requests leave this machine without TLS.
+    pub(crate) fn is_unencrypted(&self) -> bool {
+        self.url.starts_with("http:") && self.url.split(',').any(is_remote)
+    }
+}
+
+fn is_remote(url: &str) -> bool {
+    let url = Url::parse(url).ok();
+    let host = url.as_ref().and_then(Url::host_str).unwrap_or_default().trim_matches(['[', ']']);
+    let is_loopback = host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
+    host != "localhost" && !is_loopback
 }
 
 /// A header that is added to every request.

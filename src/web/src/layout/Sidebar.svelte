@@ -14,6 +14,8 @@
   let { access, onsearch, onskip }: { access?: Schema<"UserAccess">; onsearch: () => void; onskip: () => void } =
     $props();
   let open = $state(false);
+  // In a zone, both pages are about its replicas.
+  const system = $derived(SYSTEM.filter(({ id }) => !access || access.viewSettings || (id === "zones" && config.mode === "global")));
 
   function selectMesh(select: HTMLSelectElement) {
     const page = MESH.find(({ id }) => id === route.match?.section) ?? MESH[0];
@@ -23,7 +25,7 @@
   }
 </script>
 
-{#snippet entries(pages: typeof OVERVIEW | typeof MESH | typeof SYSTEM)}
+{#snippet entries(pages: typeof OVERVIEW | typeof MESH | typeof system)}
   {#each pages as { id, label, link }}
     <a href={link()} aria-current={id === route.match?.section && "page"} onclick={() => (open = false)}>
       <Icon name={id} />{label}
@@ -55,8 +57,10 @@
           </select>
         </label>
         {@render entries(MESH)}
+        {#if system.length}
         <p class="group">System</p>
-        {@render entries(SYSTEM)}
+        {@render entries(system)}
+        {/if}
       </nav>
       <Account {access} />
     </div>

@@ -1,9 +1,10 @@
-//! Runs the pages of `docs/start` for machines as they are written.
+//! Runs the pages of `docs/start` for machines, and that about teams, as they are written.
 
 use fleet::{Fleet, FleetMachine, seconds, until, within};
 use sandbox::manual;
 
 const ONE_MACHINE: &str = include_str!("../../../../docs/start/machines.md");
+const TEAMS: &str = include_str!("../../../../docs/security/teams.md");
 const ZONES: &str = include_str!("../../../../docs/start/zones.md");
 
 /// Runs `page.sh` as a user who can reach only a new `/tmp` with the programs, wherever the project was built.
@@ -23,6 +24,19 @@ fn a_user_without_root_gets_mtls_and_a_canary_and_cleans_up() {
     let (stable, canary) = (count(" v1").unwrap(), count(" v2").unwrap());
     assert!(stable + canary == 100 && canary < stable, "{output}");
     assert_eq!(laptop.sh("ss --no-header --listening --tcp; ls -A /run/tmp"), "bin\npage.sh");
+}
+
+#[test]
+fn teams_get_their_roles_and_other_local_users_nothing() {
+    let Some(fleet) = Fleet::new() else { return };
+    let machine = fleet.machine("shared");
+    machine.start("cp", "kuma-cp run");
+    machine.wait_for_control_plane();
+    machine.write("page.sh", &manual::script(TEAMS));
+    let output = machine.sh("bash page.sh 2>&1");
+    assert_eq!(manual::missing_output(TEAMS, &output), None, "{output}");
+    assert!(machine.sh("setpriv --reuid 65534 curl -s 127.0.0.1:5681/meshes").contains("not signed in"));
+    assert!(machine.sh("ss --no-header --listening --tcp --numeric sport = :5681").contains("127.0.0.1:5681"));
 }
 
 #[track_caller]

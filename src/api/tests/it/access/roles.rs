@@ -77,6 +77,7 @@ async fn the_target_restricts_direct_writes_transactions_and_rollouts() {
         ("PUT /meshes/shop/meshrollouts/web", rollout("web", "orders"), 403),
         ("POST /meshes/shop/meshrollouts/staged/_promote", json!({"stage": 2}), 403),
         ("POST /meshes/shop/meshrollouts/staged/_abort", json!({}), 403),
+        ("PUT /meshes/shop/meshtimeouts/staged", timeout("staged", "orders"), 403),
         ("DELETE /meshes/shop/meshrollouts/staged", Value::Null, 403),
         ("DELETE /meshes/shop/meshtimeouts/a", Value::Null, 200),
     ] {
@@ -100,6 +101,9 @@ async fn a_token_gives_no_more_than_its_issuer_has() {
     let rules =
         "[{access: [GENERATE_USER_TOKEN, GENERATE_ZONE_TOKEN]}, {access: [GENERATE_DATAPLANE_TOKEN], mesh: shop}]";
     let team = Team::new(rules, "roles: [own]").await;
+    let mut egress = crate::server::dataplane("shop", "egress");
+    egress["networking"]["listeners"] = read("[{type: ZoneEgress, address: 10.0.0.1, port: 10002}]");
+    assert_answer(&team.server.local("PUT /meshes/shop/dataplanes/egress", Some(egress)).await, 201, "");
     let join =
         |grant: &str| format!("{{grant: {grant}, uses: 1, validForSeconds: 600, credentialValidForSeconds: 86400}}");
     for (kind, body, status, text) in [
@@ -109,6 +113,7 @@ async fn a_token_gives_no_more_than_its_issuer_has() {
         ("dataplane", "{mesh: shop}", 200, ""),
         ("dataplane", "{mesh: bank}", 403, "GENERATE_DATAPLANE_TOKEN"),
         ("dataplane", "{mesh: shop, tags: {kuma.io/listener-zoneegress: [enabled]}}", 403, "zone egress"),
+        ("dataplane", "{mesh: shop, name: egress}", 403, "zone egress"),
         ("zone", "{zone: east}", 403, "a zone receives"),
         ("join", &join("{zone: {zone: east}}"), 403, "a zone receives"),
         ("join", &join("{zoneEgress: {mesh: shop}}"), 403, "zone egress"),
@@ -167,4 +172,34 @@ async fn a_list_has_only_readable_names_and_its_watch_ends_with_the_role() {
     team.server.local("DELETE /access-role-bindings/team", None).await;
     let events = axum::body::to_bytes(watch.into_body(), usize::MAX).await.unwrap();
     assert!(String::from_utf8_lossy(&events).contains("your roles have changed"), "{events:?}");
+}
+
+#[tokio::test]
+async fn a_team_takes_neither_the_set_nor_the_secret_names_of_another() {
+    let team = Team::new("[{access: [READ]}]", "roles: [admin], meshes: [shop]").await;
+    let (set, mut other) = (read("{name: prod, prune: true}"), timeout("a", "a"));
+    other["mesh"] = "bank".into();
+    assert_answer(&team.server.local("POST /apply", Some(json!({"apply": [other], "set": set}))).await, 200, "");
+    assert_answer(&team.send("POST /apply", json!({"apply": [timeout("b", "b")], "set": set})).await, 200, "");
+    assert_answer(&team.server.local("GET /meshes/bank/meshtimeouts/a", None).await, 200, "");
+    for (name, status) in [
+        ("dataplane-token-revocations-shop", 201),
+        ("dataplane-token-revocations-bank", 403),
+        ("user-token-revocations", 403),
+    ] {
+        let secret = json!({"type": "Secret", "mesh": "shop", "name": name, "data": "YQ=="});
+        assert_answer(&team.send(&format!("PUT /meshes/shop/secrets/{name}"), secret).await, status, "");
+    }
+}
+
+#[tokio::test]
+async fn the_right_to_update_neither_reads_nor_deletes() {
+    let team = Team::new("[{access: [UPDATE]}]", "roles: [own]").await;
+    team.server
+        .local("POST /apply", Some(json!({"apply": [timeout("a", "previous"), read("{type: Mesh, name: new}")]})))
+        .await;
+    let preview = team.send("POST /preview", json!({"apply": [timeout("a", "b")]})).await;
+    assert!(preview.text.contains("updated") && !preview.text.contains("previous"), "{}", preview.text);
+    let imported = read("{type: Mesh, name: new, creationTime: '2020-01-01T00:00:00Z'}");
+    assert_answer(&team.send("PUT /meshes/new", imported).await, 403, "DELETE");
 }

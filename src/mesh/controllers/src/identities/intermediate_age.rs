@@ -47,8 +47,9 @@ impl StageSkip {
     /// What the stage of a MeshTrust must skip so that no CA expires while it is in use.
     pub fn to_avoid_expiry(trust: &Resource, now: Timestamp) -> Self {
         let pems: Vec<_> = trust.spec::<MeshTrust>().into_iter().flat_map(MeshTrust::pems).collect();
-        // The last two are the new CA and the one that it replaces.
-        let oldest = pems.iter().rev().take(2).filter_map(|pem| IntermediateAge::from_pem(pem, now)).max();
+        // The last two are the new CA and the one that it replaces. While the new one issues nothing, its expiry harms nobody.
+        let unused = usize::from(TrustStage::from_trust(trust) == Some(TrustStage::Distributing) && pems.len() > 1);
+        let oldest = pems.iter().rev().take(2).skip(unused).filter_map(|pem| IntermediateAge::from_pem(pem, now)).max();
         match oldest.unwrap_or(IntermediateAge::Fresh) {
             IntermediateAge::Fresh => Self::Nobody,
             // No call depends on the last stage, and it would delay the next renewal.

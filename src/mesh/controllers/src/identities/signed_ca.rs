@@ -4,7 +4,7 @@
 use identity::x509::{CertificatePair, Intermediate};
 use model::kinds::mesh_trust::rollout::{TrustStage, is_published};
 use model::kinds::secret::Secret;
-use model::{Key, Resource, Spec, Timestamp};
+use model::{Key, Resource, Spec, Timestamp, Unapplied, UnappliedReason};
 use store::{State, Txn};
 
 use super::intermediate_age::IntermediateAge;
@@ -18,7 +18,7 @@ use super::zone_trust::{authorities, find_manual_copies};
 pub enum CaDemand {
     /// No: a rotation is in progress, or the status of the identity reports an error.
     Blocked,
-    /// Not before its CA is overdue: this MeshTrust is a manual copy, and calls that depend on it would fail.
+    /// Not before its CA is overdue: this MeshTrust of its mesh is a manual copy, and calls that depend on it would fail.
     Copied(Key),
     /// It needs one: it has none from Vault, or a rotation was requested.
     Required,
@@ -47,10 +47,21 @@ pub fn find_demand(state: &State, identity: &Resource, now: Timestamp) -> Result
         return Ok(CaDemand::Required);
     }
     let can_wait = current.as_ref().is_none_or(|ca| IntermediateAge::at(ca, now) < IntermediateAge::Overdue);
-    if can_wait && let Some(copy) = find_manual_copies(state, &authorities(trust)).next() {
+    if can_wait
+        && let Some(copy) = find_manual_copies(state, &authorities(trust)).find(|copy| copy.key.mesh == trust.key.mesh)
+    {
         return Ok(CaDemand::Copied(copy.key.clone()));
     }
     Ok(current.map_or(CaDemand::Required, CaDemand::Optional))
+}
+
+/// Warns of the manual copies of its CA in other meshes. Their owners must not be able to delay its renewal.
+pub fn warn_of_foreign_copies(state: &State, identity: &Resource) -> Vec<Unapplied> {
+    const MESSAGE: &str =
+        "it is a manual copy of a CA that Vault replaces regularly: calls fail unless you add each new CA";
+    let cas = trust_of(state, identity).map(|trust| authorities(trust)).unwrap_or_default();
+    let copies = find_manual_copies(state, &cas).filter(|copy| copy.key.mesh != identity.key.mesh);
+    copies.map(|copy| Unapplied::new(&copy.key, UnappliedReason::CredentialExpiring, MESSAGE)).collect()
 }
 
 /// The transaction that hands a CA to the controller. `state` must be from before its key was generated.

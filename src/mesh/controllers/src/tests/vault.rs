@@ -7,7 +7,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 
 use super::*;
 use crate::identities::intermediate_age::StageSkip;
-use crate::identities::signed_ca::{CaDemand, find_demand, offer};
+use crate::identities::signed_ca::{CaDemand, find_demand, offer, warn_of_foreign_copies};
 use crate::identities::{ca_expiry, mesh_ca};
 
 /// A zone whose every pass is that of a new leader.
@@ -133,8 +133,12 @@ fn a_requested_rotation_takes_no_key_from_before_the_request() {
 }
 
 #[test]
-fn a_manual_copy_delays_a_renewal_until_it_is_overdue() {
-    let (mut zone, copy) = (Zone::new(), Key::new(MESH_TRUST, "other", "copy"));
+fn a_manual_copy_in_the_same_mesh_delays_a_renewal_until_it_is_overdue() {
+    let (mut zone, copy) = (Zone::new(), Key::new(MESH_TRUST, "m", "copy"));
+    let foreign = Key::new(MESH_TRUST, "other", "copy");
+    zone.commit(Txn::new().put(foreign.clone(), Labels::new(), zone.get(MESH_TRUST).spec.clone()));
+    assert!(matches!(zone.demand(), CaDemand::Optional(_)));
+    assert_eq!(warn_of_foreign_copies(&zone.state, zone.get(MESH_IDENTITY))[0].key, foreign);
     zone.commit(Txn::new().put(copy.clone(), Labels::new(), zone.get(MESH_TRUST).spec.clone()));
     assert_eq!(zone.demand(), CaDemand::Copied(copy));
     zone.advance_to(481);

@@ -2,8 +2,9 @@
 
 use access::MeshFilter;
 use api_types::CheckItem;
-use checks::CheckReport;
-use model::Timestamp;
+use checks::{CheckReport, codes};
+use model::registry::MESH;
+use model::{Key, Timestamp};
 use serde_json::Value;
 use store::State;
 
@@ -32,7 +33,13 @@ impl StatusService {
         restrict_propagation(&mut total, meshes, state);
         let mut report = CheckReport::default();
         if let MeshFilter::Only(names) = meshes {
-            report.meshes.extend(names.iter().cloned());
+            report.meshes.extend(names.iter().filter(|name| state.get(&Key::global(MESH, name)).is_some()).cloned());
+            if report.meshes.is_empty() {
+                report.add(
+                    codes::ACCESS_DENIED,
+                    CheckItem::new("", format!("the meshes of your roles do not exist: {names:?}")),
+                );
+            }
         }
         // Likely causes come before their effects.
         control_planes::check_replicas(&mut report, &unapplied.replicas, &(started..Timestamp::now()));

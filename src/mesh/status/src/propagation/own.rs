@@ -44,10 +44,19 @@ impl Awaited {
         Self::Resource(key, revision)
     }
 
-    /// Whether it has written only in other meshes than these. A report without their proxies would read as success.
-    pub fn is_outside(&self, store: &dyn Store, meshes: &MeshFilter) -> bool {
-        let (keys, _) = self.resolve(store);
-        !keys.is_empty() && keys.iter().all(|key| !key.mesh.is_empty() && !meshes.contains(&key.mesh))
+    /// Whether it has written in other meshes than these. A report without their proxies would read as success.
+    pub fn reaches_beyond(&self, state: &State, meshes: &MeshFilter) -> bool {
+        let is_hidden = |key: &Key| {
+            let mesh = if key.kind == model::registry::MESH { &key.name } else { &key.mesh };
+            !mesh.is_empty() && !meshes.contains(mesh)
+        };
+        match self {
+            Self::Newest => false,
+            Self::Resource(key, _) => is_hidden(key),
+            Self::Revision(revision) => {
+                *meshes != MeshFilter::All && written::keys(state, *revision).iter().any(is_hidden)
+            }
+        }
     }
 
     pub(crate) fn revision(&self) -> Option<Revision> {

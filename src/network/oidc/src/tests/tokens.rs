@@ -132,7 +132,7 @@ async fn a_code_gives_tokens_only_with_their_nonce() {
     let provider = FakeProvider::start(&signer).await;
     provider.answers.lock().unwrap().id_token = signer.sign(&merge(provider.claims(), &json!({"nonce": "mine"})));
     let exchange = async |nonce: &str| {
-        let [code, redirect_uri, code_verifier] = Default::default();
+        let [code, redirect_uri, code_verifier] = ["x"; 3].map(str::to_owned);
         let grant = OidcGrant::AuthorizationCode { code, redirect_uri, code_verifier, nonce: nonce.to_owned() };
         provider.authenticator.sign_in().unwrap().exchange(&grant).await
     };

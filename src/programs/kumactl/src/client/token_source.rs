@@ -9,7 +9,7 @@ use http::{HeaderValue, Method};
 use oidc::messages::{OidcGrant, OidcGrantResult};
 use serde::Serialize;
 
-use super::{Answer, ApiError, Client, Json};
+use super::{Answer, ApiError, Client, Json, Transport};
 use crate::config::{ApiServer, Login, LoginLock, OIDC_AUTH_TYPE};
 
 const TOKEN_VARIABLE: &str = "KUMACTL_TOKEN";
@@ -117,7 +117,12 @@ impl Client {
     /// Posts to a route under `/oidc` without the token of a [`TokenSource`], which may have expired.
     pub(crate) async fn post_sign_in(&self, path: &str, body: &impl Serialize) -> Result<Json> {
         let head = http::Request::builder().method(Method::POST).header("Content-Type", "application/json");
-        let response = self.transmit(head, path, Some(serde_json::to_vec(body)?.into()), self.timeout).await?;
+        // A redirect would repeat the body, with its refresh token, at another host.
+        let mut client = self.clone();
+        if let Transport::Direct { connector, .. } = &mut client.transport {
+            *connector = connector.clone().without_redirects();
+        }
+        let response = client.transmit(head, path, Some(serde_json::to_vec(body)?.into()), self.timeout).await?;
         Answer::read(path, response).await?.json()
     }
 }

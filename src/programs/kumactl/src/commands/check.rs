@@ -4,7 +4,6 @@ use anyhow::{Result, ensure};
 use api_types::{CheckItem, ControlPlaneIndex, CurrentUser};
 use checks::{CheckFinding, CheckReport, CheckSeverity, CheckedTraffic, UNAUTHENTICATED, codes};
 use model::version::RELEASE;
-use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -139,12 +138,11 @@ fn check_client(report: &mut Report, Facts { server, index, user, config }: &Fac
         report.add(codes::VERSION_MISMATCH, Item::new(message));
     }
     let is_anonymous = user.groups.iter().any(|group| group == UNAUTHENTICATED);
-    let is_unencrypted = server.url.starts_with("http:") && server.url.split(',').any(is_remote);
     let has_token = !server.auth_type.is_empty() || crate::client::TokenSource::overriding_variable().is_some();
     let is_in_cluster = ClusterAddress::parse(&server.url).is_some();
     for (code, is_found) in [
         (codes::NOT_AUTHENTICATED, is_anonymous && checks::writes_are_open(config) == Some(false)),
-        (codes::TOKEN_NOT_ENCRYPTED, is_unencrypted && has_token),
+        (codes::TOKEN_NOT_ENCRYPTED, server.is_unencrypted() && has_token),
         (codes::SERVER_NOT_VERIFIED, server.skip_verify),
         (codes::PORT_FORWARD_IS_ADMIN, is_in_cluster && checks::localhost_is_admin(config)),
     ] {
@@ -152,13 +150,6 @@ fn check_client(report: &mut Report, Facts { server, index, user, config }: &Fac
             report.add(code, Item::new(code.meaning));
         }
     }
-}
-
-fn is_remote(url: &str) -> bool {
-    let url = Url::parse(url).ok();
-    let host = url.as_ref().and_then(Url::host_str).unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback = host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
-    host != "localhost" && !is_loopback
 }
 
 fn render(CheckFinding { code, severity, remedy, manual, items, .. }: &CheckFinding<Item>) -> String {

@@ -8,7 +8,7 @@ import { session } from "../../session/session.svelte";
 const NOT_LISTED = /(Secret|Insight|^Dataplane|^Workload|^Zone|^MeshService)$/;
 
 export function kindGroups() {
-  const listed = session.kinds.filter(({ name }) => !NOT_LISTED.test(name));
+  const listed = session.kinds.filter(({ name }) => !NOT_LISTED.test(name) && session.may("read", name));
   return [
     { label: "Policies", kinds: listed.filter((kind) => kind.policy) },
     { label: "Other resources", kinds: listed.filter((kind) => !kind.policy) },

@@ -160,7 +160,8 @@ async fn search_responses(control_plane: &ControlPlaneProcess, revisions: &[Stri
         };
         for probe @ Probe { method, path, .. } in &probes {
             let (status, text) = probe.send(&http, &api, &header).await?;
-            let is_foreign = path.split('?').next().is_some_and(|path| path.contains(HIDDEN)) || path == "/apply";
+            let is_foreign = path.split('?').next().is_some_and(|path| path.contains(HIDDEN))
+                || path == "/apply" && probe.body.to_string().contains(HIDDEN);
             let is_own_read =
                 method == "get" && (path.starts_with("/meshes/default/") || ["/check", "/history"].contains(&&**path));
             let is_allowed = is_own_read
@@ -213,5 +214,21 @@ async fn no_route_shows_another_mesh_to_any_role() -> Result<()> {
     };
     global.until("/check", SOON, has_findings).await?;
 
-    tokio::try_join!(search_responses(&global, &revisions), search_responses(&east, &revisions)).map(drop)
+    tokio::try_join!(search_responses(&global, &revisions), search_responses(&east, &revisions))?;
+    expect_no_false_success(&global, &revisions[0]).await
+}
+
+/// A report that has left everything out must not read as success.
+async fn expect_no_false_success(global: &ControlPlaneProcess, hidden_revision: &str) -> Result<()> {
+    let binding = "{type: AccessRoleBinding, name: typo, subjects: [{type: User, name: typo}], roles: [viewer], meshes: [defualt]}";
+    global.apply(&model::yaml::read(binding)?).await?;
+    let token = global.token("user", &json!({"name": "typo", "validFor": "1h"})).await?;
+    for (path, expected) in
+        [("/check", "AccessDenied"), (&format!("/propagation?revision={hidden_revision}"), "Access Denied")]
+    {
+        let text =
+            sandbox::http_client().build()?.get(global.api() + path).bearer_auth(&token).send().await?.text().await?;
+        ensure!(text.contains(expected), "{path}: {text}");
+    }
+    Ok(())
 }

@@ -4,7 +4,7 @@ use super::MeshTrustCreation;
 use super::vault::{
     VaultAuth, VaultAuthType, VaultConfig, VaultConnection, VaultConnectionType, VaultPki, VaultServer,
 };
-use crate::kinds::data_source::SecureDataSource;
+use crate::kinds::data_source::{DataSourceType, SecureDataSource};
 use crate::kinds::duration::GoDuration;
 use crate::kinds::rules::{MUST_BE_DEFINED, MUST_NOT_BE_EMPTY, host, is_url, not_negative, one_of};
 use crate::violation::Violations;
@@ -69,6 +69,11 @@ impl VaultServer {
         }
         if let Some(tls) = &self.tls {
             check_source(&mut violations, "tls.caCert", tls.ca_cert.as_ref());
+            // Whoever may write the Secrets of this mesh could pose as Vault, and get a credential that they cannot read.
+            if is_secret(&tls.ca_cert) && !self.auth.has_secret_credential() {
+                violations
+                    .add("tls.caCert", "may be a Secret only if the credential is one too: use InsecureInline or File");
+            }
             match &tls.server_name {
                 Some(name) if name.parse::<std::net::IpAddr>().is_ok() => {
                     violations.add("tls.serverName", "must be a DNS name")
@@ -82,7 +87,18 @@ impl VaultServer {
     }
 }
 
+fn is_secret(source: &Option<SecureDataSource>) -> bool {
+    source.as_ref().is_some_and(|source| source.kind == DataSourceType::Secret)
+}
+
 impl VaultAuth {
+    fn has_secret_credential(&self) -> bool {
+        is_secret(&self.token)
+            || self.app_role.as_ref().is_some_and(|it| is_secret(&it.secret_id))
+            || self.kubernetes.as_ref().is_some_and(|it| is_secret(&it.token))
+            || self.tls.as_ref().is_some_and(|it| is_secret(&it.client_key))
+    }
+
     fn violations(&self) -> Violations {
         let mut violations = Violations::new();
         let kind = self.kind.as_ref().unwrap_or(&VaultAuthType::Token);

@@ -61,6 +61,10 @@ fn select_control_plane(flags: &LoginFlags, file: &ConfigFile, context: &str) ->
         control_plane.name,
         server.url
     );
+    ensure!(
+        !server.is_unencrypted(),
+        "your tokens would be sent without encryption: use the https address, with port 5682"
+    );
     if let Some(path) = &flags.ca_cert_file {
         server.ca_cert_file = std::path::absolute(path)?.display().to_string();
     }
