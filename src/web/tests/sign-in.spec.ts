@@ -46,7 +46,11 @@ test("a remote user signs in, keeps an edit when the token is revoked, and signs
   await expect(page.getByRole("heading", { name: "Sign in to Kuma" })).toBeVisible();
 });
 
-test("the viewer of one mesh opens every page without an error, until the role is removed", async ({ page, api, allowErrors }) => {
+test("the viewer of one mesh opens every page without an error, until the role is removed", async ({
+  page,
+  api,
+  allowErrors,
+}) => {
   const refused: string[] = [];
   page.on("response", (response) => response.status() === 403 && refused.push(response.url()));
   await api.put("/meshes/hidden", { type: "Mesh", name: "hidden" });
@@ -67,7 +71,10 @@ test("the viewer of one mesh opens every page without an error, until the role i
 
 test("a forbidden page offers to sign in, and then shows its content", async ({ page, controlPlane, allowErrors }) => {
   allowErrors(/status of 403/);
-  const { api } = await controlPlane({ KUMA_ACCESS_ANONYMOUS: "read", KUMA_ACCESS_STATIC_CONTROL_PLANE_METADATA_GROUPS: "mesh-system:authenticated" });
+  const { api } = await controlPlane({
+    KUMA_ACCESS_ANONYMOUS: "read",
+    KUMA_ACCESS_STATIC_CONTROL_PLANE_METADATA_GROUPS: "mesh-system:authenticated",
+  });
   await page.goto(`${api.replace("127.0.0.1", "remote.test")}/gui/control-plane`);
   await expect(page.getByText("You do not have permission")).toBeVisible();
   await page.getByRole("main").getByRole("button", { name: "Sign in" }).click();

@@ -15,7 +15,9 @@
     $props();
   let open = $state(false);
   // In a zone, both pages are about its replicas.
-  const system = $derived(SYSTEM.filter(({ id }) => !access || access.viewSettings || (id === "zones" && config.mode === "global")));
+  const system = $derived(
+    SYSTEM.filter(({ id }) => !access || access.viewSettings || (id === "zones" && config.mode === "global")),
+  );
 
   function selectMesh(select: HTMLSelectElement) {
     const page = MESH.find(({ id }) => id === route.match?.section) ?? MESH[0];
@@ -58,8 +60,8 @@
         </label>
         {@render entries(MESH)}
         {#if system.length}
-        <p class="group">System</p>
-        {@render entries(system)}
+          <p class="group">System</p>
+          {@render entries(system)}
         {/if}
       </nav>
       <Account {access} />

@@ -20,10 +20,18 @@ async function startSite(controlPlane: typeof startControlPlane, clientSecret: s
   const oidc = { issuer, ...CLIENT, clientSecret, pipelineIssuers };
   writeFileSync(file("kuma-cp.yaml"), JSON.stringify({ apiServer: { authn: { oidc } } }));
   const flags = [`--config-file=${file("kuma-cp.yaml")}`, `--log-output-path=${file("kuma-cp.log")}`];
-  const { api } = await controlPlane({ KUMA_API_SERVER_GUI_ROOT_URL: web, KUMA_API_SERVER_HTTP_PORT: String(port), KUMA_STORE_TYPE: "memory" }, flags);
+  const { api } = await controlPlane(
+    { KUMA_API_SERVER_GUI_ROOT_URL: web, KUMA_API_SERVER_HTTP_PORT: String(port), KUMA_STORE_TYPE: "memory" },
+    flags,
+  );
   const admin = new TestApi(api);
-  const subjects = [{ type: "Group", name: "oidc:platform" }, { type: "User", name: "ci:deploy" }];
-  await admin.post("/apply", { apply: [{ type: "AccessRoleBinding", name: "platform", subjects, roles: ["editor"], meshes: ["default"] }] });
+  const subjects = [
+    { type: "Group", name: "oidc:platform" },
+    { type: "User", name: "ci:deploy" },
+  ];
+  await admin.post("/apply", {
+    apply: [{ type: "AccessRoleBinding", name: "platform", subjects, roles: ["editor"], meshes: ["default"] }],
+  });
 
   const configFile = file("kumactl.yaml");
   /** It must not block, because the provider runs in this process. */

@@ -43,7 +43,9 @@
     {const errors = $derived(findings.filter((finding) => finding.severity === "error").length)}
     {const warnings = $derived(findings.length > errors ? count(findings.length - errors, "warning") : "")}
     {#snippet coverage()}
-      Checked {count(report.connectedProxies, "connected proxy")} in {report.meshes ? `your meshes (${report.meshes.join(", ")})` : "all meshes"}.
+      Checked {count(report.connectedProxies, "connected proxy")} in {report.meshes
+        ? `your meshes (${report.meshes.join(", ")})`
+        : "all meshes"}.
       {#if report.traffic?.callsPerSecond}
         {const { callsPerSecond, failuresPerSecond } = $derived(report.traffic)}
         Of <a href={links.services({ tab: "graph" })}>{rate(callsPerSecond)} calls a second</a>, {failuresPerSecond
