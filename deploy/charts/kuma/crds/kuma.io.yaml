@@ -2950,13 +2950,507 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   extension:
-                    description: 'Not supported: there are no extensions.'
+                    description: The control plane issues the certificates with an intermediate CA that Vault or OpenBao signs.
                     properties:
                       config:
                         description: The configuration of the extension.
+                        properties:
+                          connection:
+                            description: How the control plane of a zone reaches Vault.
+                            properties:
+                              agent:
+                                description: A Vault Agent or Vault Proxy adds its own token to requests.
+                                properties:
+                                  address:
+                                    description: Its URL, such as `http://127.0.0.1:8100`.
+                                    type: string
+                                required:
+                                - address
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              namespace:
+                                description: The Vault namespace.
+                                type: string
+                              server:
+                                description: The control plane logs in to a Vault server.
+                                properties:
+                                  address:
+                                    description: Its URL, such as `https://vault.example.com:8200`. Redirects are not followed.
+                                    type: string
+                                  auth:
+                                    description: How to log in.
+                                    properties:
+                                      appRole:
+                                        description: Logs in with a role ID and a secret ID.
+                                        properties:
+                                          mount:
+                                            description: 'The path of the auth method. Default: `approle`.'
+                                            type: string
+                                          roleId:
+                                            description: The role ID.
+                                            type: string
+                                          secretId:
+                                            description: The secret ID. It must be set.
+                                            properties:
+                                              envVar:
+                                                description: An environment variable of the control plane.
+                                                properties:
+                                                  name:
+                                                    description: The name of the variable.
+                                                    type: string
+                                                required:
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              file:
+                                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                                properties:
+                                                  path:
+                                                    description: The absolute path of the file.
+                                                    type: string
+                                                required:
+                                                - path
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              insecureInline:
+                                                description: A value in this resource. Do not use it for private keys in production.
+                                                properties:
+                                                  value:
+                                                    description: The value as plain text.
+                                                    type: string
+                                                required:
+                                                - value
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              secretRef:
+                                                description: A Secret of the same mesh.
+                                                properties:
+                                                  kind:
+                                                    description: Always `Secret`.
+                                                    enum:
+                                                    - Secret
+                                                    type: string
+                                                  name:
+                                                    description: The name of the Secret.
+                                                    type: string
+                                                required:
+                                                - kind
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              type:
+                                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                                enum:
+                                                - File
+                                                - Secret
+                                                - EnvVar
+                                                - InsecureInline
+                                                type: string
+                                            required:
+                                            - type
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        required:
+                                        - roleId
+                                        type: object
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      kubernetes:
+                                        description: Logs in with a service account token.
+                                        properties:
+                                          mount:
+                                            description: 'The path of the auth method. Default: `kubernetes`.'
+                                            type: string
+                                          role:
+                                            description: The role in Vault.
+                                            type: string
+                                          token:
+                                            description: The service account token. If absent, that of the control plane's Pod.
+                                            properties:
+                                              envVar:
+                                                description: An environment variable of the control plane.
+                                                properties:
+                                                  name:
+                                                    description: The name of the variable.
+                                                    type: string
+                                                required:
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              file:
+                                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                                properties:
+                                                  path:
+                                                    description: The absolute path of the file.
+                                                    type: string
+                                                required:
+                                                - path
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              insecureInline:
+                                                description: A value in this resource. Do not use it for private keys in production.
+                                                properties:
+                                                  value:
+                                                    description: The value as plain text.
+                                                    type: string
+                                                required:
+                                                - value
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              secretRef:
+                                                description: A Secret of the same mesh.
+                                                properties:
+                                                  kind:
+                                                    description: Always `Secret`.
+                                                    enum:
+                                                    - Secret
+                                                    type: string
+                                                  name:
+                                                    description: The name of the Secret.
+                                                    type: string
+                                                required:
+                                                - kind
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              type:
+                                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                                enum:
+                                                - File
+                                                - Secret
+                                                - EnvVar
+                                                - InsecureInline
+                                                type: string
+                                            required:
+                                            - type
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                        required:
+                                        - role
+                                        type: object
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      tls:
+                                        description: Logs in with a client certificate.
+                                        properties:
+                                          clientCert:
+                                            description: The certificate, as PEM. It must be set.
+                                            properties:
+                                              envVar:
+                                                description: An environment variable of the control plane.
+                                                properties:
+                                                  name:
+                                                    description: The name of the variable.
+                                                    type: string
+                                                required:
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              file:
+                                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                                properties:
+                                                  path:
+                                                    description: The absolute path of the file.
+                                                    type: string
+                                                required:
+                                                - path
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              insecureInline:
+                                                description: A value in this resource. Do not use it for private keys in production.
+                                                properties:
+                                                  value:
+                                                    description: The value as plain text.
+                                                    type: string
+                                                required:
+                                                - value
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              secretRef:
+                                                description: A Secret of the same mesh.
+                                                properties:
+                                                  kind:
+                                                    description: Always `Secret`.
+                                                    enum:
+                                                    - Secret
+                                                    type: string
+                                                  name:
+                                                    description: The name of the Secret.
+                                                    type: string
+                                                required:
+                                                - kind
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              type:
+                                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                                enum:
+                                                - File
+                                                - Secret
+                                                - EnvVar
+                                                - InsecureInline
+                                                type: string
+                                            required:
+                                            - type
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          clientKey:
+                                            description: Its private key, as PEM. It must be set.
+                                            properties:
+                                              envVar:
+                                                description: An environment variable of the control plane.
+                                                properties:
+                                                  name:
+                                                    description: The name of the variable.
+                                                    type: string
+                                                required:
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              file:
+                                                description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                                properties:
+                                                  path:
+                                                    description: The absolute path of the file.
+                                                    type: string
+                                                required:
+                                                - path
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              insecureInline:
+                                                description: A value in this resource. Do not use it for private keys in production.
+                                                properties:
+                                                  value:
+                                                    description: The value as plain text.
+                                                    type: string
+                                                required:
+                                                - value
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              secretRef:
+                                                description: A Secret of the same mesh.
+                                                properties:
+                                                  kind:
+                                                    description: Always `Secret`.
+                                                    enum:
+                                                    - Secret
+                                                    type: string
+                                                  name:
+                                                    description: The name of the Secret.
+                                                    type: string
+                                                required:
+                                                - kind
+                                                - name
+                                                type: object
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              type:
+                                                description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                                enum:
+                                                - File
+                                                - Secret
+                                                - EnvVar
+                                                - InsecureInline
+                                                type: string
+                                            required:
+                                            - type
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          mount:
+                                            description: 'The path of the auth method. Default: `cert`.'
+                                            type: string
+                                        type: object
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      token:
+                                        description: A Vault token. The control plane renews it, and reads it again every minute.
+                                        properties:
+                                          envVar:
+                                            description: An environment variable of the control plane.
+                                            properties:
+                                              name:
+                                                description: The name of the variable.
+                                                type: string
+                                            required:
+                                            - name
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          file:
+                                            description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                            properties:
+                                              path:
+                                                description: The absolute path of the file.
+                                                type: string
+                                            required:
+                                            - path
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          insecureInline:
+                                            description: A value in this resource. Do not use it for private keys in production.
+                                            properties:
+                                              value:
+                                                description: The value as plain text.
+                                                type: string
+                                            required:
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          secretRef:
+                                            description: A Secret of the same mesh.
+                                            properties:
+                                              kind:
+                                                description: Always `Secret`.
+                                                enum:
+                                                - Secret
+                                                type: string
+                                              name:
+                                                description: The name of the Secret.
+                                                type: string
+                                            required:
+                                            - kind
+                                            - name
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          type:
+                                            description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                            enum:
+                                            - File
+                                            - Secret
+                                            - EnvVar
+                                            - InsecureInline
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      type:
+                                        description: 'The auth method. Set the field of the same name. Default: `Token`.'
+                                        enum:
+                                        - Token
+                                        - AppRole
+                                        - Kubernetes
+                                        - TLS
+                                        type: string
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  tls:
+                                    description: How to verify its certificate.
+                                    properties:
+                                      caCert:
+                                        description: The trusted CAs, as PEM. If absent, those of the operating system.
+                                        properties:
+                                          envVar:
+                                            description: An environment variable of the control plane.
+                                            properties:
+                                              name:
+                                                description: The name of the variable.
+                                                type: string
+                                            required:
+                                            - name
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          file:
+                                            description: A file on the control plane, below its setting `general.dataSourceDirectory`.
+                                            properties:
+                                              path:
+                                                description: The absolute path of the file.
+                                                type: string
+                                            required:
+                                            - path
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          insecureInline:
+                                            description: A value in this resource. Do not use it for private keys in production.
+                                            properties:
+                                              value:
+                                                description: The value as plain text.
+                                                type: string
+                                            required:
+                                            - value
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          secretRef:
+                                            description: A Secret of the same mesh.
+                                            properties:
+                                              kind:
+                                                description: Always `Secret`.
+                                                enum:
+                                                - Secret
+                                                type: string
+                                              name:
+                                                description: The name of the Secret.
+                                                type: string
+                                            required:
+                                            - kind
+                                            - name
+                                            type: object
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          type:
+                                            description: Where the value comes from. Set the field of the same name, or `secretRef` for `Secret`.
+                                            enum:
+                                            - File
+                                            - Secret
+                                            - EnvVar
+                                            - InsecureInline
+                                            type: string
+                                        required:
+                                        - type
+                                        type: object
+                                        x-kubernetes-preserve-unknown-fields: true
+                                      serverName:
+                                        description: The DNS name in the certificate, if it is not the host of `address`.
+                                        type: string
+                                      skipVerify:
+                                        description: Accepts any certificate. Use it only for tests.
+                                        type: boolean
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                required:
+                                - address
+                                - auth
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              type:
+                                description: 'The type. Set the field of the same name. Default: `Server`.'
+                                enum:
+                                - Server
+                                - Agent
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          meshTrustCreation:
+                            description: 'Must be `Enabled`, because proxies have to trust each new intermediate CA. Default: `Enabled`.'
+                            enum:
+                            - Enabled
+                            - Disabled
+                            type: string
+                          pki:
+                            description: The PKI secrets engine, and the lifetimes of certificates.
+                            properties:
+                              certificateParameters:
+                                description: Parameters of workload certificates.
+                                properties:
+                                  expiry:
+                                    description: 'The lifetime of a certificate. Certificates are renewed automatically. Default: `120h`.'
+                                    type: string
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              intermediateExpiry:
+                                description: 'The lifetime of an intermediate CA, at least `1h`. It is replaced after a third of that. Default: `720h`.'
+                                type: string
+                              issuer:
+                                description: 'The name or ID of the issuer that signs. When it changes in Vault, the intermediate CA is replaced. Default: `default`.'
+                                type: string
+                              mount:
+                                description: 'The path of the secrets engine. Default: `kong-mesh-pki-<mesh>`.'
+                                type: string
+                              role:
+                                description: 'Ignored: roles do not apply to intermediate CAs.'
+                                type: string
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                        required:
+                        - connection
+                        type: object
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: The name of the extension.
+                        description: The name of the extension. The only one is `vault`, which also works with OpenBao.
                         type: string
                     required:
                     - name
