@@ -28,7 +28,7 @@ KUMA_ENVIRONMENT: {{ $cp.environment | quote }}
 KUMA_MODE: {{ $cp.mode | quote }}
 KUMA_GENERAL_WORK_DIR: /var/lib/kuma
 KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN: "false"
-{{- if and $cp.ingress.enabled (eq (toString $cp.ingress.servicePort) "5681") }}
+{{- if and $cp.ingress.enabled (eq (quote $cp.ingress.servicePort) (quote 5681)) }}
 KUMA_API_SERVER_HTTP_INTERFACE: "0.0.0.0"
 {{- end }}
 KUMA_DEFAULTS_SKIP_MESH_CREATION: {{ $cp.defaults.skipMeshCreation | quote }}

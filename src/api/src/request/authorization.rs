@@ -1,8 +1,8 @@
 //! The checks of rights that handlers share.
 
 use access::{AccessVerb, MeshFilter, Permissions};
-use model::kinds::access_role::grants_access;
 use model::kinds::mesh_rollout::MeshRollout;
+use model::registry::grants_access;
 use model::{Key, Spec};
 use store::State;
 

@@ -1,6 +1,6 @@
 //! Commits the write of a user. What its checks have read must still be true when it is applied.
 
-use model::kinds::access_role::grants_access;
+use model::registry::grants_access;
 use model::{Key, Timestamp, registry};
 use store::{CommitError, DraftState, GuardFailure, Revision, Snapshot, Txn};
 

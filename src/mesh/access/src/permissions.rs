@@ -124,6 +124,15 @@ impl Permissions {
         AccessDenied::SignedIn { user: self.user.name.clone(), missing: missing.into() }
     }
 
+    /// The same for a right in a mesh. A user without any role there has probably forgotten or mistyped `--mesh`.
+    fn deny_in(&self, mesh: &str, missing: String) -> AccessDenied {
+        let own = BTreeSet::from_iter(self.grants.iter().map(|grant| grant.rule.mesh.as_str()));
+        if mesh.is_empty() || own.is_empty() || own.contains("") || own.contains(mesh) {
+            return self.deny(missing);
+        }
+        self.deny(format!("{missing}, but has roles only for --mesh {}", Vec::from_iter(own).join(" or ")))
+    }
+
     /// Checks one right.
     pub fn check(&self, right: &Right<'_>) -> Result<(), AccessDenied> {
         if self.allows(right) {
@@ -133,7 +142,7 @@ impl Permissions {
             && self.grants.iter().any(|it| !it.rule.when.is_empty() && right.overlaps(&it.rule));
         let target =
             if needs_target { " for all proxies, which a policy selects without labels in spec.targetRef" } else { "" };
-        Err(self.deny(format!("the right {right}{target}")))
+        Err(self.deny_in(right.mesh, format!("the right {right}{target}")))
     }
 
     /// Checks that the user has a right for some of the resources that it stands for. The caller must check or filter each.
@@ -149,7 +158,7 @@ impl Permissions {
         }
         let mut names = Vec::from_iter(verbs.iter().map(AccessVerb::to_string));
         names.splice(verbs.len().saturating_sub(1).., rights.last().map(Right::to_string));
-        Err(self.deny(format!("the right {}", names.join(" or "))))
+        Err(self.deny_in(&key.mesh, format!("the right {}", names.join(" or "))))
     }
 
     /// Checks that the user has one of these verbs anywhere.
@@ -179,7 +188,7 @@ impl Permissions {
             return Ok(());
         }
         let place = if mesh.is_empty() { "all meshes".to_owned() } else { format!("mesh {mesh:?}") };
-        Err(self.deny(format!("the right {verb} on all resources of {place}")))
+        Err(self.deny_in(mesh, format!("the right {verb} on all resources of {place}")))
     }
 
     /// Checks [`Self::is_administrator`].

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use model::kinds::access_role::{AccessRule, AccessVerb, belongs_to_mesh, grants_access};
+use model::kinds::access_role::{AccessRule, AccessVerb, belongs_to_mesh};
 use model::kinds::target_ref::{RefKind, TargetRef};
-use model::registry::{GLOBAL_SECRET, KINDS, MESH, ZONE, ZONE_INSIGHT};
+use model::registry::{GLOBAL_SECRET, KINDS, MESH, ZONE, ZONE_INSIGHT, grants_access};
 use model::{Key, Kind, Labels, Resource, Scope, Spec, labels};
 use serde::Deserialize;
 

@@ -1,3 +1,5 @@
+//! Tables of decisions, and of mistakes in roles.
+
 use identity::User;
 use model::document::Submission;
 use model::labels::Site;
@@ -51,9 +53,8 @@ fn parse_right(text: &str) -> Right<'_> {
     Right { zone, target, ..right }
 }
 
-#[test]
-fn each_field_of_a_rule_and_of_a_binding_restricts() {
-    let state = store(&[
+fn store_restricted_users() -> State {
+    store(&[
         role("timeouts", "{access: [UPDATE], types: [MeshTimeout, MeshProxyPatch], mesh: shop, names: [a, 'b-*']}"),
         role("orders", "{access: [CREATE], when: [{targetRef: {kind: Dataplane, labels: {app: orders}}}]}"),
         binding("named", "roles: [timeouts]"),
@@ -63,7 +64,12 @@ fn each_field_of_a_rule_and_of_a_binding_restricts() {
         binding("editor", "roles: [editor], meshes: [shop]"),
         binding("admin", "roles: [admin], meshes: [shop]"),
         binding("east", "roles: [admin], zones: [east]"),
-    ]);
+    ])
+}
+
+#[test]
+fn each_field_of_a_rule_and_of_a_binding_restricts() {
+    let state = store_restricted_users();
     for (user, allowed, denied) in [
         (
             "named",
@@ -193,5 +199,14 @@ fn a_mistake_is_refused_with_its_field() {
     ] {
         let error = admit(&yaml).unwrap_err();
         assert!(error.contains(&format!("{field}: ")), "{yaml}: {error}");
+    }
+}
+
+#[test]
+fn a_refusal_in_another_mesh_names_the_meshes_of_the_user() {
+    let alice = load("alice", &Site::Global, &store(&[binding("alice", "roles: [viewer], meshes: [shop]")]));
+    for (right, has_hint) in [("READ MeshTimeout default", true), ("UPDATE MeshTimeout shop", false)] {
+        let error = alice.check(&parse_right(right)).unwrap_err().to_string();
+        assert_eq!(error.contains("has roles only for --mesh shop"), has_hint, "{error}");
     }
 }

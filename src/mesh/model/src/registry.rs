@@ -184,6 +184,11 @@ kinds! {
     ZONE_INSIGHT = Descriptor { name: "ZoneInsight", scope: Scope::Global, form: Form::Proto, kds: KdsFlags::PROVIDED_BY_GLOBAL.and(KdsFlags::PROVIDED_BY_ZONE), path: "zone-insights", singular: "Zone Insight", plural: "Zone Insights", read_only: true, affects_policy_matching: false, codec: kinds::zone_insight::CODEC, ..BASE };
 }
 
+/// Whether the kind is AccessRole or AccessRoleBinding.
+pub fn grants_access(kind: Kind) -> bool {
+    [ACCESS_ROLE, ACCESS_ROLE_BINDING].contains(&kind)
+}
+
 /// The kind of a type name, as in `type:`.
 pub fn by_name(name: &str) -> Option<Kind> {
     KINDS.iter().copied().find(|kind| kind.name == name)

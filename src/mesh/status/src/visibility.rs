@@ -3,8 +3,7 @@
 use access::MeshFilter;
 use api_types::{NamedResource, PropagationTotal, UnappliedList, UnappliedStatus, ZoneSummaries};
 use checks::CheckCode;
-use model::kinds::access_role::grants_access;
-use model::registry::{DATAPLANE, MESH};
+use model::registry::{DATAPLANE, MESH, grants_access};
 use store::State;
 
 /// Keeps the faults of these meshes, and those of the control plane.

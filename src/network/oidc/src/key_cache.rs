@@ -70,6 +70,11 @@ impl KeyCache {
         }
     }
 
+    /// Waits until the most recent fetch is one that has succeeded.
+    pub(crate) async fn wait_for_success(&self) {
+        self.state.subscribe().wait_for(|state| state.published.is_some() && state.error.is_none()).await.ok();
+    }
+
     /// Never returns.
     pub(crate) async fn run(&self) {
         loop {

@@ -154,13 +154,17 @@ impl SignIn {
     /// failure itself proves nothing, because an anonymous client may have provoked it. It never returns.
     pub(crate) async fn watch_registration(&self) {
         loop {
+            self.issuer.cache.wait_for_success().await;
             let fields = [("grant_type", "refresh_token"), ("refresh_token", &generate_secret())];
             let error = self.post(Endpoint::Token, &fields).await.err();
             if error.is_some() {
+                // The cache reports an outage of the whole provider. The test is repeated as soon as that ends.
+                if self.issuer.cache.error().is_some() {
+                    continue;
+                }
                 self.probe_wanted.notify_one();
             }
-            // The cache reports an outage of the whole provider, and notices its end sooner.
-            self.probe_error.send_replace(error.filter(|_| self.issuer.cache.error().is_none()));
+            self.probe_error.send_replace(error);
             tokio::time::sleep(PROBE_PAUSE).await;
             self.probe_wanted.notified().await;
         }

@@ -39,9 +39,7 @@ enum Next {
 /// # Errors
 /// If it cannot start, with the setting that can be changed; or if the store failed.
 pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
-    for warning in &loaded.warnings {
-        tracing::warn!("{warning}");
-    }
+    loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let settings = Arc::new(loaded.settings);
     let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
     tracing::info!(version = VERSION, "opening the store");
@@ -67,17 +65,10 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         signals.interrupt(restored_state::detect_outage(&*open.store, idle_timeout)).await?;
     }
     let proxies = start_proxies(&settings, &open, &context.instance_id)?;
-    let global_status = watch::Sender::new(GlobalStatus::default());
+    let (global_status, global) = watch::channel(GlobalStatus::default());
     let (vault_health, vault) = watch::channel(vault_ca::VaultHealth::default());
     let (local_token, token_text) = api::LocalToken::generate(find_localhost_port(&settings));
-    let api = Arc::new(services::connect(
-        &open,
-        proxies.as_ref(),
-        &mut context,
-        global_status.subscribe(),
-        vault,
-        local_token,
-    )?);
+    let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global, vault, local_token)?);
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     write_local_token(&settings, &token_text)?;

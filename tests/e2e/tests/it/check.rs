@@ -122,7 +122,8 @@ async fn faults_of_replicas_and_zones_have_codes() -> Result<()> {
 async fn faults_of_the_connection_have_codes() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
     let variables = vec![("KUMA_API_SERVER_AUTHN_LOCALHOST_IS_ADMIN", "false".to_owned())];
-    let mut control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
+    let mut control_plane = ControlPlaneProcess::launch(&sandbox, "kuma-cp", ControlPlaneSettings { variables }, &[])?;
+    control_plane.ready(SOON).await?;
     let (kumactl, api) = (Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
     expect(&kumactl, &["check"], &Value::Null, 1, "error    AccessDenied").await?;
     let add = ["config", "control-planes", "add", "--name=test", "--address", &api, "--overwrite"];

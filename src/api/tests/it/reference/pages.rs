@@ -7,7 +7,7 @@ use crate::server::Server;
 pub(super) const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
 
 pub(super) async fn openapi() -> Value {
-    Server::new().remote("GET /openapi.json", None, &[]).await.json()
+    Server::new().local("GET /openapi.json", None).await.json()
 }
 
 /// Compares a page with its file, or writes the file with `UPDATE_EXPECT=1`.

@@ -3,9 +3,10 @@
 use serde_json::Value;
 
 use super::kuma_2;
+use super::restrictions::check_restrictions;
 use super::suggestion::{Successors, hint};
 use crate::descriptor::{Form, Kind};
-use crate::kinds::access_role::{check_restrictions, grants_access};
+use crate::registry::grants_access;
 use crate::schema::Schema;
 use crate::violation::Violations;
 use crate::{crd, registry};

@@ -6,6 +6,7 @@
 mod duplicates;
 mod fields;
 mod kuma_2;
+mod restrictions;
 mod suggestion;
 #[cfg(test)]
 mod tests;

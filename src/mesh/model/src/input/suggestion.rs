@@ -49,7 +49,10 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
         }
         Some((strsim::osa_distance(&name, &other), candidate)).filter(|(edits, _)| *edits <= edits_max)
     });
-    close.min().map(|(_, candidate)| candidate)
+    // A missing letter is more likely than an extra one.
+    close
+        .min_by_key(|&(edits, candidate)| (edits, candidate.len() < name.len(), candidate))
+        .map(|(_, candidate)| candidate)
 }
 
 fn normalized(name: &str) -> Option<String> {

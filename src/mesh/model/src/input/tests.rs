@@ -51,6 +51,7 @@ fn input_for_kuma_2_names_its_successor() {
         assert!(found(text).contains(successor), "{text}: {}", found(text));
     }
     assert_eq!(kind_hint("traffic-logs"), " (removed in Kuma 3.0: use MeshAccessLog; see kumactl convert)");
+    assert_eq!(super::nearest("meshs", ["mesh", "meshes"]), Some("meshes"));
     assert_eq!(kind_hint("MeshHttpRoute"), " (did you mean \"MeshHTTPRoute\"?)");
 }
 
@@ -84,7 +85,9 @@ fn every_struct_of_every_writable_kind_is_checked() {
         let mut count = 0;
         let spec = with_typos(&(kind.codec.shape)().expect(kind.name).openapi(), &mut count);
         let document = if kind.form == Form::Proto { spec } else { json!({"spec": spec}) };
-        let found = unknown_fields(*kind, &document).0;
+        let mut found = unknown_fields(*kind, &document).0;
+        // Roles also refuse the empty fields of this document.
+        found.retain(|one| !registry::grants_access(*kind) || one.field.ends_with("typo"));
         assert!(found.len() == count && found.iter().all(|one| one.field.ends_with("typo")), "{kind}: {found:?}");
     }
 }

@@ -39,6 +39,7 @@ fn the_environment_wins_over_the_file_and_keys_match_in_any_case() {
         yaml,
         &[
             ("KUMA_API_SERVER_HTTP_PORT", "2"),
+            ("KUMA_ACCESS_ANONYMOUS", "read"),
             ("KUMA_ACCESS_STATIC_GET_CONFIG_DUMP_GROUPS", "a, b"),
             ("KUMA_DNS_SERVICE_SERVICE_VIP_PORT", "81"),
             ("KUMA_RUNTIME_UNIVERSAL_DATAPLANE_CLEANUP_AGE", "90m"),

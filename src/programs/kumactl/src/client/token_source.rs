@@ -1,7 +1,7 @@
 //! Tokens from the environment, from `kumactl login` and from the local service. They are looked up for each request, because
 //! a command can outlast them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use api_types::LOCAL_TOKEN_PREFIX;
@@ -38,6 +38,9 @@ impl TokenSource {
     pub(super) fn find(server: &ApiServer) -> Result<Option<Self>> {
         Ok(match (std::env::var_os(TOKEN_VARIABLE), std::env::var_os(FILE_VARIABLE)) {
             (Some(_), Some(_)) => bail!("set only one of {TOKEN_VARIABLE} and {FILE_VARIABLE}"),
+            (Some(path), None) if Path::new(&path).is_file() => {
+                bail!("{TOKEN_VARIABLE} must be the token itself: for a file, set {FILE_VARIABLE}")
+            }
             (Some(token), None) => {
                 Some(Self::Variable(format_bearer(&token.to_string_lossy()).context(TOKEN_VARIABLE)?))
             }

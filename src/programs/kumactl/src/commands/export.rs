@@ -179,7 +179,10 @@ async fn list_readable(client: &Client, kind: Kind, meshes: &[Value]) -> Result<
     for mesh in if kind.scope == Scope::Mesh { meshes.iter().map(resource_name).collect() } else { vec![""] } {
         let path = list_path(kind, mesh);
         match items(client, &path).await {
-            Err(error) if !kind.admin_only && error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 403) => {
+            Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.status == 403) => {
+                if kind.admin_only {
+                    return Err(error.context("to export without secrets, use --profile all without --include-admin"));
+                }
                 eprintln!("WARNING: The export has only what your roles let you read, and so nothing of {path}.");
             }
             listed => all.extend(listed?),

@@ -32,7 +32,8 @@ pub(super) fn audited(log: &str, wanted: &Value) -> Result<()> {
 #[tokio::test]
 async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<()> {
     let sandbox = Sandbox::for_control_planes()?;
-    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings::default()).await?;
+    let variables = vec![("KUMA_ACCESS_ANONYMOUS", "read".to_owned())];
+    let control_plane = ControlPlaneProcess::start(&sandbox, "kuma-cp", ControlPlaneSettings { variables }).await?;
     let (kumactl, api) = (&Kumactl::for_control_plane(&sandbox, &control_plane).await?, control_plane.api());
     let secret =
         control_plane.write(&json!({"type": "Secret", "mesh": "default", "name": "key", "data": SECRET})).await?;
@@ -49,6 +50,8 @@ async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<
     }
     run(kumactl, &format!("rollback secret key --before {secret}"), 1, "the history never keeps").await?;
 
+    let binding = "{type: AccessRoleBinding, name: team, subjects: [{type: Group, name: team}], roles: [editor]}";
+    control_plane.apply(&model::yaml::read(binding)?).await?;
     let reader = control_plane.token("user", &json!({"name": "bob", "groups": ["team"], "validFor": "1h"})).await?;
     for (token, is_known) in [("", false), (&*reader, true)] {
         let get = async |path: &str| remote(&api, token, Method::GET, path, &Value::Null).await;

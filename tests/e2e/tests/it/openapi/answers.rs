@@ -171,8 +171,9 @@ async fn requests_and_responses_conform_to_the_document() -> Result<()> {
     checker.call("delete", "/meshes/{mesh}/meshzoneaddresses/{name}", &url, None).await?;
 
     for method in ["get", "post"] {
-        // Most of those below `/raft` need several replicas.
-        let names = checker.templates(method).into_iter().filter(|path| !path.starts_with("/raft/"));
+        // Most of those below `/raft` need several replicas, and those below `/oidc` a provider.
+        let needs_more = |path: &str| path.starts_with("/raft/") || path.starts_with("/oidc/");
+        let names = checker.templates(method).into_iter().filter(|path| !needs_more(path));
         let missed = names.map(|path| format!("{method} {path}")).filter(|name| !checker.succeeded.contains(name));
         checker.problems.extend(missed.map(|name| format!("{name} never succeeded: add its parameters to this test")));
     }

@@ -31,7 +31,7 @@ pub(crate) async fn login(flags: &LoginFlags, file: &ConfigFile, global: &Global
     let server = ApiServer { url, ..ConfigFile::load(global)?.config.active(&name)?.coordinates.api_server.clone() };
     let user = tokens.user.clone();
     LoginLock::acquire(&server).await?.write(Some(tokens.into()))?;
-    println!("you are {}", printable(&user));
+    println!("you are {}\n`kumactl auth whoami` lists your roles", printable(&user));
     if let Some(variable) = TokenSource::overriding_variable() {
         eprintln!("Warning: this sign-in is not used while {variable} is set");
     }

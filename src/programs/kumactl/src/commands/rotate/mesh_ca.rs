@@ -56,6 +56,7 @@ fn progress(
     let describe = |zone: &str| Some(format!("  zone {zone}: {}", unreachable(zone)?));
     let open = || report.zones.iter().filter(|(_, zone)| zone.outdated || zone.stage.is_some());
     let mut waiting_for: Vec<_> = open().filter_map(|(name, _)| describe(name)).collect();
+    let problems = || faults.items.iter().chain(&faults.warnings).filter(|it| it.mesh == mesh);
     let stage = match open().filter(|(name, _)| unreachable(name).is_none()).map(|(_, zone)| zone.stage).min() {
         None | Some(None) if !fulfills(report.rotation, requested.rotation) => {
             return Progress::Failed("the Mesh was replaced during the rotation: run the command again".to_owned());
@@ -81,16 +82,19 @@ fn progress(
             return Progress::Done(format!("Complete, except in these zones, whose old CA IS STILL TRUSTED:\n{zones}"));
         }
         None => "Waiting for zones that cannot be reached",
+        Some(None) if problems().any(|it| it.reason == CaRenewalFailed) => {
+            "Vault has not signed a new CA. The control plane retries until you fix the cause:"
+        }
         Some(None | Some(TrustStage::Distributing)) => "[1/3] Distributing the new CA to all proxies",
         Some(Some(TrustStage::Issuing)) => "[2/3] Issuing certificates from the new CA",
         Some(Some(TrustStage::Removing)) => "[3/3] Removing the old CA from all proxies",
     };
     let explains = |it: &&api_types::UnappliedStatus| {
-        it.mesh == mesh && [WaitingForTrust, MissingTrust, IdentityNotReady, CaRenewalFailed].contains(&it.reason)
+        [WaitingForTrust, MissingTrust, IdentityNotReady, CaRenewalFailed].contains(&it.reason)
     };
     // The CAs of all zones wait for the same proxies.
     let mut seen = BTreeSet::new();
-    let items = faults.items.iter().chain(&faults.warnings).filter(explains).filter(|it| seen.insert(&it.message));
+    let items = problems().filter(explains).filter(|it| seen.insert(&it.message));
     waiting_for.extend(format_faults(items).lines().map(str::to_owned));
     Progress::Waiting { stage: stage.to_owned(), waiting_for }
 }
