@@ -20,7 +20,7 @@ test("a remote user signs in, keeps an edit when the token is revoked, and signs
   picture,
 }) => {
   allowErrors(/status of 401/);
-  await page.goto(`${mesh.web}zones`);
+  await page.goto(`${mesh.web}changes`);
   await submitToken(page, "wrong");
   await expect(page.getByText("The token was not accepted")).toBeVisible();
   await expectAccessible();
