@@ -115,7 +115,7 @@ impl InboundAccess {
         let position = |list: &Option<Vec<Match>>, if_unknown| {
             list.iter().flatten().position(|wanted| caller.matches(wanted).unwrap_or(if_unknown))
         };
-        let mut allowed = None;
+        let (mut allowed, mut audited) = (None, None);
         let applies =
             |rule: &&InboundRule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none();
         for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules).filter(applies) {
@@ -126,11 +126,10 @@ impl InboundAccess {
                 return (AccessReason::Denied, Some((rule, at)));
             }
             let find = |reason, list| Some((reason, Some((rule, position(list, false)?))));
-            allowed = allowed
-                .or_else(|| find(AccessReason::Allowed, &conf.allow))
-                .or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
+            allowed = allowed.or_else(|| find(AccessReason::Allowed, &conf.allow));
+            audited = audited.or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
         }
-        allowed.unwrap_or((AccessReason::NoPermission, None))
+        allowed.or(audited).unwrap_or((AccessReason::NoPermission, None))
     }
 
     fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {

@@ -96,15 +96,14 @@ impl Permissions {
         allowed.any(|matched| matched.spiffe_id.as_ref().is_none_or(|id| id.kind != SpiffeMatchType::Exact))
     }
 
-    /// The matcher that only counts; `None` when no rule needs it.
+    /// The matcher that only counts: it decides as if no rule had `allowWithShadowDeny`. `None` when none has.
     pub(super) fn shadow_matcher(&self) -> Option<Matcher> {
-        let confs = || self.0.iter().filter_map(|p| Some((p, p.conf.as_ref()?.allow_with_shadow_deny.as_ref()?)));
-        confs().next()?;
-        let denials = confs().filter_map(|(permission, matches)| {
-            let predicate = any_of(matches.iter().filter_map(predicate::from_match).collect())?;
-            Some(decide_if(predicate, &permission.policy, Verdict::Deny))
-        });
-        Some(deny_by_default(denials.collect()))
+        self.0.iter().find_map(|permission| permission.conf.as_ref()?.allow_with_shadow_deny.as_ref())?;
+        let mut enforced = self.clone();
+        for conf in enforced.0.iter_mut().flat_map(|permission| &mut permission.conf) {
+            Arc::make_mut(conf).allow_with_shadow_deny = None;
+        }
+        Some(enforced.matcher())
     }
 }
 

@@ -62,7 +62,16 @@ fn denials_stand_before_permissions_and_name_their_policy() {
     assert_eq!((&action(0)["name"], &action(0)["action"]), (&json!("kri_mtp_m___a_"), &json!("DENY")));
     assert_eq!((&action(1)["name"], &action(1)["action"]), (&json!("kri_mtp_m___a_"), &Value::Null));
     assert_eq!(matchers[1]["predicate"]["orMatcher"]["predicate"].as_array().map(Vec::len), Some(2));
-    assert_eq!(rbac["shadowMatcher"]["matcherList"]["matchers"].as_array().map(Vec::len), Some(1));
+    assert!(rbac["shadowMatcher"].is_object());
+}
+
+#[test]
+fn a_permission_wins_over_a_shadow_denial() {
+    let [everyone, web] = ["spiffe://a/", "spiffe://a/web"].map(|id| Some(vec![spiffe(SpiffeMatchType::Prefix, id)]));
+    let audit = permission(TrafficPermissionConf { allow_with_shadow_deny: everyone, ..Default::default() });
+    let allow = permission(TrafficPermissionConf { allow: web, ..Default::default() });
+    let shadow = Permissions(vec![audit, allow]).shadow_matcher().unwrap();
+    assert_eq!(["spiffe://a/web", "spiffe://a/job"].map(|id| allows(&shadow, id, "")), [true, false]);
 }
 
 #[test]
