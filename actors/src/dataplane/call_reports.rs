@@ -1,14 +1,16 @@
 //! Takes the reports of a proxy about its calls. Its Dataplane, and not the report, says who made or received them.
 
+use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use model::kinds::dataplane::ListenerType;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
+use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
 use traffic::{
-    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, PASSTHROUGH, ReportEnvelope, ReportRequest,
-    ReportedPort, ReportingProxy, TrafficGap, TrafficTable,
+    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, OTHER_PORTS, PASSTHROUGH, PortSection, ReportEnvelope,
+    ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TrafficGap, TrafficTable,
 };
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
@@ -97,12 +99,38 @@ impl CallReports {
         self.is_end_announced = true;
     }
 
+    /// A proxy can name any caller, but only for its own ports.
+    fn record_callers(&self, now: u32, view: &MeshView, own: &DataplaneEntry, report: &CallReport) {
+        let find_section = |port: &str| {
+            if let Some((_, section)) = own.subject.inbounds().find(|(key, _)| port.parse() == Ok(key.port)) {
+                return Some(PortSection::Inbound(section.to_owned()));
+            } else if port == OTHER_PORTS {
+                return Some(PortSection::OtherPorts);
+            }
+            let kri = parse_egress_port(own, port)?;
+            view.destination(&kri)?.port(&kri.section).map(|_| PortSection::External(kri.to_string()))
+        };
+        for ReportedCaller { port, caller, age_s } in &report.callers {
+            if (SpiffeId::parse(caller).is_ok() || caller.parse::<IpAddr>().is_ok())
+                && let Some(port) = find_section(port).map(|section| own.identify_port(section))
+            {
+                self.table.lock_callers().add(port, caller.clone(), now.saturating_sub(*age_s));
+            }
+        }
+        if report.has_dropped_callers {
+            self.table.lock_callers().lost_until = Some(now);
+        }
+    }
+
     /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
     pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, report: CallReport) {
         let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
         report.previous_table.into_iter().for_each(|id| self.table.add_previous_table(now, mesh, id));
         // The Dataplane of a machine disappears with its proxy. That of a Pod stays, and shows that it is offline.
-        self.last_report = (!view.settings().kubernetes).then_some(now);
+        if !report.targets.is_empty() {
+            self.last_report = (!view.settings().kubernetes).then_some(now);
+        }
+        self.record_callers(now, view, own, &report);
         self.is_end_announced |= report.is_stopping;
         if report.targets.iter().any(|calls| matches!(calls.side(), CallSide::Outbound | CallSide::Passthrough)) {
             self.table.add_sender(now, mesh, &self.id.name);
@@ -144,13 +172,17 @@ impl CallReports {
                     }
                 }
                 CallSide::Egress => {
-                    let is_egress = own.spec.has_listener(ListenerType::ZoneEgress);
-                    let kri = Kri::parse(&calls.port).filter(|kri| is_egress && kri.kind == MESH_EXTERNAL_SERVICE);
+                    let kri = parse_egress_port(own, &calls.port);
                     kri.and_then(find_in_view).into_iter().for_each(|port| record(port, CallRole::Server));
                 }
             }
         }
     }
+}
+
+/// `None` unless the Dataplane is a zone egress, and the port that of an external service.
+fn parse_egress_port(own: &DataplaneEntry, port: &str) -> Option<Kri> {
+    Kri::parse(port).filter(|kri| own.spec.has_listener(ListenerType::ZoneEgress) && kri.kind == MESH_EXTERNAL_SERVICE)
 }
 
 impl Drop for CallReports {

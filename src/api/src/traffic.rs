@@ -1,8 +1,8 @@
-//! `_traffic`: what happened to the calls of services, in one zone or in all.
+//! `_traffic`: what happened to the calls of services, in one zone or in all, and the permissions that they need.
 
 use access::AccessVerb;
 use answers::traffic::TrafficFilter;
-use api_types::TrafficReport;
+use api_types::{ObservedPermissions, TrafficReport};
 use inspection::TrafficOptions;
 
 use crate::request::call::Call;
@@ -40,6 +40,17 @@ pub(crate) fn add(routes: &mut Routes) {
         .query::<bool>("history", HISTORY)
         .query::<String>("window", WINDOW)
         .returns::<TrafficReport>();
+    routes
+        .get_forwarded("/meshes/{mesh}/_observed-permissions", Needs::ViewMesh(AccessVerb::ViewStats), permissions)
+        .summary("Generate permissions from the calls that were seen")
+        .description("Nothing is written. Do not enforce the policies unless `gaps` is empty.")
+        .returns::<ObservedPermissions>();
+}
+
+async fn permissions(call: Call) -> Answer {
+    let state = call.state().await?;
+    call.mesh_or_hint(&state, "Could not generate permissions")?;
+    json::bounded_response(&call.api.inspector.generate_permissions(&state, call.param("mesh")).await)
 }
 
 async fn services(call: Call) -> Answer {

@@ -98,6 +98,7 @@ fn hide_forbidden(call: &Call, effects: &mut ZoneEffects) {
     for preview in &mut effects.meshes {
         if call.permissions.check_mesh(&AccessVerb::ViewStats, &preview.mesh).is_err() {
             rank_by_rate(&mut preview.effect.broken_calls, None);
+            preview.effect.denied_callers = Excerpt::default();
         }
         if call.permissions.check_mesh(&AccessVerb::ViewConfigDump, &preview.mesh).is_err() {
             (preview.effect.groups, hides_differences) = (Excerpt::new([]), true);

@@ -141,3 +141,35 @@ impl InboundAccess {
         )
     }
 }
+
+/// An item of `allow` or `allowWithShadowDeny`.
+pub(crate) struct Grant {
+    pub(crate) field: api_types::PolicyField,
+    pub(crate) callers: Match,
+    /// Whether it is in `allowWithShadowDeny`.
+    pub(crate) is_audit: bool,
+    /// Whether it allows only some requests.
+    pub(crate) is_conditional: bool,
+}
+
+impl InboundAccess {
+    /// The grants of the valid permissions; none if the server checks no permissions.
+    pub(crate) fn list_grants(&self) -> Vec<Grant> {
+        let mut grants = Vec::new();
+        for InboundRule { origin, conf, .. } in self.permissions.iter().flat_map(|inbound| &inbound.rules) {
+            let applies =
+                self.has_identity && (!self.skips_sections || origin.policy.spec.target_ref.section().is_none());
+            let Some(conf) = conf.typed::<TrafficPermissionConf>().ok().filter(|_| applies) else { continue };
+            for (name, list, is_audit) in
+                [("allow", &conf.allow, false), ("allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
+            {
+                for (at, entry) in list.iter().flatten().enumerate() {
+                    let field =
+                        policy_field(&origin.policy, format!("spec.rules[{}].default.{name}[{at}]", origin.rule_index));
+                    grants.push(Grant { field, is_audit, callers: entry.clone(), is_conditional: false });
+                }
+            }
+        }
+        grants
+    }
+}

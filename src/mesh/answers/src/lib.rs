@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
+//! | `observed` | permissions from the callers that were seen, and who of them would be denied |
 //! | `preview` | what a write would change for the proxies of a mesh |
 //! | `search` | finds the names, addresses and identifiers in a text |
 //! | `traffic` | rates of calls, and which of them fail, where and why |
@@ -16,6 +17,7 @@ mod callers;
 pub mod explain;
 mod json;
 pub mod neighbors;
+pub mod observed;
 mod policy_field;
 pub mod preview;
 mod route_match;

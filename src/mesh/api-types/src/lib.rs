@@ -26,6 +26,7 @@ pub use answers::excerpt::*;
 pub use answers::explain::*;
 pub use answers::inventory::*;
 pub use answers::neighbors::*;
+pub use answers::observed::*;
 pub use answers::policies::*;
 pub use answers::preview::*;
 pub use answers::search::*;

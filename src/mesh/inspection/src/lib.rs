@@ -14,7 +14,7 @@
 //! | `explain` | which policy set a value, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `search` | what a text refers to |
-//! | `traffic` | the calls that proxies have reported: their rates, and their problems |
+//! | `traffic` | the calls that proxies have reported: their rates, their problems, and the permissions that they need |
 //! | `preview` | the effects of writes before they are made |
 //! | `rollouts` | the proxies that a rollout would change, and how those in its stages fare |
 //! | `history_questions` | the questions about the writes that users made in a zone |

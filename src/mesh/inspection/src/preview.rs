@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use answers::observed::list_newly_denied;
 use answers::preview::{MeshComparison, compare, rank_by_rate};
 use api_types::{MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
@@ -99,8 +100,11 @@ impl Inspector {
     ) -> Result<(), EffectsError> {
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
-        let MeshComparison { effect, unapplied, distrusted } =
-            compare(&self.mesh_view(state, mesh), changes, metadata, is_connected)?;
+        let view = self.mesh_view(state, mesh);
+        let MeshComparison { mut effect, unapplied, distrusted } = compare(&view, changes, metadata, is_connected)?;
+        if effect.denied_calls.total > 0 {
+            effect.denied_callers = list_newly_denied([&view, &view.fold(changes).0], &self.status.read_callers(mesh));
+        }
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);
             let list = if item.reason.is_warning() { &mut effects.warnings } else { &mut effects.unapplied };

@@ -24,6 +24,7 @@ use crate::neighbors::{DecisionsQuestion, ParticipantsQuestion};
 use crate::preview::PreviewQuestion;
 use crate::rollouts::{CandidatesQuestion, StageQuestion};
 use crate::search::SearchQuestion;
+use crate::traffic::callers::{AuditQuestion, CallersQuestion};
 
 /// The timeout of one wait for proxies that have not answered. After it the wait is repeated.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -45,6 +46,8 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .try_on(|question: DecisionsQuestion| ready(zone.decide_calls(&question)))
         .on(|SearchQuestion(text)| ready(zone.search(&text, &|resource| Some(status.name_at_global(resource)))))
         .on(|ZoneTrafficQuestion(query)| status.collect_zone_traffic(query))
+        .on(|question: CallersQuestion| zone.review_own_callers(question))
+        .on(|question: AuditQuestion| zone.audit_own_callers(question))
         .on(|HistoryQuestion(filter)| ready(zone.history.page(&state(), &filter)))
         .on(|ChangeQuestion { revision, filter }| ready(zone.history.change(&state(), revision, &filter)))
         .try_on(|question: CandidatesQuestion| zone.list_own_candidates(question))

@@ -33,7 +33,7 @@
 //! | `faults` | the first collector: what is not in effect |
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `check` | the problems of replicas, zones, proxies and resources, by code |
-//! | `reports` | traffic, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
+//! | `reports` | traffic, the stored callers, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
 //! | `visibility` | removes the meshes that a user may not see from these reports |
 //! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
 //! | `control_plane_ca` | the CA of the server certificates of a group, and who its rotation waits for |

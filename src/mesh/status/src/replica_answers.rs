@@ -9,6 +9,7 @@ use crate::faults::collect::ReplicaFaultsQuestion;
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::ZoneReply;
+use crate::reports::callers::ReplicaCallersQuestion;
 use crate::reports::stage::ReplicaStageQuestion;
 use crate::reports::traffic::ReplicaTrafficQuestion;
 use crate::service::{StatusError, StatusService};
@@ -22,6 +23,7 @@ impl StatusService {
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
+            .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh)))
             .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))
             .try_on(|question: ReplicaPropagationQuestion| async move {
                 Ok::<_, StatusError>(question.answer(self, running.ok_or(StatusError::NoProxies)?).await)

@@ -8,12 +8,14 @@
 //! |---|---|
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
 //! | `cause`, `tally`, `packed` | why a call failed, the counts of many calls, and their compact form |
+//! | `caller_history` | who has called which port in the last weeks, as the servers saw it |
 //! | `report` | the messages between `kuma-dp` and a replica |
 //! | `series`, `timeline` | what is counted separately, and its counts over time |
 //! | `table` | the last hour in the memory of a replica, and the questions that it answers |
 //! | `symptoms` | whether calls fail, hang or are slow, and since when |
 
 mod agent;
+mod caller_history;
 mod cause;
 mod packed;
 mod report;
@@ -23,11 +25,16 @@ mod table;
 mod tally;
 mod timeline;
 
+pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
-pub use agent::line::{LOG_PATH, LogFormat, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER};
+pub use agent::line::{
+    CallerField, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
+};
+pub use caller_history::{CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity};
 pub use cause::FailureCause;
 pub use report::{
-    CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, TargetCalls,
+    CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, ReportedCaller,
+    TargetCalls,
 };
 pub use series::{CallingWorkload, PASSTHROUGH, RecordedFailure, ReportedPort, SeriesSubject};
 pub use symptoms::{CURRENT_S, Episode, Symptom, TrafficThresholds};

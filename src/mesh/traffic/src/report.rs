@@ -57,6 +57,26 @@ pub struct CallReport {
     /// Whether the proxy was told to stop. So the end of its stream is no failure.
     #[prost(bool, tag = "4")]
     pub is_stopping: bool,
+    /// The callers that the proxy has accepted, as far as this stream does not know their last calls.
+    #[prost(message, repeated, tag = "5")]
+    pub callers: Vec<ReportedCaller>,
+    /// Whether the proxy had no room for a caller.
+    #[prost(bool, tag = "6")]
+    pub has_dropped_callers: bool,
+}
+
+/// A caller that an inbound or a zone egress has accepted.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ReportedCaller {
+    /// As in [`TargetCalls`], or [`crate::OTHER_PORTS`].
+    #[prost(string, tag = "1")]
+    pub port: String,
+    /// Its SPIFFE ID, or without one its IP address.
+    #[prost(string, tag = "2")]
+    pub caller: String,
+    /// The time since its last call; 0 while it has an open connection.
+    #[prost(uint32, tag = "3")]
+    pub age_s: u32,
 }
 
 /// What a proxy is in a call.

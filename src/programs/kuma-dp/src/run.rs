@@ -305,7 +305,7 @@ impl Proxy {
         components: &mut Components,
         admin: Option<&AdminAddress>,
         readiness: &Arc<Readiness>,
-        call_log: std::io::PipeWriter,
+        call_log: crate::envoy::process::CallLog,
     ) -> Result<()> {
         let settings = &self.settings;
         let work_dir = self.work_dir.display().to_string();

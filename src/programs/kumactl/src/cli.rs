@@ -24,7 +24,7 @@ pub(crate) use auth::{AuthCommand, CanIFlags, OtherUser};
 pub(crate) use config::{AddFlags, ConfigCommand, ControlPlanesCommand, LoginFlags};
 pub(crate) use convert::ConvertFlags;
 pub(crate) use explain::ExplainCommand;
-pub(crate) use generate::{GenerateCommand, OfflineFlags};
+pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
@@ -126,7 +126,7 @@ pub(crate) enum Command {
     },
     /// Export Kuma resources
     Export(ExportFlags),
-    /// Generate tokens, keys and certificates
+    /// Generate permissions, tokens, keys and certificates
     Generate {
         #[command(subcommand)]
         command: GenerateCommand,

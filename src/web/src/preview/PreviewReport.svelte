@@ -7,6 +7,7 @@
   import { links } from "../routing/links";
   import { count } from "../text/format";
   import { rate } from "../traffic/rates";
+  import SeenCalls from "../traffic/SeenCalls.svelte";
   import { brokenCalls, callSentence, changedCalls, closedConnections, someOf, summarize } from "./summary";
 
   let { report }: { report: Schema<"PreviewReport"> } = $props();
@@ -66,6 +67,11 @@
     </div>
   </Notice>
 {/if}
+{#each report.meshes as { zone, deniedCallers }}
+  {#if deniedCallers?.total}
+    <Notice tone="bad" title="This denies callers that were seen{inZone(zone)}"><SeenCalls calls={deniedCallers} /></Notice>
+  {/if}
+{/each}
 {#if !report.complete}
   <Notice title="This preview is partial">
     {#each report.unknown as { zone, why }}<p>Zone {zone} is missing: {why}</p>{/each}

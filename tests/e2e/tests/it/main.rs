@@ -15,6 +15,7 @@ mod hostile_peers;
 mod import;
 mod kumactl;
 mod large_mesh;
+mod least_privilege;
 mod machines;
 mod mesh_wide_policies;
 mod monitoring;

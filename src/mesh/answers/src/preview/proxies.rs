@@ -146,6 +146,7 @@ pub fn compare(
             broken_calls,
             unchecked_calls,
             denied_calls,
+            denied_callers: Excerpt::default(),
             allowed_calls,
             closed_connections,
         },

@@ -18,7 +18,7 @@ use crate::explain::{ExplainError, full_name, host_port, not_found, service_name
 use crate::namespaced_name;
 
 /// Conditions that services must all meet. An empty one matches all.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct TrafficFilter<'a> {
     /// A part of `name[.namespace]@zone`.
     pub name: &'a str,

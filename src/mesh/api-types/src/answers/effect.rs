@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{AccessDecision, Excerpt, FieldChange};
+use crate::{AccessDecision, Excerpt, FieldChange, SeenCall};
 
 /// What would change for the proxies of a mesh in one zone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +23,9 @@ pub struct MeshEffect {
     pub unchecked_calls: Vec<String>,
     /// The calls that become denied at a server, whether or not the caller has a route to it.
     pub denied_calls: Excerpt<CallChange>,
+    /// The callers of the last weeks that become denied, the most recent first. Empty if the user may not view statistics.
+    #[serde(default)]
+    pub denied_callers: Excerpt<SeenCall>,
     /// The calls that become allowed.
     pub allowed_calls: Excerpt<CallChange>,
     /// The open connections that online proxies would close, by cause.

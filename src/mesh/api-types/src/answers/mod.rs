@@ -6,6 +6,7 @@ pub(crate) mod excerpt;
 pub(crate) mod explain;
 pub(crate) mod inventory;
 pub(crate) mod neighbors;
+pub(crate) mod observed;
 pub(crate) mod policies;
 pub(crate) mod preview;
 pub(crate) mod search;

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use traffic::FailureCause;
 
-use crate::{NamedResource, UnreachablePeer};
+use crate::{Excerpt, NamedResource, SeenCall, UnreachablePeer};
 
 /// The traffic of services. Lists begin with the most errors and denials, and then the most calls.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -36,6 +36,10 @@ pub struct TrafficReport {
     pub failed_calls: Vec<FailedCall>,
     /// With `history`, for one service: the changes of the last hour, newest first.
     pub changes: Vec<RecentChange>,
+    /// Audit mode: the callers of the last weeks that only `allowWithShadowDeny` allows, the most recent first. Absent if no
+    /// permission has that field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub would_be_denied: Option<Excerpt<SeenCall>>,
     /// The zones and replicas that did not answer.
     pub unknown: Vec<UnreachablePeer>,
 }

@@ -1,5 +1,6 @@
 //! Answers about the calls that proxies have reported, for one zone or for all.
 
+pub(crate) mod callers;
 mod check;
 mod collect;
 mod diagnosis;

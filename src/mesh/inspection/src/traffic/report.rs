@@ -57,7 +57,9 @@ impl Inspector {
             let facts = collector.combine(&directory, ports);
             services.iter_mut().for_each(|row| row.history = facts.list_minutes(&row.service.kri));
         }
-        TrafficReport { total, services, callers, ..self.describe_limits(state, mesh, collector, options) }
+        let report =
+            TrafficReport { total, services, callers, ..self.describe_limits(state, mesh, collector, options) };
+        self.add_audit(state, mesh, (*filter != TrafficFilter::default()).then_some(selected), report).await
     }
 
     /// Everything about the calls of the services with this name.
@@ -85,7 +87,7 @@ impl Inspector {
             changes.sort_by_key(|change| std::cmp::Reverse(change.time));
             changes.dedup_by(|a, b| (a.time, &a.resource) == (b.time, &b.resource));
         }
-        Ok(TrafficReport {
+        let report = TrafficReport {
             total: services.len(),
             services,
             callers: facts.list_callers(&related, window_s),
@@ -95,7 +97,8 @@ impl Inspector {
             failed_calls: facts.list_failed_calls(&related),
             changes,
             ..self.describe_limits(state, mesh, collector, options)
-        })
+        };
+        Ok(self.add_audit(state, mesh, Some(selected), report).await)
     }
 
     /// A report without traffic.

@@ -1,5 +1,6 @@
 //! Reports that are derived from the two collectors, or from the store.
 
+pub(crate) mod callers;
 mod identity;
 pub(crate) mod ingress_replicas;
 pub(crate) mod proxy_health;

@@ -8,6 +8,11 @@ use crate::report::{CallSide, TEXT_LEN_MAX};
 /// `kuma-dp` gives Envoy the writing end of a pipe as its standard input. So all proxies share the same configuration, and each
 /// of the two Envoys of a reload has its own pipe.
 pub const LOG_PATH: &str = "/dev/fd/0";
+/// The environment variable of Envoy with a random text that begins each line. Envoy copies the names in certificates with their
+/// line breaks, so a line without this text is forged.
+pub const LOG_KEY_VARIABLE: &str = "CALL_LOG_KEY";
+/// Stands for the number of a port of a Pod that has no inbound.
+pub const OTHER_PORTS: &str = "*";
 /// A request that has not ended is logged at this interval.
 pub const PENDING_INTERVAL_S: u32 = 10;
 /// Marks a response that the proxy in front of a server has created. Its value is `unsent`, `reset`, or `proxy,` with Envoy's
@@ -27,9 +32,17 @@ pub enum LogFormat {
     Unmatched,
 }
 
+/// How a server names the caller, in the last field of a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallerField {
+    SpiffeId,
+    /// For calls without the mTLS of the mesh.
+    Address,
+}
+
 impl LogFormat {
     /// Envoy's format string. `port` is that of [`crate::TargetCalls`].
-    pub fn render(self, side: CallSide, port: &str) -> String {
+    pub fn render(self, side: CallSide, port: &str, caller: Option<CallerField>) -> String {
         let of_callers = |operator| if side == CallSide::Inbound { "" } else { operator };
         let cluster = if side == CallSide::Outbound { "%UPSTREAM_CLUSTER_RAW%" } else { "" };
         let hosts = match (self, side) {
@@ -56,7 +69,12 @@ impl LogFormat {
             Self::FailedConnect => "FailedConnect".to_owned(),
             Self::Unmatched => "TcpConnectionEnd\t\tNR".to_owned(),
         };
-        format!("{} {port} {cluster}\t{hosts}\t{rest}\n", side as i32)
+        let caller = match caller {
+            Some(CallerField::SpiffeId) => "\t%DOWNSTREAM_PEER_URI_SAN%",
+            Some(CallerField::Address) => "\t%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%",
+            None => "",
+        };
+        format!("%ENVIRONMENT({LOG_KEY_VARIABLE})%{} {port} {cluster}\t{hosts}\t{rest}{caller}\n", side as i32)
     }
 }
 
@@ -95,7 +113,7 @@ pub(super) struct Line<'a> {
 impl<'a> Line<'a> {
     /// `None` for other events, which a MeshProxyPatch can turn on.
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        // Only the last two fields can contain a tab.
+        // A peer can put a tab into the mark, the path, and the details of a failed handshake.
         let mut fields = text.split('\t');
         let mut next = || fields.next().filter(|field| *field != "-").unwrap_or_default();
         let target = next();

@@ -1,5 +1,6 @@
 //! From the lines of Envoy's access log to a report.
 
+pub(crate) mod callers;
 pub(crate) mod collector;
 pub(crate) mod line;
 mod outcome;

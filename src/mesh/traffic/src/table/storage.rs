@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 
 use super::port::StoredPort;
+use crate::caller_history::CallerHistory;
 use crate::report::{REPORT_INTERVAL_MAX_S, ReportRequest};
 use crate::series::ReportedPort;
 use crate::timeline::{RETENTION_S, window_start};
@@ -39,6 +40,7 @@ pub struct TrafficTable {
     series_max: usize,
     series: AtomicUsize,
     pub(super) meshes: Mutex<BTreeMap<Arc<str>, MeshState>>,
+    callers: Mutex<CallerHistory>,
 }
 
 #[derive(Debug, Default)]
@@ -72,7 +74,12 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl TrafficTable {
     /// `id` is random. Beyond `series_max`, only the totals of ports are added.
     pub fn new(id: u32, series_max: usize) -> Self {
-        Self { id, series_max, series: AtomicUsize::new(0), meshes: Mutex::default() }
+        Self { id, series_max, series: AtomicUsize::new(0), meshes: Mutex::default(), callers: Mutex::default() }
+    }
+
+    /// The callers that the proxies of this replica have accepted recently. Earlier ones are in the store.
+    pub fn lock_callers(&self) -> MutexGuard<'_, CallerHistory> {
+        lock(&self.callers)
     }
 
     /// Notes that a proxy has connected, and whether it reports. It `has_started` unless it already had a configuration.

@@ -3,7 +3,7 @@
 use envoy_types::pb::envoy::data::accesslog::v3::AccessLogType;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
-use traffic::{CallSide, LOG_PATH, LogFormat, PENDING_INTERVAL_S};
+use traffic::{CallSide, CallerField, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S};
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};
@@ -14,7 +14,7 @@ use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{pack, seconds, unpack};
-use crate::names::PASSTHROUGH_OUTBOUND;
+use crate::names::{PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
 use crate::resource_set::{Origin, ResourceSet};
 
@@ -27,52 +27,58 @@ pub(super) fn add_loggers(set: &mut ResourceSet) {
             (Origin::Egress, ..) => (CallSide::Egress, String::new()),
             (Origin::DirectAccess, ..) => (CallSide::Passthrough, String::new()),
             _ if listener.name().starts_with(PASSTHROUGH_OUTBOUND) => (CallSide::Passthrough, String::new()),
+            _ if listener.name().starts_with(PASSTHROUGH_INBOUND) => (CallSide::Inbound, OTHER_PORTS.to_owned()),
             _ => continue,
         };
         if side == CallSide::Passthrough {
             let filter = Some(has_response_flag(&["NR"]));
-            listener.listener.access_log.push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, "") });
+            listener
+                .listener
+                .access_log
+                .push(AccessLog { filter, ..build_logger(LogFormat::Unmatched, side, "", None) });
         }
-        for chain in &mut listener.chains {
+        for chain in listener.chains.iter_mut().filter(|chain| port != OTHER_PORTS || chain.terminates_tls()) {
+            let caller = if chain.terminates_tls() { CallerField::SpiffeId } else { CallerField::Address };
+            let caller = matches!(side, CallSide::Inbound | CallSide::Egress).then_some(caller);
             let port = if side == CallSide::Egress { &chain.chain.name.clone() } else { &port };
             if let Some(hcm) = chain.hcm_mut() {
-                log_requests(hcm, side, port);
+                log_requests(hcm, side, port, caller);
             } else if let Some(proxy) = chain.tcp_proxy_mut() {
-                log_connections(proxy, side, port);
+                log_connections(proxy, side, port, caller);
             }
         }
     }
 }
 
 #[allow(deprecated, reason = "Envoy rejects the options beside the fields that they replace, which a patch may set")]
-fn log_requests(hcm: &mut HttpConnectionManager, side: CallSide, port: &str) {
+fn log_requests(hcm: &mut HttpConnectionManager, side: CallSide, port: &str, caller: Option<CallerField>) {
     if hcm.access_log_flush_interval.is_none() && !hcm.flush_access_log_on_new_request {
         hcm.access_log_options.get_or_insert_default().access_log_flush_interval.get_or_insert_with(|| {
             exclude(&mut hcm.access_log, AccessLogType::DownstreamPeriodic);
             seconds(PENDING_INTERVAL_S.into())
         });
     }
-    hcm.access_log.push(build_logger(LogFormat::Request, side, port));
+    hcm.access_log.push(build_logger(LogFormat::Request, side, port, caller));
     if matches!(side, CallSide::Outbound | CallSide::Egress)
         && let Some(ConfigType::TypedConfig(config)) =
             hcm.http_filters.last_mut().and_then(|it| it.config_type.as_mut())
         && let Some(mut router) = unpack::<Router>(config)
     {
         let filter = Some(has_response_flag(&["UF"]));
-        router.upstream_log.push(AccessLog { filter, ..build_logger(LogFormat::FailedConnect, side, port) });
+        router.upstream_log.push(AccessLog { filter, ..build_logger(LogFormat::FailedConnect, side, port, None) });
         *config = pack(&router);
     }
 }
 
 #[allow(deprecated, reason = "Envoy rejects the options beside the fields that they replace, which a patch may set")]
-fn log_connections(proxy: &mut TcpProxy, side: CallSide, port: &str) {
+fn log_connections(proxy: &mut TcpProxy, side: CallSide, port: &str, caller: Option<CallerField>) {
     let options = proxy.access_log_options.get_or_insert_default();
     options.access_log_flush_interval = proxy.access_log_flush_interval.take().or(options.access_log_flush_interval);
     if !std::mem::take(&mut proxy.flush_access_log_on_connected) && !options.flush_access_log_on_connected {
         exclude(&mut proxy.access_log, AccessLogType::TcpUpstreamConnected);
     }
     options.flush_access_log_on_connected = true;
-    proxy.access_log.push(build_logger(LogFormat::Connection, side, port));
+    proxy.access_log.push(build_logger(LogFormat::Connection, side, port, caller));
 }
 
 /// Envoy passes an event to all loggers. Those of users must not get one that was turned on for the reports.
@@ -87,8 +93,8 @@ fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
     }
 }
 
-fn build_logger(format: LogFormat, side: CallSide, port: &str) -> AccessLog {
-    let specifier = Some(data_source::Specifier::InlineString(format.render(side, &port.replace('%', "%%"))));
+fn build_logger(format: LogFormat, side: CallSide, port: &str, caller: Option<CallerField>) -> AccessLog {
+    let specifier = Some(data_source::Specifier::InlineString(format.render(side, &port.replace('%', "%%"), caller)));
     let format = Some(Format::TextFormatSource(DataSource { specifier, ..Default::default() }));
     let access_log_format = Some(AccessLogFormat::LogFormat(SubstitutionFormatString { format, ..Default::default() }));
     let file = FileAccessLog { path: LOG_PATH.to_owned(), access_log_format };
@@ -111,8 +117,8 @@ mod tests {
         let own = || vec![AccessLog { filter: Some(has_response_flag(&["UF"])), ..AccessLog::default() }];
         let mut hcm = HttpConnectionManager { access_log: own(), ..Default::default() };
         let mut proxy = TcpProxy { access_log: own(), ..Default::default() };
-        log_requests(&mut hcm, CallSide::Inbound, "80");
-        log_connections(&mut proxy, CallSide::Inbound, "80");
+        log_requests(&mut hcm, CallSide::Inbound, "80", None);
+        log_connections(&mut proxy, CallSide::Inbound, "80", None);
         for (loggers, event) in [(hcm.access_log, "DownstreamPeriodic"), (proxy.access_log, "TcpUpstreamConnected")] {
             let both = json!([{"logTypeFilter": {"types": [event], "exclude": true}}, {"responseFlagFilter": {"flags": ["UF"]}}]);
             assert_eq!(

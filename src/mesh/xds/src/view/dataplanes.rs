@@ -6,12 +6,13 @@ use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::{Dataplane, ListenerType, Presence};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
-use model::labels::{NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
+use model::labels::{LISTENER_ZONE_EGRESS, NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
 use model::{Kind, Labels, Resource, registry};
 use policy::label_index::LabelIndex;
 use policy::policy_spec::PolicySpecError;
 use policy::selection::{Selection, required_labels, select};
 use policy::{Policy, ProxySubject};
+use traffic::{PortSection, WorkloadPort};
 
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
@@ -126,10 +127,32 @@ pub fn name_workload(labels: &Labels, dataplane: &str) -> String {
     }
 }
 
+/// The labels that name the application of a Pod; the first one wins.
+const APPLICATION_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app"];
+
+impl DataplaneEntry {
+    /// One of its ports, as all instances of its workload have it.
+    pub fn identify_port(&self, section: PortSection) -> WorkloadPort {
+        let of_pod = APPLICATION_LABELS.into_iter().find(|label| self.labels.contains_key(*label));
+        let keys = match (&section, self.labels.get(WORKLOAD), of_pod) {
+            (PortSection::External(_), ..) if self.labels.contains_key(LISTENER_ZONE_EGRESS) => {
+                vec![LISTENER_ZONE_EGRESS]
+            }
+            (_, None, _) => vec![NAMESPACE, DISPLAY_NAME],
+            (_, workload, Some(label)) if self.labels.get(SERVICE_ACCOUNT) == workload => {
+                vec![NAMESPACE, WORKLOAD, SERVICE_ACCOUNT, label]
+            }
+            _ => vec![NAMESPACE, WORKLOAD],
+        };
+        let labels = keys.into_iter().filter_map(|key| Some((key.to_owned(), self.labels.get(key)?.clone())));
+        WorkloadPort { mesh: self.resource.key.mesh.to_string(), labels: labels.collect(), section }
+    }
+}
+
 /// What people call a workload. By default that of a Pod has the name of its service account, which a whole namespace may share.
 pub fn application(labels: &Labels) -> Option<&String> {
     let workload = labels.get(WORKLOAD)?;
-    let of_pod = ["app.kubernetes.io/name", "app"].into_iter().find_map(|label| labels.get(label));
+    let of_pod = APPLICATION_LABELS.into_iter().find_map(|label| labels.get(label));
     // A machine chooses these labels itself, and must not pose as another caller. A namespace has to be in its token.
     of_pod
         .filter(|_| labels.contains_key(NAMESPACE) && labels.get(SERVICE_ACCOUNT) == Some(workload))

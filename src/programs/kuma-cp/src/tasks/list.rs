@@ -146,6 +146,11 @@ fn start_replica_tasks(tasks: &Tasks, open: &OpenStore, context: &ServerContext,
     if inputs.proxies.is_some() && (open.settings.dp_server.tls.is_some() || open.settings.general_tls.is_some()) {
         tasks.always("CA announcement", ca_announcement::run(Arc::clone(&open.store), Arc::clone(&inputs.joining)));
     }
+    // Every minute.
+    if let Some(proxies) = &inputs.proxies {
+        let (status, table, drain) = (Arc::clone(&inputs.status), proxies.traffic(), context.drain.clone());
+        tasks.graceful("observed callers", async move { status.save_callers(&table, drain.cancelled()).await });
+    }
     // Every minute, and every 5 seconds while a provider fails.
     let oidc = Arc::clone(&inputs.oidc);
     tasks.always("OpenID Connect keys", async move { oidc.run().await });

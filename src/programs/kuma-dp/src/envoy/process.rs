@@ -41,6 +41,13 @@ pub(crate) struct Invocation {
     pub(crate) hot_restart: Option<Vec<OsString>>,
 }
 
+/// Where Envoy writes a line for each call.
+pub(crate) struct CallLog {
+    pub(crate) pipe: std::io::PipeWriter,
+    /// The value of [`traffic::LOG_KEY_VARIABLE`].
+    pub(crate) key: String,
+}
+
 impl Invocation {
     /// Envoy's arguments, in Kuma's order.
     pub(crate) fn arguments(&self) -> Vec<OsString> {
@@ -70,7 +77,7 @@ impl Invocation {
     ///
     /// # Errors
     /// When it cannot be started.
-    pub(crate) fn spawn(&self, call_log: std::io::PipeWriter) -> Result<EnvoyProcess> {
+    pub(crate) fn spawn(&self, call_log: CallLog) -> Result<EnvoyProcess> {
         // The journal of systemd is a socket, which Envoy cannot open for an access log in /dev/stdout.
         let is_socket = std::fs::metadata("/dev/stdout").is_ok_and(|file| file.file_type().is_socket());
         let mut child = Command::new(crate::machine::own_path()?)
@@ -84,8 +91,9 @@ impl Invocation {
             .args(["--file-flush-interval-msec", "1000"])
             .env_clear()
             .envs(environment::for_envoy(std::env::vars_os(), &self.further_variables))
+            .env(traffic::LOG_KEY_VARIABLE, call_log.key)
             // See `traffic::LOG_PATH`.
-            .stdin(call_log)
+            .stdin(call_log.pipe)
             .stdout(if is_socket { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())
             .kill_on_drop(true)

@@ -1,5 +1,8 @@
 //! Reads the lines that Envoy writes for its calls, and adds reports about them to its xDS stream.
 
+use crate::envoy::process::CallLog;
+
+use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read};
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
@@ -9,9 +12,9 @@ use anyhow::{Context, Result};
 use bytes::Bytes;
 use prost::Message;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
-use traffic::{CallCollector, CallReport, ReportEnvelope, ReportRequest};
+use traffic::{CallCollector, CallReport, CallerLog, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
 const AGE_MAX: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 5);
@@ -23,6 +26,7 @@ const READ_BYTES: usize = 64 << 10;
 struct Unreported {
     calls: CallCollector,
     since: Option<Instant>,
+    callers: CallerLog,
 }
 
 /// Builds the reports. It does nothing while there are no calls.
@@ -33,6 +37,8 @@ pub(crate) struct CallReporter {
     /// The table that got the last report.
     last_table: Option<u32>,
     due: Instant,
+    /// The times of callers are seconds since then.
+    started: Instant,
     stopping: CancellationToken,
     has_reported_stop: bool,
 }
@@ -48,28 +54,33 @@ impl CallReporter {
         std::io::pipe().and_then(reopen).inspect_err(warn).is_ok()
     }
 
-    /// Returns the standard input for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
+    /// Returns the log for Envoy too. A thread reads it until Envoy exits: while the pipe is full, Envoy keeps all its
     /// logs in memory.
-    pub(crate) fn start(stopping: CancellationToken) -> Result<(Self, PipeWriter)> {
+    pub(crate) fn start(stopping: CancellationToken) -> Result<(Self, CallLog)> {
         let (reader, writer) = std::io::pipe().context("could not create the pipe for the calls of Envoy")?;
         let unreported = Arc::new(watch::Sender::default());
-        let shared = Arc::clone(&unreported);
-        std::thread::Builder::new().name("call-log".to_owned()).spawn(move || read_lines(reader, &shared))?;
+        let (started, key) = (Instant::now(), format!("{:016x}", RandomState::new().hash_one(())));
+        let (shared, log) = (Arc::clone(&unreported), CallLog { pipe: writer, key: key.clone() });
+        std::thread::Builder::new()
+            .name("call-log".to_owned())
+            .spawn(move || read_lines(reader, &key, started, &shared))?;
         Ok((
             Self {
                 unreported,
                 request: None,
                 last_table: None,
-                due: Instant::now(),
+                due: started,
+                started,
                 stopping,
                 has_reported_stop: false,
             },
-            writer,
+            log,
         ))
     }
 
     pub(super) fn end_stream(&mut self) {
         self.request = None;
+        self.unreported.send_modify(|it| it.callers.repeat_all());
     }
 
     /// Returns `false` if the message of the control plane is for Envoy.
@@ -85,33 +96,41 @@ impl CallReporter {
         let previous_table = self.last_table.filter(|last| *last != table);
         let calls_are_due = async {
             sleep_until(self.due).await;
-            drop(self.unreported.subscribe().wait_for(|it| it.since.is_some() || previous_table.is_some()).await);
+            let callers_due = self.unreported.borrow().callers.find_due_time();
+            let mut changes = self.unreported.subscribe();
+            let has_calls = changes.wait_for(|it| it.since.is_some() || previous_table.is_some());
+            match callers_due {
+                Some(time) => drop(timeout_at(self.started + Duration::from_secs(time.into()), has_calls).await),
+                None => drop(has_calls.await),
+            }
         };
         tokio::select! {
             () = calls_are_due => {}
             () = self.stopping.cancelled(), if !self.has_reported_stop => self.has_reported_stop = true,
         }
-        let Unreported { calls, since } = self.unreported.send_replace(Unreported::default());
-        let has_gap = since.is_some_and(|since| since.elapsed() > AGE_MAX);
+        let mut report = CallReport { previous_table, is_stopping: self.has_reported_stop, ..CallReport::default() };
+        self.unreported.send_modify(|Unreported { calls, since, callers }| {
+            report.has_gap = since.take().is_some_and(|since| since.elapsed() > AGE_MAX);
+            let calls = std::mem::take(calls);
+            report.targets = if report.has_gap { Vec::new() } else { calls.finish() };
+            (report.callers, report.has_dropped_callers) = callers.take_due(self.started.elapsed().as_secs() as u32);
+        });
         // A little early, so that the next report follows a write of Envoy at once.
         self.due = Instant::now() + Duration::from_secs(interval_s.into()).saturating_sub(Duration::from_millis(100));
         self.last_table = Some(table);
-        let targets = if has_gap { Vec::new() } else { calls.finish() };
-        ReportEnvelope {
-            report: Some(CallReport { targets, previous_table, has_gap, is_stopping: self.has_reported_stop }),
-            request: None,
-        }
-        .encode_to_vec()
-        .into()
+        ReportEnvelope { report: Some(report), request: None }.encode_to_vec().into()
     }
 }
 
-fn read_lines(pipe: PipeReader, unreported: &watch::Sender<Unreported>) {
+fn read_lines(pipe: PipeReader, key: &str, started: Instant, unreported: &watch::Sender<Unreported>) {
     let (mut pipe, mut line) = (BufReader::with_capacity(READ_BYTES, pipe), Vec::new());
     while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         let text = String::from_utf8_lossy(&line);
-        unreported.send_if_modified(|Unreported { calls, since }| {
-            calls.add_line(text.trim_end_matches('\n'));
+        unreported.send_if_modified(|Unreported { calls, since, callers }| {
+            if let Some(text) = text.trim_end_matches('\n').strip_prefix(key) {
+                calls.add_line(text);
+                callers.add_line(started.elapsed().as_secs() as u32, text);
+            }
             // The lines of one write are reported together.
             since.is_none()
                 && !calls.is_empty()
@@ -138,7 +157,9 @@ mod tests {
             ReportEnvelope::decode(reporter.next_report().await).unwrap().report.unwrap()
         };
         let mut call = async |reporter: &CallReporter| {
-            envoy.write_all(b"1 80 \t\tTcpUpstreamConnected\t1\n").unwrap();
+            // The second line lacks the key, like one in the name of a certificate.
+            let lines = envoy.key.clone() + &"1 80 \t\tTcpUpstreamConnected\t1\n".repeat(2);
+            envoy.pipe.write_all(lines.as_bytes()).unwrap();
             drop(reporter.unreported.subscribe().wait_for(|it| it.since.is_some()).await);
         };
         call(&reporter).await;
@@ -156,7 +177,7 @@ mod tests {
         reporter.take_request(&request(8).encode_to_vec());
         assert_eq!(
             next(&mut reporter).await,
-            CallReport { targets: Vec::new(), previous_table: Some(7), has_gap: true, is_stopping: false }
+            CallReport { previous_table: Some(7), has_gap: true, ..CallReport::default() }
         );
         reporter.stopping.cancel();
         assert!(next(&mut reporter).await.is_stopping);

@@ -7,6 +7,7 @@ use clap::{ArgAction, Args, Subcommand};
 
 use super::joining::JoinTokenFlags;
 use super::values::duration;
+use crate::manifests::SYSTEM_NAMESPACE;
 
 /// Flags to sign a token without a control plane.
 #[derive(Clone, Debug, Args)]
@@ -19,11 +20,30 @@ pub(crate) struct OfflineFlags {
     pub(crate) kid: String,
 }
 
+/// `generate permissions`.
+#[derive(Debug, Args)]
+pub(crate) struct PermissionsFlags {
+    /// mesh to use
+    #[arg(short = 'm', long, default_value = "default")]
+    pub(crate) mesh: String,
+    /// form of the policies: universal for kumactl apply, kubernetes for kubectl apply
+    #[arg(long, default_value = "universal", value_parser = ["universal", "kubernetes"])]
+    pub(crate) format: String,
+    /// namespace of the control plane, for --format kubernetes
+    #[arg(long, default_value = SYSTEM_NAMESPACE)]
+    pub(crate) system_namespace: String,
+    /// print the policies even if callers may be missing, for example because a zone is unreachable
+    #[arg(long)]
+    pub(crate) allow_incomplete: bool,
+}
+
 /// `generate`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GenerateCommand {
     /// Print the command with which a new zone, zone proxy or machine joins
     JoinToken(JoinTokenFlags),
+    /// Print MeshTrafficPermissions that allow only the calls that were seen
+    Permissions(PermissionsFlags),
     /// Generate Dataplane Token
     DataplaneToken {
         /// how long the token will be valid (for example "24h")

@@ -1,4 +1,6 @@
-//! `kumactl generate`: tokens, keys and certificates.
+//! `kumactl generate`: permissions, tokens, keys and certificates.
+
+mod permissions;
 
 use std::io::Write;
 use std::path::Path;
@@ -26,6 +28,7 @@ use crate::key_values;
 pub(crate) async fn run(command: GenerateCommand, client: Result<Client>) -> Result<()> {
     let generated = match command {
         GenerateCommand::JoinToken(flags) => return super::joining::generate(flags, &client?).await,
+        GenerateCommand::Permissions(flags) => return permissions::run(&flags, &client?).await,
         GenerateCommand::DataplaneToken { valid_for, name, mesh, tag, proxy_type, workload, offline } => {
             if !matches!(proxy_type.as_str(), "" | "dataplane") {
                 bail!(

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use api_types::{EndpointRole, FailedCall, InstanceTraffic, TrafficEdge, TrafficRates, TrafficReport};
+use api_types::{
+    EndpointRole, Excerpt, FailedCall, InstanceTraffic, SeenCall, TrafficEdge, TrafficRates, TrafficReport,
+};
 use jiff::Timestamp;
 use model::printable;
 
@@ -93,6 +95,7 @@ fn render(report: &TrafficReport, page: Page, tables: &Tables, now: Timestamp) -
             |(title, rows, text)| if rows > 0 { format!("{title}:\n{text}") } else { format!("{title}: no calls\n") },
         ));
     }
+    parts.extend(report.would_be_denied.iter().filter(|_| page != Page::Errors).map(|it| tables.list_audited(it, now)));
     let partial = if report.partial { "Partial answer. " } else { "" };
     let what = if page == Page::Errors {
         "A sample of the last hour".to_owned()
@@ -141,6 +144,20 @@ impl Tables {
             (row![it.caller, it.zone, to.trim_end_matches(':')], &it.traffic)
         });
         self.list_rates(&[("FROM", Always), ("ZONE", Optional(7)), ("TO", Always)], rows, edges.len())
+    }
+
+    fn list_audited(&self, calls: &Excerpt<SeenCall>, now: Timestamp) -> String {
+        if calls.total == 0 {
+            return "Audit mode: no caller that was seen would be denied.\n".to_owned();
+        }
+        let rows = calls.items.iter().take(self.rows_max);
+        let more = optional(
+            (calls.total > rows.len())
+                .then(|| format!("These are the most recent {} of {}.\n", rows.len(), calls.total)),
+        );
+        let rows = rows.map(|it| row![it.caller, it.server, output::ago(Some(it.last_call.min(now)), now)]);
+        let rows = table(self.format, &[("FROM", Always), ("TO", Always), ("LAST CALL", Always)], rows);
+        format!("Audit mode: these callers would be denied.\n{rows}{more}")
     }
 
     fn list_failed_calls(&self, calls: &[FailedCall], now: Timestamp) -> String {

@@ -14,6 +14,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
     escaped_operators,
     no_statistics_by_caller,
     prime_table_size,
+    shadow_rules,
     malformed_ids,
     super::failover::ingress_connect_timeout,
 ];
@@ -36,12 +37,35 @@ fn no_statistics_by_caller(_: &str, filter: &mut Value) {
     }
 }
 
+/// The shadow rules decide as if `allowWithShadowDeny` were removed. Those of Kuma 3.0.0 deny every caller.
+fn shadow_rules(_: &str, rbac: &mut Value) {
+    let list = |it: &Value| {
+        it["predicate"]["orMatcher"]["predicate"].as_array().cloned().unwrap_or(vec![it["predicate"].clone()])
+    };
+    let Some(Value::Array(audited)) = rbac.pointer("/shadowMatcher/matcherList/matchers") else { return };
+    let audited: Vec<_> = audited.iter().flat_map(list).collect();
+    rbac["shadowMatcher"] = rbac["matcher"].clone();
+    let Some(Value::Array(rules)) = rbac.pointer_mut("/shadowMatcher/matcherList/matchers") else { return };
+    rules.retain_mut(|rule| {
+        let kept: Vec<_> = list(rule).into_iter().filter(|it| is_denial(rule) || !audited.contains(it)).collect();
+        rule["predicate"] =
+            if let [only] = &kept[..] { only.clone() } else { json!({"orMatcher": {"predicate": kept}}) };
+        !kept.is_empty()
+    });
+}
+
 /// Unless only exact IDs are allowed, a malformed one could pass, and name another identity in `x-forwarded-client-cert`.
 fn malformed_ids(_: &str, rbac: &mut Value) {
-    let is_rbac = is_type(rbac, "RBAC");
-    let Some(Value::Array(rules)) = rbac.pointer_mut("/matcher/matcherList/matchers").filter(|_| is_rbac) else {
-        return;
-    };
+    for matcher in ["matcher", "shadowMatcher"] {
+        if is_type(rbac, "RBAC")
+            && let Some(Value::Array(rules)) = rbac.pointer_mut(&format!("/{matcher}/matcherList/matchers"))
+        {
+            deny_malformed(rules);
+        }
+    }
+}
+
+fn deny_malformed(rules: &mut Vec<Value>) {
     let Some(mut rule) = rules.iter().find(|it| !is_denial(it) && !needs_exact_id(&it["predicate"])).cloned() else {
         return;
     };

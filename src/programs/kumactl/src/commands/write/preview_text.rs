@@ -1,8 +1,8 @@
 //! The response of `POST /preview` as text.
 
 use api_types::{
-    AffectedCaller, BrokenCalls, ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, WriteAction,
-    WriteOutcome,
+    AffectedCaller, BrokenCalls, ClosedConnections, Excerpt, FieldChange, MeshPreview, PreviewReport, SeenCall,
+    WriteAction, WriteOutcome,
 };
 
 use crate::output::faults::{format_faults, format_resource, in_zone};
@@ -57,6 +57,7 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
     let (changed, total) = (effect.changed_proxies.len(), effect.total_proxies);
     let title = format!("Mesh {}{}: {changed} of {total} proxies would change{offline}", clean(mesh), in_zone(zone));
     let mut lines = each(&effect.broken_calls, |calls| broken_lines("This breaks", calls, ""));
+    lines.extend(seen_lines("This denies", &effect.denied_callers, ""));
     for (calls, verb) in [(&effect.denied_calls, "may no longer call"), (&effect.allowed_calls, "may now call")] {
         lines.extend(each(calls, |call| {
             let [callers, servers] = [&call.callers, &call.servers].map(|names| format_names(names, CALL_NAMES_MAX));
@@ -83,6 +84,7 @@ pub(super) fn warning_lines(MeshPreview { zone, effect, .. }: &MeshPreview) -> V
     let (place, broken) = (in_zone(zone), effect.broken_calls.items.iter().take(WARNINGS_MAX));
     let mut lines: Vec<_> = broken.flat_map(|calls| broken_lines("Warning: this breaks", calls, &place)).collect();
     lines.extend(count_rest(&effect.broken_calls, WARNINGS_MAX).map(|rest| format!("{rest} warnings like these")));
+    lines.extend(seen_lines("Warning: this denies", &effect.denied_callers, &place));
     lines.extend(effect.unchecked_calls.iter().map(|calls| format!("Not checked{place}: {}", clean(calls))));
     lines.extend(closed_lines("Warning: this closes", &effect.closed_connections, &place));
     lines
@@ -117,6 +119,12 @@ fn broken_lines(start: &str, calls: &BrokenCalls, place: &str) -> Vec<String> {
     }
     lines.push(clean(&calls.message));
     titled(format!("{start} {share}calls to {}{place}{rate}:", clean(&calls.service)), lines)
+}
+
+/// A title that begins with `start` and ends with `place`, and the callers; nothing if there are none.
+fn seen_lines(start: &str, calls: &Excerpt<SeenCall>, place: &str) -> Vec<String> {
+    let lines = each(calls, |it| vec![it.to_string()]);
+    if lines.is_empty() { lines } else { titled(format!("{start} callers that were seen{place}:"), lines) }
 }
 
 /// For each cause, a title that begins with `start`, the proxies with their ports, and the cause. `place` follows the names of the proxies.
@@ -218,6 +226,7 @@ mod tests {
                 message: decision.to_string(),
                 decision,
             }]),
+            denied_callers: Excerpt::default(),
             allowed_calls: Excerpt::new([]),
             closed_connections: vec![ClosedConnections {
                 subjects: Excerpt::new(["incoming calls on port 80".to_owned()]),

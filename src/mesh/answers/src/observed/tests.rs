@@ -1,0 +1,62 @@
+use api_types::ObservedPermissions;
+use model::labels::Site;
+use serde_json::{Value, json};
+use traffic::{CallerHistory, PortSection};
+use xds::MeshView;
+
+use super::*;
+use crate::explain::tests::{DOMAIN, ask, named, permission, proxy, with};
+
+/// `web`, `job` and a client without a proxy have called `api`.
+fn record(view: &MeshView, section: &PortSection) -> CallerHistory {
+    let mut history = CallerHistory::default();
+    for caller in [format!("{DOMAIN}/workload/web"), format!("{DOMAIN}/workload/job"), "10.1.1.1".to_owned()] {
+        history.add(view.dataplane("api-2").unwrap().identify_port(section.clone()), caller, 60);
+    }
+    history
+}
+
+fn inbound_port() -> PortSection {
+    PortSection::Inbound("8080".to_owned())
+}
+
+fn generate(documents: &[Value], section: &PortSection, reporting: CallerReporting) -> ObservedPermissions {
+    let zone = ask(documents, |facts| review_callers(facts.view, record(facts.view, section), |_| reporting));
+    generate_permissions(&Site::Global, &[("east".to_owned(), zone)].into())
+}
+
+#[test]
+fn only_callers_that_are_still_allowed_get_a_permission() {
+    let stored = [permission("block", "deny", "/workload/job"), permission("old", "allow", "/workload/old")];
+    let report = generate(&stored, &inbound_port(), CallerReporting::Active);
+    let labels = json!({"kuma.io/workload": "api", "kuma.io/zone": "east"});
+    let allow = json!([{"spiffeID": {"type": "Exact", "value": format!("{DOMAIN}/workload/web")}}]);
+    let target = json!({"kind": "Dataplane", "labels": labels, "sectionName": "8080"});
+    assert_eq!(report.policies[0].spec, json!({"targetRef": target, "rules": [{"default": {"allow": allow}}]}));
+    assert_eq!(Vec::from_iter(report.unused.iter().map(|it| &it.name)), ["old"]);
+    assert_eq!([&report.without_identity[0].caller, &report.idle_ports[0]], ["10.1.1.1", "web@east:8080"]);
+    assert_eq!((report.policies.len(), report.restricted.len(), report.gaps.len()), (1, 1, 0));
+}
+
+#[test]
+fn proxies_that_do_not_report_make_the_policies_incomplete() {
+    for reporting in [CallerReporting::Offline, CallerReporting::Unsupported] {
+        assert!(generate(&[], &inbound_port(), reporting).gaps[0].contains("api-2"));
+    }
+}
+
+#[test]
+fn generated_permissions_leave_no_caller_of_a_pod_in_audit_mode() {
+    let labels = json!({"kuma.io/workload": "default", "k8s.kuma.io/service-account": "default", "app": "api",
+        "k8s.kuma.io/namespace": "shop", "kuma.io/zone": "east"});
+    for (section, server) in [(inbound_port(), "api.shop:8080"), (PortSection::OtherPorts, "api.shop:*")] {
+        let mut stored =
+            vec![with(proxy("api", 2), "labels", labels.clone()), permission("all", "allowWithShadowDeny", "")];
+        let audit =
+            |stored: &[Value]| ask(stored, |facts| list_audited(facts.view, &record(facts.view, &section), None, None));
+        assert_eq!(Vec::from_iter(audit(&stored).items.iter().map(|it| &it.server)), [server; 2]);
+        let policies = generate(&stored, &section, CallerReporting::Active).policies;
+        stored.extend(policies.into_iter().map(|it| named("MeshTrafficPermission", &it.name, it.spec)));
+        assert_eq!(audit(&stored).total, 0);
+    }
+}

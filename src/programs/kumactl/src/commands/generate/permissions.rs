@@ -1,0 +1,81 @@
+//! `generate permissions`: prints policies, with everything that a reviewer needs as comments.
+
+use anyhow::{Result, ensure};
+use api_types::{GeneratedPermission, ObservedPeriod, ObservedPermissions, SeenCall};
+use jiff::Timestamp;
+use model::crd::{GROUP, VERSION};
+use model::labels::MESH;
+use model::registry::MESH_TRAFFIC_PERMISSION;
+use serde_json::json;
+
+use crate::cli::PermissionsFlags;
+use crate::client::{Client, escaped};
+use crate::output::{ago, resource_yaml};
+
+pub(super) async fn run(flags: &PermissionsFlags, client: &Client) -> Result<()> {
+    let report: ObservedPermissions =
+        client.fetch(&format!("/meshes/{}/_observed-permissions", escaped(&flags.mesh))).await?;
+    ensure!(
+        report.gaps.is_empty() || flags.allow_incomplete,
+        "the policies could lack callers:\n  {}\nFix that, or use --allow-incomplete",
+        report.gaps.join("\n  ")
+    );
+    report.gaps.iter().for_each(|gap| eprintln!("Warning: {gap}"));
+    let policies = Vec::from_iter(report.policies.iter().map(|policy| format_policy(policy, flags)));
+    print!("{}{}", format_summary(&report, Timestamp::now()), policies.join("---\n"));
+    ensure!(
+        !policies.is_empty(),
+        "no allowed call with mTLS was seen in mesh {}: turn on mTLS, and let the services run",
+        flags.mesh
+    );
+    Ok(())
+}
+
+fn format_summary(report: &ObservedPermissions, now: Timestamp) -> String {
+    let periods = report.periods.iter().map(|ObservedPeriod { zone, since }| match since {
+        Some(since) => format!("zone {zone}: since {since} ({})", ago(Some(now.min(*since)), now)),
+        None => format!("zone {zone}: no calls"),
+    });
+    let sections = [
+        ("INCOMPLETE: these policies could lack callers", report.gaps.clone()),
+        (
+            &format!("Based on the calls until {now:.0}. A job that did not run in this period is missing"),
+            periods.collect(),
+        ),
+        (
+            "Callers without an identity. No permission applies to them, and strict mTLS denies them",
+            format_calls(&report.without_identity),
+        ),
+        ("Left out, because the current permissions deny all or some of their calls", format_calls(&report.restricted)),
+        ("Ports that nobody has called. They get no permission", report.idle_ports.clone()),
+        ("Existing permissions that nobody has used", report.unused.iter().map(ToString::to_string).collect()),
+    ];
+    let shown = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+    shown.map(|(title, lines)| format!("# {title}:\n{}\n", format_comments("  ", &lines))).collect()
+}
+
+fn format_policy(
+    GeneratedPermission { name, labels, spec, calls }: &GeneratedPermission,
+    flags: &PermissionsFlags,
+) -> String {
+    let (kind, mesh) = (MESH_TRAFFIC_PERMISSION.name, &flags.mesh);
+    let document = if flags.format == "kubernetes" {
+        let mut metadata = json!({"name": name, "namespace": flags.system_namespace, "labels": labels});
+        metadata["labels"][MESH] = json!(mesh);
+        json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
+    } else if labels.is_empty() {
+        json!({"type": kind, "mesh": mesh, "name": name, "spec": spec})
+    } else {
+        json!({"type": kind, "mesh": mesh, "name": name, "labels": labels, "spec": spec})
+    };
+    format_comments("", &format_calls(calls)) + &resource_yaml(&document, true)
+}
+
+fn format_calls(calls: &[SeenCall]) -> Vec<String> {
+    calls.iter().map(ToString::to_string).collect()
+}
+
+/// The texts come from zones. With one of YAML's line breaks, they could add a resource to the file.
+fn format_comments(indent: &str, lines: &[String]) -> String {
+    lines.iter().map(|line| format!("# {indent}{}\n", line.replace(|it: char| !it.is_ascii_graphic(), " "))).collect()
+}
