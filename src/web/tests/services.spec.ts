@@ -78,3 +78,14 @@ test("unknown traffic is no success, and breaks no page", async ({ page, allowEr
   await expect(page.getByText("You do not have permission to view statistics")).toBeVisible();
   await expect(page.locator(".answer")).toHaveAttribute("data-tone", "neutral");
 });
+
+test("audit mode names the callers that would be denied", async ({ page, api, expectAccessible }) => {
+  const { dataplane } = await api.get<Schema<"DataplaneExplanation">>("/meshes/default/dataplanes/orders/_explain");
+  const spec = {
+    rules: [{ default: { allowWithShadowDeny: [{ spiffeID: { type: "Exact", value: dataplane.spiffeId } }] } }],
+  };
+  await api.put(`${PERMISSIONS}/audit`, { type: "MeshTrafficPermission", mesh: "default", name: "audit", spec });
+  await page.goto("services");
+  await expect(page.getByText(`${dataplane.spiffeId} last called backend`)).toBeVisible({ timeout: 30_000 });
+  await expectAccessible();
+});

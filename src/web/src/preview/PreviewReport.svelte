@@ -69,7 +69,9 @@
 {/if}
 {#each report.meshes as { zone, deniedCallers }}
   {#if deniedCallers?.total}
-    <Notice tone="bad" title="This denies callers that were seen{inZone(zone)}"><SeenCalls calls={deniedCallers} /></Notice>
+    <Notice tone="bad" title="This denies callers that were seen{inZone(zone)}">
+      <SeenCalls calls={deniedCallers} />
+    </Notice>
   {/if}
 {/each}
 {#if !report.complete}

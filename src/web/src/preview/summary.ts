@@ -62,7 +62,10 @@ export function summarize(report: Report): { tone: Tone; title: string } {
     unapplied.length && "but not everything would be in effect",
   ];
   const risky = !complete || broken.length > 0 || closedConnections(report).length > 0 || denies;
-  const harmful = unapplied.length > 0 || broken.some((it) => it.callsPerSecond !== 0) || meshes.some((it) => it.deniedCallers?.total);
+  const harmful =
+    unapplied.length > 0 ||
+    broken.some((it) => it.callsPerSecond !== 0) ||
+    meshes.some((it) => it.deniedCallers?.total);
   return { tone: harmful ? "bad" : risky ? "warn" : "info", title: parts.filter(Boolean).join(", ") };
 }
 

@@ -1,4 +1,4 @@
-//! The steps of `docs/tasks/least-privilege.md` in two zones, while HTTP calls run and a TCP connection stays open.
+//! The steps of `docs/tasks/least-privilege.md` in two zones, with HTTP calls and an open TCP connection.
 
 use std::time::Duration;
 
@@ -89,14 +89,23 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     let generate = async || kumactl.ok(&GENERATE, "").await;
     let policies =
         until("the caller without an identity", generate, |it| it.contains("127.0.0.1 last called db")).await?;
-    println!("{policies}{}", kumactl.ok(&["top", "services"], "").await?); // TEMP
     kumactl.ok(&APPLY, &policies).await?;
     wait_for_audit(global, "", &[]).await?;
     let objects = kumactl.ok(&["generate", "permissions", "--format=kubernetes"], "").await?;
     kumactl.ok(&["diff", "-f", "-"], &objects).await?;
-    let (code, _, warnings) = kumactl.run(&["delete", "meshtrafficpermission", "allow-all", "--wait"], "").await?;
-    println!("{warnings}"); // TEMP
+    echo(&mut connection, "still open").await?;
+    // Only connections that are newer than their permission outlast the wide one.
+    connection = upgrade(pool_port, "/", "echo").await?;
+    let (code, _, warnings) = kumactl.run(&["delete", "meshtrafficpermission", "allow-all"], "").await?;
     ensure!(code == Some(0) && !warnings.contains("callers that were seen"), "{warnings}");
+    let revision = global.get("/history").await?["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["zone"].is_null())
+        .context("no history")?["revision"]
+        .to_string();
+    kumactl.ok(&["wait", "--revision", &revision], "").await?;
 
     for outbound in outbounds {
         ensure!(call(port(&zones.clients[1], outbound)?, "/").await?.0 == 403, "outbound {outbound} is open");

@@ -93,8 +93,9 @@ pub(super) fn name_port(WorkloadPort { labels, section, .. }: &WorkloadPort, zon
         PortSection::Inbound(section) => section,
         PortSection::OtherPorts => OTHER_PORTS,
         PortSection::External(id) => {
-            return Kri::parse(id)
-                .map_or(id.clone(), |kri| format!("{}@external:{}", namespaced_name(&kri), kri.section));
+            let name =
+                Kri::parse(id).map_or(id.clone(), |kri| format!("{}@external:{}", namespaced_name(&kri), kri.section));
+            return name + &zone.map(|zone| format!(" via {zone}")).unwrap_or_default();
         }
     };
     let workload = name_workload(labels, labels.get(DISPLAY_NAME).map_or("", String::as_str));

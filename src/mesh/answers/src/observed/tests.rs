@@ -1,3 +1,5 @@
+//! Generated permissions and audit mode in small meshes.
+
 use api_types::ObservedPermissions;
 use model::labels::Site;
 use serde_json::{Value, json};

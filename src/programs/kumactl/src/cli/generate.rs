@@ -7,7 +7,6 @@ use clap::{ArgAction, Args, Subcommand};
 
 use super::joining::JoinTokenFlags;
 use super::values::duration;
-use crate::manifests::SYSTEM_NAMESPACE;
 
 /// Flags to sign a token without a control plane.
 #[derive(Clone, Debug, Args)]
@@ -30,7 +29,7 @@ pub(crate) struct PermissionsFlags {
     #[arg(long, default_value = "universal", value_parser = ["universal", "kubernetes"])]
     pub(crate) format: String,
     /// namespace of the control plane, for --format kubernetes
-    #[arg(long, default_value = SYSTEM_NAMESPACE)]
+    #[arg(long, default_value = "kuma-system")]
     pub(crate) system_namespace: String,
     /// print the policies even if callers may be missing, for example because a zone is unreachable
     #[arg(long)]

@@ -59,7 +59,8 @@ fn format_policy(
     flags: &PermissionsFlags,
 ) -> String {
     let (kind, mesh) = (MESH_TRAFFIC_PERMISSION.name, &flags.mesh);
-    let document = if flags.format == "kubernetes" {
+    let is_kubernetes = flags.format == "kubernetes";
+    let document = if is_kubernetes {
         let mut metadata = json!({"name": name, "namespace": flags.system_namespace, "labels": labels});
         metadata["labels"][MESH] = json!(mesh);
         json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
@@ -68,7 +69,7 @@ fn format_policy(
     } else {
         json!({"type": kind, "mesh": mesh, "name": name, "labels": labels, "spec": spec})
     };
-    format_comments("", &format_calls(calls)) + &resource_yaml(&document, true)
+    format_comments("", &format_calls(calls)) + &resource_yaml(&document, !is_kubernetes)
 }
 
 fn format_calls(calls: &[SeenCall]) -> Vec<String> {
