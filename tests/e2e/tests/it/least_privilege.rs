@@ -133,7 +133,7 @@ async fn check_restart(kumactl: &Kumactl, west: &mut ControlPlaneProcess) -> Res
     let (code, out, error) = kumactl.run(&GENERATE, "").await?;
     ensure!(code == Some(1) && out.is_empty() && error.contains("zone west are missing"), "{out}{error}");
     west.start_again().await?;
-    let generate = async || kumactl.ok(&["generate", "permissions", "--allow-incomplete"], "").await;
+    let generate = async || Ok(kumactl.run(&["generate", "permissions", "--allow-incomplete"], "").await?.1);
     let policies =
         until("the stored callers", generate, |it| it.contains(&format!("{EAST_CLIENT} last called db@west"))).await?;
     ensure!(!policies.contains("west.mesh.local"), "a denied caller was recorded: {policies}");
