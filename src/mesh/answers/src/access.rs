@@ -115,7 +115,7 @@ impl InboundAccess {
         let position = |list: &Option<Vec<Match>>, if_unknown| {
             list.iter().flatten().position(|wanted| caller.matches(wanted).unwrap_or(if_unknown))
         };
-        let mut allowed = None;
+        let (mut allowed, mut audited) = (None, None);
         let applies =
             |rule: &&InboundRule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none();
         for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules).filter(applies) {
@@ -126,11 +126,10 @@ impl InboundAccess {
                 return (AccessReason::Denied, Some((rule, at)));
             }
             let find = |reason, list| Some((reason, Some((rule, position(list, false)?))));
-            allowed = allowed
-                .or_else(|| find(AccessReason::Allowed, &conf.allow))
-                .or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
+            allowed = allowed.or_else(|| find(AccessReason::Allowed, &conf.allow));
+            audited = audited.or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
         }
-        allowed.unwrap_or((AccessReason::NoPermission, None))
+        allowed.or(audited).unwrap_or((AccessReason::NoPermission, None))
     }
 
     fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {
@@ -140,5 +139,37 @@ impl InboundAccess {
             if tls.is_permissive() { AccessReason::Permissive } else { AccessReason::MtlsRequired },
             rule.map(|rule| (rule, 0)),
         )
+    }
+}
+
+/// An item of `allow` or `allowWithShadowDeny`.
+pub(crate) struct Grant {
+    pub(crate) field: api_types::PolicyField,
+    pub(crate) callers: Match,
+    /// Whether it is in `allowWithShadowDeny`.
+    pub(crate) is_audit: bool,
+    /// Whether it allows only some requests.
+    pub(crate) is_conditional: bool,
+}
+
+impl InboundAccess {
+    /// The grants of the valid permissions; none if the server checks no permissions.
+    pub(crate) fn list_grants(&self) -> Vec<Grant> {
+        let mut grants = Vec::new();
+        for InboundRule { origin, conf, .. } in self.permissions.iter().flat_map(|inbound| &inbound.rules) {
+            let applies =
+                self.has_identity && (!self.skips_sections || origin.policy.spec.target_ref.section().is_none());
+            let Some(conf) = conf.typed::<TrafficPermissionConf>().ok().filter(|_| applies) else { continue };
+            for (name, list, is_audit) in
+                [("allow", &conf.allow, false), ("allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
+            {
+                for (at, entry) in list.iter().flatten().enumerate() {
+                    let field =
+                        policy_field(&origin.policy, format!("spec.rules[{}].default.{name}[{at}]", origin.rule_index));
+                    grants.push(Grant { field, is_audit, callers: entry.clone(), is_conditional: false });
+                }
+            }
+        }
+        grants
     }
 }
