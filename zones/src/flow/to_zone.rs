@@ -15,6 +15,7 @@ use super::copy_name::{PUBLIC, copy_name};
 use super::origin::{is_kept_back, is_of_global, zone_of};
 use super::private::is_private;
 use super::producer_policy::for_other_zones;
+use super::request_rules::{has_request_rules, remove_conditions};
 use super::resource_copy::ResourceCopy;
 use super::secrets::{SecretReferences, is_secret};
 
@@ -43,6 +44,8 @@ pub struct ZonePeer {
     pub takes_producer_policies: bool,
     /// Whether it understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
+    /// Whether it understands MeshRequestAuthentication, and the conditions of permissions.
+    pub checks_requests: bool,
     /// Which keys of dataplane tokens it needs.
     pub signing_keys: SigningKeys,
     /// The Secrets to which resources of the global control plane refer.
@@ -63,6 +66,7 @@ impl ZonePeer {
             disabled: BTreeSet::new(),
             takes_producer_policies: true,
             takes_multi_zone_generators: true,
+            checks_requests: true,
             signing_keys: SigningKeys::Public,
             secrets: SecretReferences::default(),
             gets_all_secrets: false,
@@ -133,6 +137,9 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };
     if is_signing_key(key, zone.signing_keys) {
         spec = public_half(&spec)?;
+    }
+    if !zone.checks_requests && has_request_rules(resource) {
+        spec = remove_conditions(&spec)?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
     let status = if kind == registry::MESH_ROLLOUT { Some(copy_stages(resource, zone)?) } else { None };

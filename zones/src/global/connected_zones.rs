@@ -43,6 +43,9 @@ pub struct ZoneStatus {
     pub refused_by_zone: Vec<RefusedResource>,
     /// Resources of the zone that this control plane did not take.
     pub refused_by_global: Vec<RefusedResource>,
+    /// See [`crate::flow::ZonePeer::checks_requests`].
+    #[serde(skip)]
+    pub checks_requests: bool,
     /// The token of a zone of Kuma. Other zones report theirs, because they know whether it was renewed.
     #[serde(skip)]
     pub token: Option<Expiry>,

@@ -19,6 +19,7 @@ use super::outgoing::Outgoing;
 use super::services::caller;
 use super::subscription::{Protocol, Subscription, ZoneIntroduction, check_introduction};
 use super::zone_actor::{OpenedLink, ZoneActor};
+use crate::flow::ZonePeer;
 use crate::link::{Caller, Inbox, InboxError, Outbox, Position, PositionError, Receiver, store_id};
 
 /// A message has about 256 KiB or a single resource, and no store accepts a resource of this size.
@@ -58,7 +59,10 @@ impl ZoneLink for LinkService {
         }
         let (slot, questions) =
             context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
-        slot.status.send_modify(|status| status.version = server::limits::short_reason(&hello.version));
+        slot.status.send_modify(|status| {
+            status.version = server::limits::short_reason(&hello.version);
+            status.checks_requests = hello.checks_requests;
+        });
         let opened = self.open(&credential, hello).await.map_err(|error| {
             tracing::warn!(zone, %error, "could not open the link of a zone");
             Status::unavailable(error.to_string())
@@ -112,13 +116,14 @@ impl LinkService {
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
         let entry = insight::connected(store, zone, &mut subscription, kept).await?;
-        let own_id = settings.feed_id(&store_id(&**store).await?);
+        let peer = ZonePeer { checks_requests: zone_hello.checks_requests, ..settings.peer(zone) };
+        let own_id = settings.feed_id(&store_id(&**store).await?, &peer);
         let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);
         let caller = Caller::new(&zone_hello.store, credential.token.as_deref());
         inbox.begin_with(caller).await?;
         let received = inbox.resumes_at().filter(|position| position.store == zone_hello.store);
         let zone_has = zone_hello.received.map(Position::from);
-        let outbox = Outbox::new(Arc::clone(store), own_id.clone(), Receiver::Zone(settings.peer(zone)), zone_has);
+        let outbox = Outbox::new(Arc::clone(store), own_id.clone(), Receiver::Zone(peer), zone_has);
         let hello = GlobalHello {
             store: if outbox.resumes() { own_id } else { String::new() },
             version: settings.version.clone(),

@@ -40,8 +40,10 @@ impl GlobalSettings {
         ZonePeer { skipped_labels, gets_all_secrets: self.sends_all_secrets, ..ZonePeer::new(zone) }
     }
 
-    /// The identifier of the store with these settings. After they have changed, zones get everything again.
-    pub(super) fn feed_id(&self, store_id: &str) -> String {
-        format!("{store_id} {} {}", self.sends_all_secrets, self.skipped_labels.join(","))
+    /// The identifier of the store with these settings. After they have changed, or the zone has learned to check requests,
+    /// it gets everything again.
+    pub(super) fn feed_id(&self, store_id: &str, zone: &ZonePeer) -> String {
+        let requests = if zone.checks_requests { " requests" } else { "" };
+        format!("{store_id} {} {}{requests}", self.sends_all_secrets, self.skipped_labels.join(","))
     }
 }

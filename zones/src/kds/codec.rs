@@ -59,9 +59,10 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether resources of the kind can be exchanged at all. Kuma knows neither MeshRollout nor MeshScope.
+/// Whether resources of the kind can be exchanged at all. Kuma does not know the listed ones.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    ![model::registry::MESH_ROLLOUT, model::registry::MESH_SCOPE].contains(&kind)
+    ![model::registry::MESH_REQUEST_AUTHENTICATION, model::registry::MESH_ROLLOUT, model::registry::MESH_SCOPE]
+        .contains(&kind)
         && (kind.form == Form::Spec || message(kind).is_some())
 }
 

@@ -8,7 +8,7 @@ use server::limits::LogLimit;
 use store::State;
 use wire::zone_link as proto;
 
-use crate::flow::{ZonePeer, name_in_zone, names_before_copy};
+use crate::flow::{ZonePeer, explain_unsupported, is_of_global, name_in_zone, names_before_copy};
 
 /// A resource that a control plane did not take of the other one. It keeps its former copy, if it has one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,6 +55,13 @@ impl RefusedResource {
         };
         let name = names_before_copy(&self.name).find(has_this_copy).map(Cow::into_owned);
         Self { name: name.unwrap_or(self.name), ..self }
+    }
+
+    /// The resources of the global control plane that a zone gets in part or not at all, because it cannot check requests.
+    pub fn list_unsupported(state: &State, zone: &str) -> Vec<Self> {
+        let kinds = [registry::MESH_REQUEST_AUTHENTICATION, registry::MESH_ROLLOUT, registry::MESH_TRAFFIC_PERMISSION];
+        let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
+        own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone)?))).collect()
     }
 
     /// Adds it to a list, unless that is full.

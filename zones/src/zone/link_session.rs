@@ -173,6 +173,7 @@ async fn open(
         version: settings.version.clone(),
         instance: settings.instance_id.clone(),
         config: settings.config.clone(),
+        checks_requests: true,
         received: inbox.resumes_at().map(Into::into),
     };
     let dialed = dial(&**store, settings, attempt, PING).await?;

@@ -91,6 +91,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshpassthroughs
 - meshproxypatches
 - meshratelimits
+- meshrequestauthentications
 - meshretries
 - meshrollouts
 - meshscopes

@@ -42,6 +42,7 @@ rules:
       - meshpassthroughs/status
       - meshproxypatches/status
       - meshratelimits/status
+      - meshrequestauthentications/status
       - meshretries/status
       - meshscopes/status
       - meshtcproutes/status

@@ -25,9 +25,9 @@ fn read_secret<'a>(mesh: &'a str, name: &'a str) -> Right<'a> {
     Right::on(AccessVerb::Read, SECRET, mesh, name)
 }
 
-/// Refuses a field that uses a file, a variable or the identity of the control plane, unless its author is an administrator.
+/// Refuses a field that uses a file, a variable, the network or the identity of the control plane, unless its author is an administrator.
 fn check_local_source(call: &Call, field: &str) -> Result<(), Problem> {
-    let why = format!("because {field} uses a file, a variable or the identity of the control plane");
+    let why = format!("because {field} uses a file, a variable, the network or the identity of the control plane");
     Ok(call.permissions.check_administrator().map_err(|denied| denied.explain(&why))?)
 }
 

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 use crate::location::ObjectNameError;
 
 const OBSERVED_GENERATION: &str = "observedGeneration";
+/// The keys of a MeshRequestAuthentication. Other policies have only conditions.
+const KEY_SETS: &str = "keySets";
 
 /// One version of the object of a policy. The object may be invalid, and then has no resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,12 +86,18 @@ pub(crate) fn extract_resource_status(status: Value) -> Value {
     if status.get(OBSERVED_GENERATION).is_none() {
         return status;
     }
+    if let Some(keys) = status.get(KEY_SETS) {
+        return json!({KEY_SETS: keys});
+    }
     let others: Vec<_> = conditions(&status).filter(|it| !is_ready(it)).collect();
     if others.is_empty() { Value::Null } else { json!({"conditions": others}) }
 }
 
-/// The `stored` status with the conditions of `wanted`, the status of the resource; `None` if it has them.
+/// A merge patch that gives the `stored` status the conditions and keys of `wanted`, the status of the resource; `None` if it has them.
 pub(crate) fn with_resource(stored: &Value, wanted: &Value) -> Option<Value> {
+    if stored[KEY_SETS] != wanted[KEY_SETS] {
+        return Some(json!({KEY_SETS: wanted[KEY_SETS]}));
+    }
     let (ready, others): (Vec<_>, Vec<_>) = conditions(stored).partition(|it| is_ready(it));
     let wanted: Vec<_> = conditions(wanted).filter(|it| !is_ready(it)).collect();
     // The generation is written too, so that it stays that of the condition.
@@ -112,6 +120,17 @@ mod tests {
     use model::registry::MESH_TRACE;
 
     use super::*;
+
+    #[test]
+    fn keys_are_stored_beside_the_ready_condition() {
+        let wanted = json!({"keySets": [{"issuer": "a"}]});
+        let mut stored = json!({"observedGeneration": 1, "conditions": [Condition::holds(READY, "Applied", "")]});
+        assert_eq!(with_resource(&stored, &wanted).as_ref(), Some(&wanted));
+        stored[KEY_SETS] = wanted[KEY_SETS].clone();
+        assert_eq!(with_resource(&stored, &wanted), None);
+        assert_eq!(with_resource(&stored, &json!({})), Some(json!({"keySets": null})));
+        assert_eq!(extract_resource_status(stored), wanted);
+    }
 
     #[test]
     fn the_two_parts_of_a_status_keep_each_other() {

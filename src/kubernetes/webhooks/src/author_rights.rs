@@ -52,7 +52,7 @@ pub(crate) async fn check(
 fn list_rights<'a>(spec: &'a Spec, system_namespace: &'a str) -> BTreeSet<NeededRight<'a>> {
     let mut rights = BTreeSet::new();
     if connection_field(spec).is_some() {
-        let why = "the control plane sends its own credentials to this Vault";
+        let why = "the control plane connects to an address in this resource";
         rights.insert(NeededRight {
             verb: "get",
             group: "",

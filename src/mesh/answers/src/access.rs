@@ -1,4 +1,6 @@
-//! Decides whether a caller may use an inbound, from the rules that its TLS settings and its RBAC filter are generated from.
+//! Decides whether a caller may use an inbound, from the rules that its TLS settings and its filters are generated from.
+
+mod request;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,13 +8,16 @@ use std::sync::Arc;
 use api_types::{AccessDecision, AccessReason};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
-use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
-use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::kinds::mesh_request_authentication::RequestAuthenticationConf;
+use model::kinds::mesh_traffic_permission::{PermissionEffect, PermissionEntry, TrafficPermissionConf};
+use model::registry::{MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
+use serde_json::Value;
 use xds::MeshView;
-use xds::generators::dataplane::zone_listeners;
-use xds::view::{DataplaneEntry, matches_caller};
+use xds::generators::dataplane::{inbounds, zone_listeners};
+use xds::view::{DataplaneEntry, Details, matches_caller};
 
+pub(crate) use self::request::{ArrivingRequest, make_samples};
 use crate::policy_field::policy_field;
 
 /// What a server learns about a caller.
@@ -42,29 +47,40 @@ pub struct InboundAccess {
     has_identity: bool,
     tls: Option<Arc<InboundRules>>,
     permissions: Option<Arc<InboundRules>>,
+    authentication: Option<Arc<InboundRules>>,
+    is_http: bool,
     /// Whether permissions with a `sectionName` are left out.
     skips_sections: bool,
 }
 
-/// The rule that decides, and the position of the match in its list.
-type Deciding<'a> = Option<(&'a InboundRule, usize)>;
+/// The rule that decides, with the field in its `default`, and the position if that is a list.
+type Deciding<'a> = Option<(&'a InboundRule, &'static str, Option<usize>)>;
 
 impl InboundAccess {
     /// That of each inbound and egress listener. A zone ingress checks nothing.
     pub fn all(view: &MeshView, entry: &DataplaneEntry) -> BTreeMap<InboundKey, Self> {
-        let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
-            let rules = view.policies().rules_for(kind);
-            rules.map(|rules| rules.rules(&entry.subject, Shadow::Excluded).inbound).unwrap_or_default()
-        });
+        let [tls, permissions, authentication] =
+            [MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION].map(|kind| {
+                let rules = view.policies().rules_for(kind);
+                rules.map(|rules| rules.rules(&entry.subject, Shadow::Excluded).inbound).unwrap_or_default()
+            });
         let is = |kind, key: &InboundKey| {
             let listeners = zone_listeners(&entry.spec, kind);
             listeners.iter().any(|it| *it.address == *key.address && u32::from(it.port) == key.port)
         };
         let has_identity = view.gets_certificate(entry);
+        let inbounds = inbounds(&entry.spec);
+        let is_http = |key: &InboundKey| {
+            inbounds
+                .iter()
+                .any(|it| it.protocol.is_http() && *it.address == *key.address && u32::from(it.port) == key.port)
+        };
         let access = |key: &InboundKey| Self {
             has_identity,
             tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
             permissions: permissions.get(key).cloned(),
+            authentication: authentication.get(key).filter(|_| is_http(key)).cloned(),
+            is_http: is_http(key),
             skips_sections: false,
         };
         let keys = entry.subject.inbounds().map(|(key, _)| key).filter(|key| !is(ListenerType::ZoneIngress, key));
@@ -73,63 +89,139 @@ impl InboundAccess {
 
     /// Who may call the ports of the same Pod that have no inbound, with mTLS.
     pub(crate) fn for_other_ports(self) -> Self {
-        Self { skips_sections: true, ..self }
+        Self { skips_sections: true, is_http: false, authentication: None, ..self }
+    }
+
+    /// Who may call a service here. A zone egress has the protocol of each external service.
+    pub(crate) fn for_service(self, service: Option<&Details>) -> Self {
+        let Some(Details::External(spec)) = service else { return self };
+        Self { is_http: spec.matched.parsed_protocol().is_http(), ..self }
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
-    pub fn class(&self) -> (bool, usize, usize) {
+    pub fn class(&self) -> (bool, bool, [usize; 3]) {
         let address = |rules: &Option<Arc<InboundRules>>| rules.as_ref().map_or(0, |it| Arc::as_ptr(it).addr());
-        (self.has_identity, address(&self.tls), address(&self.permissions))
+        (self.has_identity, self.is_http, [&self.tls, &self.permissions, &self.authentication].map(address))
     }
 
-    /// Whether the caller is allowed.
+    /// Whether the caller is allowed, at least with some requests.
     pub fn allows(&self, caller: CallerIdentity<'_>) -> bool {
-        self.evaluate(caller).0.allows()
+        self.evaluate(caller, None).0.allows()
     }
 
     /// The same with the rule.
     pub fn decide(&self, caller: CallerIdentity<'_>) -> AccessDecision {
-        let (reason, rule) = self.evaluate(caller);
-        let rule = rule.map(|(InboundRule { origin, .. }, at)| {
-            let field = match reason {
-                AccessReason::Allowed => format!(".allow[{at}]"),
-                AccessReason::AllowedWithShadowDeny => format!(".allowWithShadowDeny[{at}]"),
-                AccessReason::Denied => format!(".deny[{at}]"),
-                AccessReason::Permissive | AccessReason::MtlsRequired => ".mode".to_owned(),
-                AccessReason::NotEnforced | AccessReason::NoPermission | AccessReason::InvalidPermission => {
-                    String::new()
-                }
-            };
-            policy_field(&origin.policy, format!("spec.rules[{}].default{field}", origin.rule_index))
+        self.decide_request(caller, None)
+    }
+
+    /// The same for one request, if it is known.
+    pub(crate) fn decide_request(
+        &self,
+        caller: CallerIdentity<'_>,
+        request: Option<&ArrivingRequest>,
+    ) -> AccessDecision {
+        let (reason, rule) = self.evaluate(caller, request);
+        let rule = rule.map(|(InboundRule { origin, .. }, field, at)| {
+            let at = at.map(|at| format!("[{at}]")).unwrap_or_default();
+            policy_field(&origin.policy, format!("spec.rules[{}].default{field}{at}", origin.rule_index))
         });
         AccessDecision { allowed: reason.allows(), reason, rule }
     }
 
-    fn evaluate(&self, caller: CallerIdentity<'_>) -> (AccessReason, Deciding<'_>) {
-        if !self.has_identity {
-            return (AccessReason::NotEnforced, None);
-        }
-        if caller.spiffe_id.is_none() {
-            return self.evaluate_plaintext();
-        }
-        let position = |list: &Option<Vec<Match>>, if_unknown| {
-            list.iter().flatten().position(|wanted| caller.matches(wanted).unwrap_or(if_unknown))
+    /// The valid rules of MeshRequestAuthentications.
+    pub(crate) fn list_authentications(&self) -> impl Iterator<Item = Arc<RequestAuthenticationConf>> {
+        self.authentication.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+    }
+
+    /// The valid rules of MeshTrafficPermissions.
+    pub(crate) fn list_permissions(&self) -> impl Iterator<Item = Arc<TrafficPermissionConf>> {
+        self.permissions.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+    }
+
+    fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> (AccessReason, Deciding<'_>) {
+        let claims = request.filter(|_| self.list_authentications().next().is_some()).and_then(|it| it.parse_claims());
+        let permission = match caller.spiffe_id {
+            _ if !self.has_identity => (AccessReason::NotEnforced, None),
+            None => self.evaluate_plaintext(),
+            Some(_) => self.evaluate_permissions(caller, |entry, effect| match request {
+                _ if !entry.is_conditional() => Some(true),
+                _ if !self.is_http => Some(effect == PermissionEffect::Deny),
+                _ => Some(request?.meets(&entry.request, effect, claims.as_ref())),
+            }),
         };
-        let (mut allowed, mut audited) = (None, None);
+        match self.authenticate(claims.as_ref()) {
+            Some((AccessReason::MissingToken, rule)) if request.is_none() => {
+                if permission.0.allows() {
+                    (AccessReason::AllowedInPart, rule)
+                } else {
+                    permission
+                }
+            }
+            Some(refusal) if permission.0 != AccessReason::MtlsRequired => refusal,
+            Some(_) | None => permission,
+        }
+    }
+
+    /// Why a request with these claims, or without a token, is refused. Signatures and times are not checked.
+    fn authenticate(&self, claims: Option<&Value>) -> Option<(AccessReason, Deciding<'_>)> {
+        let rules = &self.authentication.as_ref()?.rules;
+        let mut is_accepted = claims.is_none();
+        for rule in rules {
+            let Ok(conf) = rule.conf.typed::<RequestAuthenticationConf>() else {
+                return Some((AccessReason::InvalidPermission, Some((rule, "", None))));
+            };
+            match claims {
+                Some(claims) => is_accepted |= conf.jwt_rules.iter().any(|issuer| request::is_for(issuer, claims)),
+                None if conf.allow_missing == Some(true) => {}
+                None => return Some((AccessReason::MissingToken, Some((rule, "", None)))),
+            }
+        }
+        (!is_accepted).then(|| (AccessReason::InvalidToken, rules.first().map(|rule| (rule, ".jwtRules", None))))
+    }
+
+    /// `meets` says whether the call meets the conditions of an entry; `None` if that depends on an unknown request.
+    fn evaluate_permissions(
+        &self,
+        caller: CallerIdentity<'_>,
+        meets: impl Fn(&PermissionEntry, PermissionEffect) -> Option<bool>,
+    ) -> (AccessReason, Deciding<'_>) {
+        use AccessReason::{Allowed, AllowedInPart, AllowedWithShadowDeny, Denied, RequestNotPermitted};
+        // The first entry for each result. `Denied` stands for a deny of some requests.
+        let mut first = BTreeMap::new();
         let applies =
             |rule: &&InboundRule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none();
         for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules).filter(applies) {
             let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
-                return (AccessReason::InvalidPermission, Some((rule, 0)));
+                return (AccessReason::InvalidPermission, Some((rule, "", None)));
             };
-            if let Some(at) = position(&conf.deny, true) {
-                return (AccessReason::Denied, Some((rule, at)));
+            for (reason, effect, field, list) in [
+                (Denied, PermissionEffect::Deny, ".deny", &conf.deny),
+                (Allowed, PermissionEffect::Allow, ".allow", &conf.allow),
+                (AllowedWithShadowDeny, PermissionEffect::Allow, ".allowWithShadowDeny", &conf.allow_with_shadow_deny),
+            ] {
+                let entries = list.iter().flatten().enumerate();
+                for (at, entry) in entries.filter(|(_, it)| caller.matches(it.callers()).unwrap_or(reason == Denied)) {
+                    let result = match (effect, meets(entry, effect)) {
+                        (PermissionEffect::Deny, Some(true)) => return (Denied, Some((rule, field, Some(at)))),
+                        (PermissionEffect::Deny, Some(false)) => continue,
+                        (PermissionEffect::Deny, None) | (PermissionEffect::Allow, Some(true)) => reason,
+                        (PermissionEffect::Allow, Some(false)) => RequestNotPermitted,
+                        (PermissionEffect::Allow, None) => AllowedInPart,
+                    };
+                    first.entry(result).or_insert((rule, field, Some(at)));
+                }
             }
-            let find = |reason, list| Some((reason, Some((rule, position(list, false)?))));
-            allowed = allowed.or_else(|| find(AccessReason::Allowed, &conf.allow));
-            audited = audited.or_else(|| find(AccessReason::AllowedWithShadowDeny, &conf.allow_with_shadow_deny));
         }
-        allowed.or(audited).unwrap_or((AccessReason::NoPermission, None))
+        let best = [Allowed, AllowedWithShadowDeny, AllowedInPart, RequestNotPermitted]
+            .into_iter()
+            .find(|it| first.contains_key(it));
+        match best {
+            Some(Allowed | AllowedWithShadowDeny) if first.contains_key(&Denied) => {
+                (AllowedInPart, first.remove(&Denied))
+            }
+            Some(reason) => (reason, first.remove(&reason)),
+            None => (AccessReason::NoPermission, None),
+        }
     }
 
     fn evaluate_plaintext(&self) -> (AccessReason, Deciding<'_>) {
@@ -137,7 +229,7 @@ impl InboundAccess {
         let rule = tls.rules.iter().rfind(|rule| rule.conf.value().get("mode").is_some());
         (
             if tls.is_permissive() { AccessReason::Permissive } else { AccessReason::MtlsRequired },
-            rule.map(|rule| (rule, 0)),
+            rule.map(|rule| (rule, ".mode", None)),
         )
     }
 }

@@ -2,7 +2,7 @@
 
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::{Match, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use xds::MeshView;
 use xds::view::{DataplaneEntry, name_workload};
@@ -22,8 +22,7 @@ pub(crate) fn is_zone_proxy(entry: &DataplaneEntry) -> bool {
 
 pub(crate) fn matches<const N: usize>(views: [&MeshView; N]) -> impl Iterator<Item = &Match> {
     let permissions = views.into_iter().flat_map(|view| view.list_kind(MESH_TRAFFIC_PERMISSION));
-    let rules = permissions.filter_map(|it| it.spec::<MeshTrafficPermission>()).flat_map(|spec| &spec.rules);
-    rules.flat_map(|it| [&it.default.deny, &it.default.allow, &it.default.allow_with_shadow_deny]).flatten().flatten()
+    permissions.filter_map(|it| it.spec()).flat_map(MeshTrafficPermission::entries).map(PermissionEntry::callers)
 }
 
 pub(crate) fn workload(entry: &DataplaneEntry) -> String {

@@ -5,6 +5,7 @@
 //!
 //! | directory | what it contains |
 //! |---|---|
+//! | `access` | whether a port accepts a caller, or one of its requests |
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `preview` | what a write would change for the proxies of a mesh |

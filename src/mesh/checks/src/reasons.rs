@@ -68,6 +68,10 @@ reasons! {
         "an intermediate CA from Vault was not replaced in time, and calls fail when it expires",
         "fix the cause that `CaRenewalFailed` or `WaitingForTrust` names",
         "security/vault.md#when-renewal-fails";
+    NoIssuerKeys:
+        "the keys of an issuer have never been fetched, so its tokens are refused",
+        "fix `issuer`, `jwksUri` or `caCert`, or let the control plane reach the issuer",
+        "tasks/jwt.md#key-rotation-and-outages";
     MissingTrust:
         "calls between two zones fail",
         "let the zones trust each other",
@@ -179,6 +183,14 @@ reasons! {
     ZoneUnreachable:
         "services of another zone cannot be called",
         "add a MeshIdentity, and a zone ingress there";
+    IssuerKeysNotRefreshed:
+        "the keys of an issuer cannot be refreshed, so tokens with a new key would be refused",
+        "let the control plane reach the issuer; it retries, and keeps the stored keys",
+        "tasks/jwt.md#key-rotation-and-outages";
+    NotHttp:
+        "a policy for requests selects a TCP port",
+        "set the protocol of the port, or select HTTP ports with `sectionName`",
+        "reference/request-permissions.md#tcp-ports";
     CaRenewalFailed:
         "the control plane cannot get an intermediate CA from Vault",
         "do what the message says; the control plane retries at least every minute",

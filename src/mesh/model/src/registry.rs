@@ -152,6 +152,8 @@ kinds! {
     MESH_PROXY_PATCH = policy(9999, "MeshProxyPatch", "mpp", ["meshproxypatch", "meshproxypatches", "Mesh Proxy Patch", "Mesh Proxy Patches"], Traits { parts: Parts::Default, may_deny: true, reaches_ingress: true }, kinds::mesh_proxy_patch::CODEC);
     /// `MeshRateLimit`.
     MESH_RATE_LIMIT = policy(900, "MeshRateLimit", "mrl", ["meshratelimit", "meshratelimits", "Mesh Rate Limit", "Mesh Rate Limits"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_rate_limit::CODEC);
+    /// `MeshRequestAuthentication`: the tokens that a service accepts. Kuma does not have this kind.
+    MESH_REQUEST_AUTHENTICATION = with_status(policy(1050, "MeshRequestAuthentication", "mra", ["meshrequestauthentication", "meshrequestauthentications", "Mesh Request Authentication", "Mesh Request Authentications"], Traits { parts: Parts::Rules, may_deny: true, reaches_ingress: true }, kinds::mesh_request_authentication::CODEC));
     /// `MeshRetry`.
     MESH_RETRY = policy(1400, "MeshRetry", "mr", ["meshretry", "meshretries", "Mesh Retry", "Mesh Retries"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_retry::CODEC);
     /// `MeshRollout`: policies that reach the proxies in stages. Kuma does not have this kind.

@@ -3,6 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 use std::sync::Arc;
 
+use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::target_ref::RefKind;
 use model::labels::{ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
 use model::{Key, Resource, producer, registry};
@@ -95,19 +96,22 @@ pub struct InvalidPolicy {
 }
 
 impl Policy {
-    /// Decodes a stored policy.
+    /// Decodes a stored policy. The rules of a MeshRequestAuthentication get the keys from its status.
     ///
     /// # Errors
     /// If its spec is invalid.
     pub fn read(resource: &Arc<Resource>) -> Result<Self, PolicySpecError> {
-        let spec = PolicySpec::decode(resource.key.kind, resource.spec.json())?;
+        let authentication = resource.spec::<MeshRequestAuthentication>().zip(resource.status());
+        let with_keys = authentication.map(|(spec, status)| serde_json::json!(spec.with_keys(status)).to_string());
+        let spec = PolicySpec::decode(resource.key.kind, with_keys.as_deref().unwrap_or(resource.spec.json()))?;
         Ok(Self::with_spec(resource, spec))
     }
 
     /// Replaces an invalid policy that protects traffic. It still selects the same dataplanes, but its
     /// configuration is invalid, so that the policy fails closed. `None` for other kinds.
     pub(crate) fn unreadable(resource: &Arc<Resource>) -> Option<Self> {
-        let protects = resource.key.kind == registry::MESH_TRAFFIC_PERMISSION;
+        let protects =
+            [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_REQUEST_AUTHENTICATION].contains(&resource.key.kind);
         protects.then(|| Self::with_spec(resource, PolicySpec::unreadable(resource.spec.json())))
     }
 

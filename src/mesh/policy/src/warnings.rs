@@ -1,5 +1,6 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
+mod requests;
 mod trust_domains;
 mod workloads;
 
@@ -19,6 +20,7 @@ use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
+pub use requests::{find_tcp_port, find_unknown_issuer};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
 
@@ -33,6 +35,8 @@ where
         let identities: Vec<_> = in_mesh(registry::MESH_IDENTITY).collect();
         warnings.extend(missing_identity(&policy, &identities, in_mesh(registry::DATAPLANE)));
     }
+    warnings.extend(find_tcp_port(&policy, &in_mesh));
+    warnings.extend(find_unknown_issuer(&policy, in_mesh(registry::MESH_REQUEST_AUTHENTICATION)));
     // A global control plane does not know the trust domains of all zones.
     let is_global = policy.resource.label(ORIGIN) == Some(ORIGIN_GLOBAL);
     if !is_global {

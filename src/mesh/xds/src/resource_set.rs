@@ -9,7 +9,7 @@ mod origin;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::kinds::matches::Match;
+use model::kinds::mesh_traffic_permission::PermissionEntry;
 
 pub use cluster::{ClusterResource, HTTP_OPTIONS};
 pub use http_filters::{FilterStage, add_http_filter};
@@ -51,8 +51,8 @@ pub struct SecretResource {
 /// Who may call a listener. A denial wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallerRules {
-    pub allow: Vec<Match>,
-    pub deny: Vec<Match>,
+    pub allow: Vec<PermissionEntry>,
+    pub deny: Vec<PermissionEntry>,
     /// The domains whose certificates are accepted; `None` if SPIRE decides that.
     pub trust_domains: Option<BTreeSet<String>>,
 }

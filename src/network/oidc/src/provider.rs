@@ -84,7 +84,7 @@ impl ProviderClient {
         let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
         let metadata: ProviderMetadata = self.get(&url).await?;
         if metadata.issuer != self.issuer {
-            let cause = format!("its issuer is {:?}; use exactly that in the settings", metadata.issuer);
+            let cause = format!("its issuer is {:?}; use exactly that", metadata.issuer);
             return Err(ProviderError::misconfigured(&self.issuer, cause));
         }
         Ok(metadata)
@@ -162,9 +162,10 @@ async fn send(url: &str, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>
         cause @ (ConnectFailure::Lookup | ConnectFailure::Other(_) | ConnectFailure::Timeout) => {
             ProviderError::unreachable(url, cause)
         }
-        cause @ ConnectFailure::UnknownCa => {
-            ProviderError::misconfigured(url, format!("{cause}; put its CA in caFile"))
-        }
+        cause @ ConnectFailure::UnknownCa => ProviderError::misconfigured(
+            url,
+            format!("{cause}; put its CA in the setting caFile, or in caCert of a policy"),
+        ),
         cause => ProviderError::misconfigured(url, cause),
     };
     let mut response = request.header(ACCEPT, "application/json").send().await.map_err(explain)?;

@@ -79,6 +79,10 @@ export const STARTERS: Record<string, [string, object]> = {
     "Limit incoming requests",
     inbound({ local: { http: { requestRate: { num: 100, interval: "1s" } } } }),
   ],
+  MeshRequestAuthentication: [
+    "Require a JSON Web Token",
+    inbound({ jwtRules: [{ issuer: "https://login.example.com", audiences: ["my-service"] }] }),
+  ],
   MeshRetry: ["Retry calls that fail", outbound({ http: { numRetries: 3, retryOn: ["5xx"] } })],
   MeshScope: ["Choose which services a proxy knows", proxy({ mode: "Permitted" })],
   MeshTCPRoute: ["Route or split connections", route({ default: BACKENDS })],

@@ -7,10 +7,11 @@ import Provider from "oidc-provider";
 export const CLIENT = { clientId: "kuma", clientSecret: "a secret+with/signs" };
 export const PIPELINE_AUDIENCE = "https://kuma.example.com";
 
-/** Every name is an account. Only alice is in the group `platform`. */
-export async function startProvider(issuer: string, redirectUri: string) {
+/** Every name is an account. Only alice is in the group `platform`. It publishes all `keys`, and signs with the first. */
+export async function startProvider(issuer: string, redirectUri: string, keys?: object[]) {
   const state = { idTokenSeconds: 600, renewals: 0, revocations: 0 };
   const provider = new Provider(issuer, {
+    jwks: keys && { keys },
     clients: [
       {
         client_id: CLIENT.clientId,

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use test_support::short_or_long;
 
 use crate::application::Application;
+use crate::request_permissions::Issuer;
 use crate::routes::header;
 use crate::services::{Services, apply, service};
 use crate::status::resource;
@@ -19,6 +20,8 @@ const NAMES: [&str; 2] = ["blue", "green"];
 struct Generator {
     random: StdRng,
     ports: [u16; 2],
+    /// Headers with tokens.
+    tokens: Vec<String>,
 }
 
 impl Generator {
@@ -64,9 +67,27 @@ impl Generator {
         let mut default = self.some(0.4, optional);
         if self.random.random_bool(0.1) {
             filters.push(json!({"type": "RequestRedirect", "requestRedirect": {"statusCode": self.pick(&[301, 302])}}));
+        } else if self.random.random_bool(0.3) {
+            let path = json!({"type": "ReplaceFullPath", "replaceFullPath": "/a/b"});
+            filters.push(json!({"type": "URLRewrite", "urlRewrite": {"path": path}}));
         }
         default["filters"] = filters.into();
         json!({"matches": [self.matches()], "default": default})
+    }
+
+    /// A permission with conditions.
+    fn conditions(&mut self) -> Value {
+        let mut entry = || {
+            let (claim, value) = self.pick(&[("groups", "a"), ("scope", "b"), ("realm.role", "c")]);
+            let optional =
+                json!({"method": self.pick(&["GET", "POST"]), "jwt": {"issuer": "login", "claims": {claim: value}}});
+            let mut entry = self.some(0.5, optional);
+            entry["path"] =
+                json!({"type": self.pick(&["Exact", "Prefix"]), "value": self.pick(&["/", "/a", "/a/b", "/c"])});
+            entry
+        };
+        let conf = json!({"allow": [entry(), entry(), entry()], "deny": [entry()]});
+        resource("MeshTrafficPermission", "conditions", json!({"rules": [{"default": conf}]}))
     }
 
     /// One policy of each kind.
@@ -121,6 +142,7 @@ fn predicted(explanation: &Value, status: u64) -> Option<Vec<Outcome>> {
         let rule = route["rule"]["name"].as_str().zip(route["rule"]["field"].as_str()).map(|(a, b)| format!("{a} {b}"));
         all.extend(route["status"].as_u64().map(|status| Outcome { status, rule: rule.clone(), ..Outcome::default() }));
         let value = |field: &str| Some(&items(&route["values"]).find(|it| it["field"] == field)?["value"]);
+        let status = if route["values"].to_string().contains("ReplaceFullPath") { 200 } else { status };
         for backend in items(&route["backends"]) {
             let timeout = value("http.requestTimeout")?.as_str()?.parse::<GoDuration>().ok()?;
             let timeout_ms = (!timeout.is_zero()).then(|| timeout.to_std().as_millis());
@@ -128,7 +150,9 @@ fn predicted(explanation: &Value, status: u64) -> Option<Vec<Outcome>> {
             let is_retried = status == 503 && ["5xx", "gateway-error", "503"].iter().any(|it| conditions.contains(it));
             let attempts = 1 + if is_retried { value("http.numRetries")?.as_u64()? as usize } else { 0 };
             let group = &backend["endpoints"][0];
-            let (status, attempts) = if group["access"]["allowed"].as_bool()? { (status, attempts) } else { (403, 0) };
+            let refusal = if group["access"]["reason"] == "InvalidToken" { 401 } else { 403 };
+            let (status, attempts) =
+                if group["access"]["allowed"].as_bool()? { (status, attempts) } else { (refusal, 0) };
             let received = NAMES.map(|name| if group["instances"][0]["dataplane"] == name { attempts } else { 0 });
             all.push(Outcome { status, rule: rule.clone(), timeout_ms, received });
         }
@@ -138,11 +162,13 @@ fn predicted(explanation: &Value, status: u64) -> Option<Vec<Outcome>> {
 
 /// Sends a random request, and returns its status.
 async fn compare_request(mesh: &Services, applications: &[Application; 2], generator: &mut Generator) -> Result<u64> {
-    let paths = ["/", "/a", "/a/", "/ab", "/abc", "/A", "/a/b/c", "/c", "/a/status/503", "/status/503"];
+    let paths = ["/", "/a", "/a/", "/ab", "/abc", "/A", "/a/b/c", "/c", "//a", "/a;b", "/a/status/503", "/status/503"];
     let (method, path) = (generator.pick(&["GET", "POST"]), generator.pick(&paths));
     let query = generator.pick(&["", "?k=1", "?k=x&k=1", "?j=2&k=22", "?k", "?k=%31"]);
     let (target, status) = if path.ends_with("503") { (path.to_owned(), 503) } else { (format!("{path}{query}"), 200) };
     let headers = generator.pick::<&[&str]>(&[&[], &["k: one"], &["K: only"], &["j: one", "k: one,two"], &["k:"]]);
+    let token = generator.tokens.get(generator.random.random_range(0..6));
+    let headers: Vec<_> = headers.iter().copied().chain(token.map(String::as_str)).collect();
     let parameters = [("to", "blue"), ("method", method), ("path", &target)]
         .into_iter()
         .chain(headers.iter().map(|it| ("header", *it)));
@@ -174,15 +200,28 @@ async fn compare_request(mesh: &Services, applications: &[Application; 2], gener
 async fn envoy_does_what_is_explained() -> Result<()> {
     let applications = [Application::start(NAMES[0], None).await?, Application::start(NAMES[1], None).await?];
     let mesh = Services::start(&[(NAMES[0], &applications[0]), (NAMES[1], &applications[1])]).await?;
+    let issuer = Issuer::new()?;
+    let claims = [
+        json!({"groups": ["x", "a"]}),
+        json!({"scope": "a b", "groups": "a"}),
+        json!({"realm": {"role": "c"}}),
+        json!({"iss": "other"}),
+    ];
+    let tokens = claims.into_iter().map(|claims| issuer.sign(claims)).collect::<Result<Vec<_>>>()?;
+    mesh.apply("MeshRequestAuthentication", "login", issuer.policy(true)).await?;
     let mut statuses = BTreeSet::new();
     for seed in 0..short_or_long(3, 33) {
-        let mut generator =
-            Generator { random: StdRng::seed_from_u64(seed), ports: [0, 1].map(|at| mesh.proxies[at].inbound_port()) };
+        let mut generator = Generator {
+            random: StdRng::seed_from_u64(seed),
+            ports: [0, 1].map(|at| mesh.proxies[at].inbound_port()),
+            tokens: tokens.clone(),
+        };
         let policies = [
             generator.policies("allow", &["allow"]),
             generator.policies("other", &["allow", "allowWithShadowDeny", "deny"]),
         ];
-        for policy in policies.iter().flatten() {
+        let policies = [policies.concat(), vec![generator.conditions()]].concat();
+        for policy in &policies {
             mesh.control_plane.apply(policy).await?;
         }
         // It changes all proxies, so they have the others when they have this one.
@@ -195,6 +234,6 @@ async fn envoy_does_what_is_explained() -> Result<()> {
             statuses.insert(compared.with_context(|| format!("seed {seed}: {}", json!(policies)))?);
         }
     }
-    ensure!(statuses.is_superset(&[200, 403, 404, 503].into()), "these seeds only lead to {statuses:?}");
+    ensure!(statuses.is_superset(&[200, 401, 403, 404, 503].into()), "these seeds only lead to {statuses:?}");
     Ok(())
 }

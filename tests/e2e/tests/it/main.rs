@@ -28,6 +28,7 @@ mod preview;
 mod prometheus;
 mod releases;
 mod replicas;
+mod request_permissions;
 mod restart;
 mod retries;
 mod rotation;

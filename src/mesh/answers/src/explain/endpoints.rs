@@ -14,7 +14,7 @@ use super::generated::{Configured, address_of};
 use super::names::{ExplainError, describe_port};
 use super::server::{ArrivingCall, ClientTls, Instance, ServerSide, empty_group, instances, trusted_domains};
 use super::{probes, values};
-use crate::access::identity_of;
+use crate::access::{ArrivingRequest, identity_of};
 use crate::json::{list, text};
 
 /// Explains backends, and collects what concerns the whole answer.
@@ -34,12 +34,18 @@ impl<'a> Backends<'a> {
         &mut self,
         clusters: &[(&str, f64)],
         percent: f64,
+        request: Option<&ArrivingRequest>,
     ) -> Result<Vec<ExplainedBackend>, ExplainError> {
         let total: f64 = clusters.iter().map(|(_, weight)| weight).sum();
-        clusters.iter().map(|(name, weight)| self.backend(name, percent * weight / total)).collect()
+        clusters.iter().map(|(name, weight)| self.backend(name, percent * weight / total, request)).collect()
     }
 
-    fn backend(&mut self, name: &str, percent: f64) -> Result<ExplainedBackend, ExplainError> {
+    fn backend(
+        &mut self,
+        name: &str,
+        percent: f64,
+        request: Option<&ArrivingRequest>,
+    ) -> Result<ExplainedBackend, ExplainError> {
         let view = self.proxy.facts.view;
         let known =
             Kri::parse(name).and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
@@ -64,6 +70,7 @@ impl<'a> Backends<'a> {
         let call = ArrivingCall {
             port: service.port_kri(port).to_string(),
             tls: client_tls(view, self.proxy.entry, &cluster.json),
+            request: request.cloned(),
         };
         let assignment = self.proxy.resource(ResourceType::Endpoint, name)?.json;
         let mut endpoints = self.endpoints(service, port, &call, &assignment);

@@ -4,11 +4,13 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use model::kinds::mesh_request_authentication::{BEARER, read_unverified_claims};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::generated::routes;
 use super::names::ExplainError;
+use crate::access::ArrivingRequest;
 use crate::json::{list, text};
 
 /// The request to explain.
@@ -58,6 +60,31 @@ impl SampleRequest {
 
     pub(super) fn host(&self) -> Option<&str> {
         self.headers.get("host").map(String::as_str)
+    }
+
+    /// The request at its server, if no route changes it.
+    pub(super) fn to_arriving(&self) -> ArrivingRequest {
+        let token = self.headers.get("authorization").and_then(|value| value.split_once(BEARER));
+        ArrivingRequest {
+            method: self.headers.get(":method").cloned().unwrap_or_default(),
+            path: self.path.clone(),
+            claims: token.map(|(_, token)| read_unverified_claims(token).unwrap_or_default().to_string()),
+        }
+    }
+
+    /// The same after a route has rewritten its path; `None` also if the route may change its token.
+    pub(super) fn forward(&self, route: &Value) -> Option<ArrivingRequest> {
+        let (action, mut request) = (&route["route"], self.to_arriving());
+        if let Some(prefix) = action["prefixRewrite"].as_str() {
+            request.path = format!("{prefix}{}", self.path.strip_prefix(route["match"]["prefix"].as_str()?)?);
+        } else if let Some(rewrite) = action.get("regexRewrite") {
+            request.path = rewrite["substitution"].as_str().filter(|_| rewrite["pattern"]["regex"] == ".*")?.to_owned();
+        }
+        let mut changed = list(&action["weightedClusters"]["clusters"]).iter().chain([route]).flat_map(|part| {
+            let added = list(&part["requestHeadersToAdd"]).iter().map(|it| &it["header"]["key"]);
+            added.chain(list(&part["requestHeadersToRemove"]))
+        });
+        (!changed.any(|name| text(name).eq_ignore_ascii_case("authorization"))).then_some(request)
     }
 
     /// The routes of a connection manager that take the request, each with its share in percent.

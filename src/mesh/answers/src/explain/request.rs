@@ -37,11 +37,12 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
     let routes = if outbound.scope.address.is_none() {
         Vec::new()
     } else if !is_http(&outbound.filter.json) {
-        vec![tcp_route(&outbound, &mut backends)?]
+        vec![tcp_route(&outbound, &mut backends, sample)?]
     } else if let Some(selected) =
         sample.select(&outbound.filter.json, &Regexes::default()).filter(|routes| !routes.is_empty())
     {
-        let routes = selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent));
+        let routes =
+            selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent, sample));
         routes.collect::<Result<_, _>>()?
     } else {
         let message = "unknown: a patched route or a regular expression cannot be evaluated".to_owned();
@@ -65,12 +66,16 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
     Ok(CallerSide { explanation, questions: backends.questions })
 }
 
-fn tcp_route(outbound: &Outbound<'_>, backends: &mut Backends<'_>) -> Result<ExplainedRoute, ExplainError> {
+fn tcp_route(
+    outbound: &Outbound<'_>,
+    backends: &mut Backends<'_>,
+    sample: &SampleRequest,
+) -> Result<ExplainedRoute, ExplainError> {
     let rules = outbound.proxy.rules(MESH_TCP_ROUTE).to;
     let rule = rules.compute(&outbound.kri).and_then(|rule| values::collect_for_destination(rule).pop()?.policy);
     let name = rule.as_ref().map_or_else(|| "default route".to_owned(), ToString::to_string);
     let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
-    route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent)?;
+    route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent, Some(&sample.to_arriving()))?;
     if route.backends.is_empty() {
         route.message = format!("{name} {NO_TCP_BACKEND}");
         route.verdict = Some(RequestVerdict::Failed);
@@ -87,6 +92,7 @@ fn http_route(
     backends: &mut Backends<'_>,
     generated: &Value,
     percent: f64,
+    sample: &SampleRequest,
 ) -> Result<ExplainedRoute, ExplainError> {
     let (rule, of_rule) = outbound.source_of(generated).map(|it| (Some(it.origin), it.values)).unwrap_or_default();
     let is_added = outbound.filter.route(generated).unpatched.is_some_and(|it| it.is_null());
@@ -99,7 +105,8 @@ fn http_route(
         route.message += &format!(" answers {status}{cause}");
         route.verdict = Some(if status < 400 { RequestVerdict::Redirected } else { RequestVerdict::Failed });
     } else {
-        route.backends = backends.follow(&clusters(&generated["route"]), percent)?;
+        route.backends =
+            backends.follow(&clusters(&generated["route"]), percent, sample.forward(generated).as_ref())?;
         route.verdict = route.backends.is_empty().then_some(RequestVerdict::Unknown);
         route.values = outbound.values(&[MESH_TIMEOUT, MESH_RETRY], Some(generated), &of_rule);
         route.values.retain(is_of_route);

@@ -18,7 +18,7 @@ use xds::{MeshView, WorkloadIdentity};
 
 use super::generated::{MeshFacts, host_port};
 use super::{probes, values};
-use crate::access::{CallerIdentity, InboundAccess, identity_of};
+use crate::access::{ArrivingRequest, CallerIdentity, InboundAccess, identity_of};
 use crate::policy_field::policy_field;
 
 /// A service can have thousands of instances. A group names this many, and counts all.
@@ -33,6 +33,9 @@ pub struct ArrivingCall {
     pub(super) port: String,
     /// `None` for plaintext.
     pub(super) tls: Option<ClientTls>,
+    /// `None` from an earlier release, and after a rewrite that cannot be evaluated.
+    #[serde(default)]
+    pub(super) request: Option<ArrivingRequest>,
 }
 
 /// What a caller sends and accepts in the TLS handshake.
@@ -172,12 +175,19 @@ impl<'a> Instance<'a> {
         }
         let caller =
             CallerIdentity { spiffe_id: tls.map(|it| &*it.spiffe_id), server_name: tls.map(|it| &*it.server_name) };
-        let Some(access) = receiver.access.map(|it| it.decide(caller)) else {
+        let checks_tokens = receiver.access.as_ref().is_some_and(|it| it.list_authentications().next().is_some());
+        let Some(access) = receiver.access.map(|it| it.decide_request(caller, call.request.as_ref())) else {
             return empty_group(view, RequestVerdict::Unknown, "unknown: the Dataplane has no such inbound");
         };
         let mut group = empty_group(view, RequestVerdict::Denied, access.to_string());
         if access.allowed {
             (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
+            if access.reason == AccessReason::AllowedInPart {
+                group.verdict = RequestVerdict::Unknown;
+            }
+            if checks_tokens && call.request.as_ref().is_some_and(|request| request.claims.is_some()) {
+                group.message += ", if the token has a valid signature and has not expired";
+            }
             if let Some(Details::External(spec)) = self.service {
                 let targets: Vec<_> = spec.endpoints().iter().map(|it| host_port(&it.address, it.port)).collect();
                 group.message += &format!("; the zone egress connects to {}", targets.join(", "));
@@ -252,7 +262,7 @@ pub(super) struct Receiver {
 impl Receiver {
     pub(super) fn new(view: &MeshView, instance: &Instance<'_>) -> Self {
         let mut all = InboundAccess::all(view, instance.entry);
-        let own = all.remove(&instance.inbound);
+        let own = all.remove(&instance.inbound).map(|access| access.for_service(instance.service));
         let of_other_ports =
             all.into_values().next().filter(|_| instance.service.is_none()).map(InboundAccess::for_other_ports);
         Self {

@@ -92,6 +92,7 @@ impl ServedPort {
         let mut distinct = BTreeMap::new();
         for instance in instances(view, service, port).into_values() {
             let Some(access) = InboundAccess::all(view, instance.entry).remove(&instance.inbound) else { continue };
+            let access = access.for_service(instance.service);
             let section = instance.entry.subject.inbounds().find(|(key, _)| **key == instance.inbound);
             let permission = MissingPermission {
                 labels: target_labels(&instance),

@@ -1,4 +1,4 @@
-//! Finds the calls for which MeshTrafficPermission and MeshTLS decide differently in two views.
+//! Finds the calls for which MeshTrafficPermission, MeshRequestAuthentication and MeshTLS decide differently in two views.
 //!
 //! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
 
@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{AccessDecision, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::kinds::mesh_traffic_permission::PermissionEntry;
+use model::registry::{
+    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION,
+};
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
@@ -14,7 +17,7 @@ use xds::view::Details;
 use xds::{MeshView, Touched};
 
 use super::wording;
-use crate::access::{CallerIdentity, InboundAccess, identity_of};
+use crate::access::{CallerIdentity, InboundAccess, identity_of, make_samples};
 use crate::callers::{WITHOUT_PROXY, is_zone_proxy, matches, named_ids, workload};
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +41,11 @@ struct Servers {
     names: BTreeSet<String>,
 }
 
+/// A new decision, with examples of its requests unless it is for all of them.
+type NewDecision = (AccessDecision, Vec<String>);
+
+const EXAMPLES_MAX: usize = 4;
+
 /// The calls that become denied, and those that become allowed.
 pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> [Excerpt<CallChange>; 2] {
     let (callers, servers) = candidates(views, changes, touched);
@@ -47,12 +55,16 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
             found.entry((callers, decision)).or_default().extend(servers.names.iter().cloned());
         }
     }
-    let (allowed, denied): (Vec<_>, Vec<_>) = found.into_iter().partition(|((_, decision), _)| decision.allowed);
+    let (allowed, denied): (Vec<_>, Vec<_>) = found.into_iter().partition(|((_, (decision, _)), _)| decision.allowed);
     [denied, allowed].map(|list| {
-        Excerpt::new(list.into_iter().map(|((callers, decision), servers)| CallChange {
+        Excerpt::new(list.into_iter().map(|((callers, (decision, requests)), servers)| CallChange {
             callers: Excerpt::new(callers.into_iter().map(|(_, name)| name.to_owned())),
             servers: Excerpt::new(servers),
-            message: decision.to_string(),
+            message: if requests.is_empty() {
+                decision.to_string()
+            } else {
+                format!("for requests such as {}: {decision}", requests.join(", "))
+            },
             decision,
         }))
     })
@@ -61,7 +73,7 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
 /// Whether a call is allowed in the first view and denied in the second. They differ by `changes`, which affect `touched`.
 pub fn denies_calls(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> bool {
     let (callers, servers) = candidates(views, changes, touched);
-    servers.iter().any(|servers| servers.new_decisions(&callers).keys().any(|decision| !decision.allowed))
+    servers.iter().any(|servers| servers.new_decisions(&callers).keys().any(|(decision, _)| !decision.allowed))
 }
 
 /// The callers and servers between which a decision can change.
@@ -76,7 +88,7 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
     };
     let may_change_ids =
         has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !is_selected_alike(&it.key.name));
-    if !may_change_ids && !has(MESH_TLS) && !has(MESH_TRAFFIC_PERMISSION) {
+    if !may_change_ids && ![MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION].into_iter().any(has) {
         return Default::default();
     }
     let callers = callers(views, may_change_ids);
@@ -85,18 +97,52 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
 }
 
 impl Servers {
-    fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<AccessDecision, BTreeSet<(bool, &'a str)>> {
+    fn new_decisions<'a>(&self, callers: &'a BTreeSet<Caller>) -> BTreeMap<NewDecision, BTreeSet<(bool, &'a str)>> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+        let permissions: Vec<_> = self.access.iter().flat_map(InboundAccess::list_permissions).collect();
+        let entries = || permissions.iter().flat_map(|conf| conf.entries());
+        let reads_requests = entries().any(PermissionEntry::is_conditional)
+            || self.access.iter().any(|access| access.list_authentications().next().is_some());
+        let mut compared = BTreeMap::new();
         // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
         let has_mtls = self.access.iter().all(|access| access.class().0);
         for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
             let server_name = self.server_name.as_deref();
             let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
-            if self.access[0].allows(old) != self.access[1].allows(new) {
-                found.entry(self.access[1].decide(new)).or_default().insert((caller.is_foreign, caller.name.as_str()));
+            let decisions = match [self.access[0].allows(old), self.access[1].allows(new)] {
+                [true, false] | [false, true] => vec![(self.access[1].decide(new), Vec::new())],
+                [true, true] if reads_requests => {
+                    // Callers that match the same entries get the same decisions.
+                    let matched = Vec::from_iter(entries().map(|it| [old, new].map(|id| id.matches(it.callers()))));
+                    let known = compared.entry((matched, [old, new].map(|id| id.spiffe_id.is_some())));
+                    known.or_insert_with(|| self.compare_requests([old, new], entries())).clone()
+                }
+                _ => continue,
+            };
+            for decision in decisions {
+                found.entry(decision).or_default().insert((caller.is_foreign, caller.name.as_str()));
             }
         }
         found
+    }
+
+    fn compare_requests<'a>(
+        &self,
+        caller: [CallerIdentity<'_>; 2],
+        entries: impl Iterator<Item = &'a PermissionEntry>,
+    ) -> Vec<NewDecision> {
+        let own = entries.filter(|entry| caller.iter().any(|id| id.matches(entry.callers()) != Some(false)));
+        let authentications: Vec<_> = self.access.iter().flat_map(InboundAccess::list_authentications).collect();
+        let issuers: Vec<_> = authentications.iter().flat_map(|conf| &conf.jwt_rules).collect();
+        let mut found = BTreeMap::<_, Vec<_>>::new();
+        for (request, text) in make_samples(&Vec::from_iter(own.map(|entry| &entry.request)), &issuers) {
+            let [old, new] = [0, 1].map(|at| self.access[at].decide_request(caller[at], Some(&request)));
+            if old.allowed != new.allowed {
+                let examples = found.entry(new).or_default();
+                examples.extend((examples.len() < EXAMPLES_MAX).then_some(text));
+            }
+        }
+        found.into_iter().collect()
     }
 }
 
@@ -145,9 +191,10 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
                 let server_name = service.as_ref().and_then(|kri| sni::server_name(kri).ok());
                 let through =
                     service.as_ref().map(|kri| format!("{} through ", wording::service(kri))).unwrap_or_default();
+                let details = service.as_ref().and_then(|kri| after.destination(kri)).map(|it| &it.details);
+                let [former, access] = [former, &access].map(|it| it.clone().for_service(details));
                 let class = classes.entry((former.class(), access.class(), server_name.clone()));
-                let first =
-                    || Servers { access: [former.clone(), access.clone()], server_name, names: BTreeSet::new() };
+                let first = || Servers { access: [former, access], server_name, names: BTreeSet::new() };
                 let port =
                     if inbound.port == u32::from(NO_SERVICE_PORT) { "*".to_owned() } else { inbound.port.to_string() };
                 class.or_insert_with(first).names.insert(format!("{through}{}:{port}", workload(new)));

@@ -198,3 +198,18 @@ fn closed_connections_pair_proxies_with_their_ports() {
     let of_port = closed.iter().filter(|it| it.subjects.items.concat().contains("5432"));
     assert_eq!(of_port.flat_map(|it| &it.proxies.items).collect::<Vec<_>>(), ["db-4"], "{closed:?}");
 }
+
+#[test]
+fn a_preview_names_the_requests_that_become_denied() {
+    let deny = json!({"deny": [{"method": "PUT", "path": {"type": "Prefix", "value": "/a"}}]});
+    let issuers = json!({"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]});
+    for (kind, conf, expected) in [
+        ("MeshTrafficPermission", deny, "for requests such as PUT /a, PUT /a/*: denied by"),
+        ("MeshRequestAuthentication", issuers, "for requests such as * /* without a token: denied"),
+    ] {
+        let effect = preview(&[], &[inbound(kind, "new", conf)]);
+        let denied = effect.denied_calls.items;
+        assert!(denied.iter().any(|it| it.message.starts_with(expected)), "{denied:?}");
+        assert!(effect.allowed_calls.items.is_empty());
+    }
+}

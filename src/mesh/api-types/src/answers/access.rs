@@ -31,6 +31,8 @@ pub enum AccessReason {
     Allowed,
     /// An item of `allowWithShadowDeny` matches.
     AllowedWithShadowDeny,
+    /// It depends on the method, path or token of the request.
+    AllowedInPart,
     /// The server has no identity, so it checks no permissions.
     NotEnforced,
     /// The call is in plaintext and the inbound is permissive.
@@ -39,6 +41,12 @@ pub enum AccessReason {
     Denied,
     /// No permission matches.
     NoPermission,
+    /// Permissions match the caller, but their conditions do not match the request.
+    RequestNotPermitted,
+    /// A MeshRequestAuthentication requires a token, and the request has none.
+    MissingToken,
+    /// The token is malformed, or has another issuer or audience.
+    InvalidToken,
     /// An invalid permission denies all callers.
     InvalidPermission,
     /// The call is in plaintext and the inbound is strict.
@@ -48,7 +56,10 @@ pub enum AccessReason {
 impl AccessReason {
     /// Whether the call is accepted.
     pub fn allows(self) -> bool {
-        matches!(self, Self::Allowed | Self::AllowedWithShadowDeny | Self::NotEnforced | Self::Permissive)
+        matches!(
+            self,
+            Self::Allowed | Self::AllowedWithShadowDeny | Self::AllowedInPart | Self::NotEnforced | Self::Permissive
+        )
     }
 }
 
@@ -69,6 +80,10 @@ impl fmt::Display for AccessDecision {
         let rule = self.rule.as_ref().map_or_else(|| "default".to_owned(), PolicyField::to_string);
         match self.reason {
             AccessReason::Allowed | AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}"),
+            AccessReason::AllowedInPart => write!(f, "allowed only for some requests, because of {rule}"),
+            AccessReason::RequestNotPermitted => write!(f, "denied: the call does not meet the conditions of {rule}"),
+            AccessReason::MissingToken => write!(f, "denied: {rule} requires a token"),
+            AccessReason::InvalidToken => write!(f, "denied: the token has no issuer and audience that {rule} accepts"),
             AccessReason::NotEnforced => f.write_str("allowed: without a MeshIdentity, no permission is checked"),
             AccessReason::Permissive => write!(f, "allowed in plaintext by {rule}: no permission is checked"),
             AccessReason::Denied => write!(f, "denied by {rule}"),

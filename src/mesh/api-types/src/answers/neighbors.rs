@@ -80,7 +80,7 @@ pub struct MissingPermission {
 pub enum CallAccess {
     /// On all ports, by all known instances.
     Allowed,
-    /// It depends on the port or the instance.
+    /// It depends on the port, the instance or the request.
     Mixed,
     /// A rule denies it, so that a further permission does not help.
     Denied,
@@ -112,6 +112,7 @@ impl Neighbor {
             _ if decisions.is_empty() => CallAccess::Unknown,
             0 if decisions.iter().any(is_by_rule) => CallAccess::Denied,
             0 => CallAccess::NotPermitted,
+            _ if decisions.iter().any(|it| it.access.reason == AccessReason::AllowedInPart) => CallAccess::Mixed,
             all if all == decisions.len() => CallAccess::Allowed,
             _ => CallAccess::Mixed,
         };

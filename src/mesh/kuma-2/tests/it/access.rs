@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use model::document::Submission;
-use model::kinds::matches::{Match, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::kinds::matches::SpiffeMatchType;
+use model::kinds::mesh_traffic_permission::{PermissionEntry, TrafficPermissionConf};
 use model::labels::{NAMESPACE, POLICY_ROLE, SERVICE_ACCOUNT};
 use model::{Key, Labels, Meta, Resource, Timestamp, registry};
 use policy::{MeshRules, PolicySet, PolicyTargets, ProxySubject, Shadow};
@@ -221,8 +221,8 @@ fn stored(document: &Value) -> Arc<Resource> {
 fn is_allowed(rules: Option<&policy::InboundRules>, id: &str) -> bool {
     let rules = rules.iter().flat_map(|inbound| &inbound.rules);
     let confs: Vec<Arc<TrafficPermissionConf>> = rules.map(|rule| rule.conf.typed().expect("a conf")).collect();
-    let has_client = |list: &Option<Vec<Match>>| {
-        let mut ids = list.iter().flatten().flat_map(|one| &one.spiffe_id);
+    let has_client = |list: &Option<Vec<PermissionEntry>>| {
+        let mut ids = list.iter().flatten().flat_map(|one| &one.caller.spiffe_id);
         ids.any(|own| own.value == id || own.kind == SpiffeMatchType::Prefix && id.starts_with(&own.value))
     };
     confs.iter().any(|conf| has_client(&conf.allow)) && !confs.iter().any(|conf| has_client(&conf.deny))

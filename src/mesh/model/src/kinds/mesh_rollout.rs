@@ -111,6 +111,8 @@ pub fn name_policies<'a>(policies: impl IntoIterator<Item = &'a RolloutPolicy>) 
 pub fn explain_unstageable(kind: Kind) -> Option<String> {
     let why = if [registry::MESH_TLS, registry::MESH_IDENTITY, registry::MESH_TRUST].contains(&kind) {
         "both ends of a call must agree on it"
+    } else if kind == registry::MESH_REQUEST_AUTHENTICATION {
+        "keys are fetched only for stored policies"
     } else {
         (!kind.is_policy).then_some("it is no policy")?
     };

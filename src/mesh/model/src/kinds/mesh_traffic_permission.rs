@@ -1,9 +1,13 @@
-//! MeshTrafficPermission: who may call.
+//! MeshTrafficPermission: who may call, and with which requests.
+
+mod entry;
+mod path;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::matches::Match;
+pub use self::entry::{GrpcCondition, JwtCondition, PermissionEntry, RequestConditions};
+pub use self::path::{ANY_PATH, PathCondition, PathConditionType, PermissionEffect, build_dot_segment_regex};
 use super::registered::{SpecType, plain};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;
@@ -11,7 +15,7 @@ use crate::schema::derive_schema;
 use crate::violation::Violations;
 use crate::{Document, sni};
 
-/// Allows and denies calls by the identity of the caller. It needs mTLS.
+/// Allows and denies calls by the identity of the caller, and by the method, path and token of the request. It needs mTLS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTrafficPermission {
@@ -39,25 +43,46 @@ pub struct TrafficPermissionRule {
 pub struct TrafficPermissionConf {
     /// Callers that are denied.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub deny: Option<Vec<Match>>,
+    pub deny: Option<Vec<PermissionEntry>>,
     /// Callers that are allowed but recorded as denied, to test a future `deny`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub allow_with_shadow_deny: Option<Vec<Match>>,
+    pub allow_with_shadow_deny: Option<Vec<PermissionEntry>>,
     /// Callers that are allowed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub allow: Option<Vec<Match>>,
+    pub allow: Option<Vec<PermissionEntry>>,
+}
+
+impl MeshTrafficPermission {
+    /// The entries of all rules.
+    pub fn entries(&self) -> impl Iterator<Item = &PermissionEntry> {
+        self.rules.iter().flat_map(|rule| rule.default.entries())
+    }
+}
+
+impl TrafficPermissionConf {
+    /// The entries of all three lists.
+    pub fn entries(&self) -> impl Iterator<Item = &PermissionEntry> {
+        [&self.deny, &self.allow, &self.allow_with_shadow_deny].into_iter().flatten().flatten()
+    }
+
+    /// For a proxy that cannot read requests: a conditional allow matches nothing, and a conditional deny all of its callers.
+    pub fn remove_conditions(&mut self) {
+        for allowed in self.allow.iter_mut().chain(&mut self.allow_with_shadow_deny) {
+            allowed.retain(|entry| !entry.is_conditional());
+        }
+        for entry in self.deny.iter_mut().flatten() {
+            *entry = entry.callers().clone().into();
+        }
+    }
 }
 
 impl SpecType for MeshTrafficPermission {
     derive_schema!(MeshTrafficPermission);
 
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
-        let confs = self.rules.iter().map(|rule| &rule.default);
-        let matches =
-            confs.flat_map(|conf| [&conf.deny, &conf.allow, &conf.allow_with_shadow_deny]).flatten().flatten();
         let warning = "a client can send any SNI to an inbound, so 'sni' protects only external services; select inbounds \
                        with 'targetRef'";
-        let unreliable = matches.flat_map(|matched| &matched.sni).find(|name| !sni::is_external(&name.value));
+        let unreliable = self.entries().flat_map(|entry| &entry.caller.sni).find(|name| !sni::is_external(&name.value));
         unreliable.map(|_| warning.to_owned()).into_iter().collect()
     }
 
@@ -77,7 +102,7 @@ impl SpecType for MeshTrafficPermission {
             }
             for (name, list) in lists {
                 for (j, one) in list.iter().flatten().enumerate() {
-                    violations.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.strict_violations());
+                    violations.nest(&format!("spec.rules[{i}].{name}[{j}]"), one.violations());
                 }
             }
         }

@@ -43,6 +43,7 @@ pub mod mesh_open_telemetry_backend;
 pub mod mesh_passthrough;
 pub mod mesh_proxy_patch;
 pub mod mesh_rate_limit;
+pub mod mesh_request_authentication;
 pub mod mesh_retry;
 pub mod mesh_rollout;
 pub mod mesh_scope;

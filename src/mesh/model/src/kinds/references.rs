@@ -13,6 +13,7 @@ use crate::key::Key;
 use crate::kinds::data_source::{DataSourceType, SecureDataSource};
 use crate::kinds::mesh_external_service::MeshExternalService;
 use crate::kinds::mesh_identity::{MeshIdentity, Provider};
+use crate::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use crate::labels::{self, GENERATED_AUTHORITY_ONLY, Site};
 use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRUST, SECRET};
 use crate::resource::{Resource, Spec};
@@ -119,8 +120,11 @@ pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
 }
 
 /// The field of a spec that makes the control plane send requests to an address of the author's choice. That needs the same right
-/// as reading its files: the requests come from its network, and carry its service account token or the value of a Secret.
+/// as reading its files: the requests come from its network, and may carry its service account token or the value of a Secret.
 pub fn connection_field(spec: &Spec) -> Option<&'static str> {
+    if let Some(policy) = spec.get::<MeshRequestAuthentication>() {
+        return policy.remote_issuers().next().map(|_| "an item of jwtRules without jwks");
+    }
     provider(spec)?.vault().map(|_| "spec.provider.extension.config.connection")
 }
 

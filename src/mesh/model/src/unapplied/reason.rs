@@ -50,6 +50,8 @@ reasons! {
     IdentityNotReady,
     /// An intermediate CA from Vault was not replaced in time. All calls fail when it expires.
     CaAboutToExpire,
+    /// The keys of a token issuer have never been fetched, so its tokens are refused.
+    NoIssuerKeys,
     /// A zone does not trust the CA of another one, so calls between them fail.
     MissingTrust,
     /// A proxy gets no configuration until it has a certificate.
@@ -120,6 +122,10 @@ reasons! {
     WaitingForTrust,
     /// Warning: the control plane cannot log in to Vault, or gets no new intermediate CA from it.
     CaRenewalFailed,
+    /// Warning: the keys of a token issuer cannot be refreshed, so the stored ones are used.
+    IssuerKeysNotRefreshed,
+    /// Warning: a policy for requests selects a TCP port.
+    NotHttp,
     /// Warning: a proxy may need more memory than it has.
     HighMemoryUse,
     /// Warning: a token or certificate expires soon.
@@ -159,6 +165,8 @@ impl UnappliedReason {
                 | Self::DnsLookupFailed
                 | Self::WaitingForTrust
                 | Self::CaRenewalFailed
+                | Self::IssuerKeysNotRefreshed
+                | Self::NotHttp
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints
                 | Self::ExternalTrafficRefused

@@ -67,7 +67,7 @@ pub(super) struct NamedId<'a> {
 const DENY: &str = "default.deny";
 
 pub(super) fn spiffe_ids(policy: &Policy) -> impl Iterator<Item = NamedId<'_>> {
-    let rules = policy.spec.rules.iter().enumerate().map(|(i, rule)| (i, "matches", rule.matches.as_slice()));
+    let rules = policy.spec.rules.iter().enumerate().map(|(i, rule)| (i, "matches", Vec::from_iter(&rule.matches)));
     let permissions = policy.resource.spec::<MeshTrafficPermission>().into_iter().flat_map(|spec| &spec.rules);
     let permissions = permissions.map(|rule| &rule.default).enumerate().flat_map(|(i, conf)| {
         [
@@ -75,10 +75,10 @@ pub(super) fn spiffe_ids(policy: &Policy) -> impl Iterator<Item = NamedId<'_>> {
             ("default.allowWithShadowDeny", &conf.allow_with_shadow_deny),
             ("default.allow", &conf.allow),
         ]
-        .map(|(field, list)| (i, field, list.as_deref().unwrap_or_default()))
+        .map(|(field, list)| (i, field, Vec::from_iter(list.iter().flatten().map(|entry| &entry.caller))))
     });
     rules.chain(permissions).flat_map(|(i, field, list)| {
-        let ids = list.iter().enumerate().filter_map(|(j, matched)| Some((j, matched.spiffe_id.as_ref()?)));
+        let ids = list.into_iter().enumerate().filter_map(|(j, matched)| Some((j, matched.spiffe_id.as_ref()?)));
         ids.map(move |(j, id)| NamedId {
             field: format!("spec.rules[{i}].{field}[{j}].spiffeID"),
             id,

@@ -1,7 +1,8 @@
 //! Finds the resources that a revision wrote, and the revision that last changed a resource.
 
 use controllers::backend_refs::REFERRING;
-use model::registry::MESH_IDENTITY;
+use model::kinds::mesh_request_authentication::{MeshRequestAuthentication, RequestAuthenticationStatus};
+use model::registry::{MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION};
 use model::{Change, Key, Resource};
 use serde_json::Value;
 use store::{Revision, State};
@@ -37,10 +38,14 @@ pub(crate) fn last_change(state: &State, key: &Key, up_to: Revision) -> Option<(
     Some((Revision(oldest?.meta.version), Change { key: key.clone(), before: None, after: oldest.cloned() }))
 }
 
-/// Whether a new resource still lacks the conditions that say whether it works.
+/// Whether a new resource still lacks the conditions that say whether it works, or the keys of an issuer.
 pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
     let has_conditions = key.kind == MESH_IDENTITY || REFERRING.contains(&key.kind);
-    has_conditions && state.get(key).is_some_and(|resource| resource.status.is_none())
+    let Some(resource) = state.get(key) else { return false };
+    let keys = resource.status::<RequestAuthenticationStatus>();
+    let mut issuers = resource.spec().into_iter().flat_map(MeshRequestAuthentication::remote_issuers);
+    has_conditions && resource.status.is_none()
+        || issuers.any(|rule| keys.and_then(|it| it.find(&rule.issuer)).is_none())
 }
 
 fn is_same_for_proxies(a: &Resource, b: &Resource) -> bool {
@@ -49,7 +54,8 @@ fn is_same_for_proxies(a: &Resource, b: &Resource) -> bool {
         status.as_object_mut()?.remove("dataplaneProxies");
         Some(status)
     };
-    a.spec == b.spec && a.meta.labels == b.meta.labels && (a.key.kind.is_policy || status(a) == status(b))
+    let has_only_conditions = a.key.kind.is_policy && a.key.kind != MESH_REQUEST_AUTHENTICATION;
+    a.spec == b.spec && a.meta.labels == b.meta.labels && (has_only_conditions || status(a) == status(b))
 }
 
 #[cfg(test)]

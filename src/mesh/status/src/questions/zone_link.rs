@@ -60,7 +60,9 @@ impl ZoneConnections for ZoneLinks {
     fn vitals(&self) -> BTreeMap<String, ZoneVitals> {
         let state = self.store.snapshot();
         let vitals = |(zone, status): (String, ZoneStatus)| {
-            let vitals = to_vitals(status, |refused| refused.at_global(&state, &zone));
+            let unsupported = (!status.checks_requests).then(|| RefusedResource::list_unsupported(&state, &zone));
+            let mut vitals = to_vitals(status, |refused| refused.at_global(&state, &zone));
+            vitals.refused_by_zone.extend(unsupported.into_iter().flatten().map(to_refusal));
             (zone, vitals)
         };
         self.zones.status().into_iter().map(vitals).collect()
@@ -137,6 +139,7 @@ fn to_vitals(status: ZoneStatus, at_global: impl Fn(RefusedResource) -> RefusedR
         behind,
         refused_by_zone,
         refused_by_global,
+        checks_requests: _,
         token: _,
     } = status;
     // A zone of Kuma does not report them.

@@ -5,6 +5,7 @@
 //! Everything that no policy allows is denied, even without any policy. An invalid policy denies
 //! everyone.
 
+mod conditions;
 mod handshake;
 mod matcher;
 
@@ -48,12 +49,13 @@ fn edit(edit: &mut Edit<'_>) {
         if listener.origin != Origin::Egress {
             permissions.remove_external_services();
         }
-        for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &permissions).err()) {
+        let for_tcp = permissions.without_conditions();
+        for why in listener.chains.iter_mut().filter_map(|chain| handshake::restrict(chain, &for_tcp).err()) {
             let denials = |rule: &&InboundRule| rule.conf.value()["deny"].as_array().map(Vec::len);
             let longest = rules.iter().copied().max_by_key(denials);
             edit.unapplied.blame(longest.map(|rule| &rule.origin.policy), &why.to_string());
         }
-        protect(listener, &permissions);
+        protect(listener, &permissions, &for_tcp);
         if listener.chains.iter().any(Chain::terminates_tls) {
             let trust_domains =
                 (identity.source == SecretSource::ControlPlane).then(|| edit.proxy.trust_domains.clone());
@@ -69,9 +71,10 @@ fn permission(rule: &InboundRule, unapplied: &mut UnappliedPolicies) -> Permissi
     Permission { policy: policy.kri.to_string(), conf }
 }
 
-fn protect(listener: &mut ListenerResource, permissions: &Permissions) {
+fn protect(listener: &mut ListenerResource, permissions: &Permissions, for_tcp: &Permissions) {
     let stat_prefix = format!("{}.", stat_name(listener.name()));
     for chain in listener.chains.iter_mut().filter(|chain| chain.terminates_tls()) {
+        let permissions = if chain.hcm_mut().is_some() { permissions } else { for_tcp };
         let (matcher, shadow_matcher) = (Some(permissions.matcher()), permissions.shadow_matcher());
         if let Some(hcm) = chain.hcm_mut() {
             let rbac = HttpRbac { matcher, shadow_matcher, ..Default::default() };

@@ -21,6 +21,7 @@ pub mod mesh_metric;
 pub mod mesh_passthrough;
 pub mod mesh_proxy_patch;
 pub mod mesh_rate_limit;
+mod mesh_request_authentication;
 pub mod mesh_retry;
 pub mod mesh_tcp_route;
 pub mod mesh_timeout;

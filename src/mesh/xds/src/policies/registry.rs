@@ -29,6 +29,7 @@ pub const POLICIES: &[PolicyPlugin] = &[
     super::mesh_fault_injection::POLICY,
     super::mesh_rate_limit::POLICY,
     super::mesh_timeout::POLICY,
+    super::mesh_request_authentication::POLICY,
     super::mesh_traffic_permission::POLICY,
     super::mesh_health_check::POLICY,
     super::mesh_circuit_breaker::POLICY,

@@ -21,6 +21,8 @@ macro_rules! stages {
 }
 
 stages! {
+    /// MeshRequestAuthentication. Permissions read the claims that it has verified.
+    Jwt = "envoy.filters.http.jwt_authn",
     /// MeshTrafficPermission. No later filter sees a denied request.
     Rbac = "envoy.filters.http.rbac",
     /// MeshAccessLog: records the route, before a later filter answers the request.

@@ -8,6 +8,7 @@ use crate::envoy::core::HttpProtocolOptions;
 use crate::envoy::hcm::http_connection_manager::RouteSpecifier;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, Rds};
+use crate::envoy::http::jwt_authn::v3::{JwtAuthentication, jwt_provider::JwksSourceSpecifier};
 use crate::envoy::http::rbac::v3::{Rbac, RbacPerRoute};
 use crate::envoy::route::{FilterConfig, RouteConfiguration};
 use crate::envoy::{Any, UInt32Value, duration, is_packed, pack, required_ads_source, seconds, unpack};
@@ -72,6 +73,11 @@ pub(super) fn is_replaceable(hcm: &HttpConnectionManager, has_moved_permissions:
 fn is_self_contained(config: &Any) -> bool {
     if let Some(wrapper) = unpack::<ExtensionWithMatcher>(config) {
         return wrapper.extension_config.and_then(|inner| inner.typed_config).is_some_and(|it| is_self_contained(&it));
+    }
+    if let Some(JwtAuthentication { providers, .. }) = unpack(config) {
+        return providers
+            .values()
+            .all(|it| matches!(it.jwks_source_specifier, Some(JwksSourceSpecifier::LocalJwks(_))));
     }
     let package = config.type_url.strip_prefix("type.googleapis.com/envoy.extensions.filters.http.");
     package.and_then(|name| name.split('.').next()).is_some_and(|name| SELF_CONTAINED_FILTERS.contains(&name))

@@ -36,8 +36,11 @@ pub(super) fn collect_grants(
     rules: &CallerRules,
 ) -> (ChainGrants, String) {
     let server_name = chain.filter_chain_match.as_ref().and_then(|matched| matched.server_names.first());
-    let denied: Vec<_> = rules.deny.iter().filter_map(|callers| normalize(callers, server_name)).collect();
-    let mut allowed: Vec<_> = rules.allow.iter().filter_map(|callers| normalize(callers, server_name)).collect();
+    // An HTTP connection stays open while any of its requests may be allowed. TCP meets no condition.
+    let deny = rules.deny.iter().filter(|entry| !is_http || !entry.is_conditional());
+    let allow = rules.allow.iter().filter(|entry| is_http || !entry.is_conditional());
+    let denied: Vec<_> = deny.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
+    let mut allowed: Vec<_> = allow.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
     allowed.retain(|callers| !denied.iter().any(|denial| subsumes(denial, callers)));
     let partial = denied.iter().filter(|denial| allowed.iter().any(|callers| intersect(denial, callers).is_some()));
     let denials = partial.map(|denial| key_of("", denial)).collect::<BTreeSet<_>>().into_iter().collect();

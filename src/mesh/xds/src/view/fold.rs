@@ -217,6 +217,7 @@ impl<'a> Fold<'a> {
         if let (Some(after), Some(stored)) = (after, stored)
             && after.spec == stored.spec
             && after.meta.labels == stored.meta.labels
+            && (key.kind != registry::MESH_REQUEST_AUTHENTICATION || after.status == stored.status)
         {
             return;
         }

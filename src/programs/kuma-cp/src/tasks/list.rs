@@ -87,6 +87,10 @@ fn start_leader_tasks(
         tasks.on_leader("Vault", input, |(store, settings, health), now| {
             vault_ca::run(store, settings, now.term, health)
         });
+        // Every 30 seconds for each issuer, unless its policy has another interval.
+        tasks.on_leader("issuer keys", Arc::clone(store), |store, now| async move {
+            issuer_keys::run(&*store, now.term).await;
+        });
     }
     // Every 0.5 to 5 seconds while a stage of a new CA is pending.
     tasks.on_leader(

@@ -58,6 +58,8 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
             spec["targetRef"] = json!({"kind": "Dataplane"});
             vec![spec]
         }
+        "MeshRequestAuthentication" => vec![inbound(json!({"allowMissing": true, "jwtRules": [
+            {"issuer": "a", "audiences": [long], "jwks": r#"{"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}"#}]}))],
         "MeshRetry" => {
             let retries = json!({"numRetries": version});
             vec![outbound(json!({"http": retries, "grpc": retries, "tcp": {"maxConnectAttempt": version}}))]

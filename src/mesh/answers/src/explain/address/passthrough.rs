@@ -43,7 +43,7 @@ pub(in crate::explain) fn explain(
     };
     let service = ExplainedService { name: format!("{scheme}://{}", host_port(&to.host, to.port)), kri: String::new() };
     let mut caveats = BTreeSet::from_iter(proxy.facts.caveats_of(proxy.entry));
-    let call = Call { proxy, connection, address: &address, service: &service, pod_ids: pod_ids.as_ref() };
+    let call = Call { proxy, sample, connection, address: &address, service: &service, pod_ids: pod_ids.as_ref() };
     let route = proxy.is_transparent().then(|| call.route(&mut caveats)).transpose()?;
     let message = match route {
         Some(_) => "not a service of the mesh",
@@ -66,6 +66,7 @@ pub(in crate::explain) fn explain(
 
 struct Call<'a> {
     proxy: &'a Configured<'a>,
+    sample: &'a SampleRequest,
     connection: Connection<'a>,
     address: &'a str,
     service: &'a ExplainedService,
@@ -135,7 +136,8 @@ impl Call<'_> {
         tls: Option<ClientTls>,
         caveats: &mut BTreeSet<Caveat>,
     ) -> Result<ExplainedRoute, ExplainError> {
-        let side = self.arrival(owner, &ArrivingCall { port: String::new(), tls })?;
+        let side =
+            self.arrival(owner, &ArrivingCall { port: String::new(), tls, request: Some(self.sample.to_arriving()) })?;
         caveats.extend(side.caveats);
         let service = self.service.clone();
         route.backends.push(ExplainedBackend { service, percent: 100.0, values: Vec::new(), endpoints: side.groups });

@@ -2,6 +2,7 @@
 //! so a silent one could read what the server sends, and hold its connections.
 
 use model::kinds::matches::{Match, SpiffeMatchType};
+use model::kinds::mesh_traffic_permission::PermissionEntry;
 
 use super::matcher::Permissions;
 use crate::envoy::core::transport_socket::ConfigType;
@@ -58,7 +59,7 @@ pub(super) struct Accepted {
 )]
 pub(super) struct TooManyDenials;
 
-/// Lets a chain with a TCP proxy accept only the certificates of permitted clients.
+/// Lets a chain with a TCP proxy accept only the certificates of permitted clients. The permissions have no conditions.
 pub(super) fn restrict(chain: &mut Chain, permissions: &Permissions) -> Result<(), TooManyDenials> {
     if chain.tcp_proxy_mut().is_some()
         && let Some(socket) = &mut chain.chain.transport_socket
@@ -92,11 +93,17 @@ pub(super) fn accepted(permissions: &Permissions, server_name: Option<&str>) -> 
                 .iter()
                 .chain(&conf.allow_with_shadow_deny)
                 .flatten()
+                .map(PermissionEntry::callers)
                 .filter(may_hold)
                 .filter_map(Ids::from_match),
         );
         denied.extend(
-            conf.deny.iter().flatten().filter(holds).map(|matched| Ids::from_match(matched).unwrap_or(EVERYONE)),
+            conf.deny
+                .iter()
+                .flatten()
+                .map(PermissionEntry::callers)
+                .filter(holds)
+                .map(|matched| Ids::from_match(matched).unwrap_or(EVERYONE)),
         );
     }
     for list in [&mut allowed, &mut denied] {

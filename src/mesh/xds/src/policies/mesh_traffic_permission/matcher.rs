@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 
-use model::kinds::matches::{Match, SpiffeMatchType};
-use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::kinds::matches::SpiffeMatchType;
+use model::kinds::mesh_traffic_permission::{PermissionEffect, PermissionEntry, TrafficPermissionConf};
 use model::sni::is_external;
 
+use super::conditions::from_entry;
 use crate::generators::envoy_builders::predicate::{
     self, any_of, decide, decide_if, everyone, first_of, has_malformed_id,
 };
@@ -33,8 +34,17 @@ impl Permissions {
     /// Whether any rule matches the SNI.
     pub(super) fn name_servers(&self) -> bool {
         let confs = self.0.iter().filter_map(|permission| permission.conf.as_ref());
-        let lists = confs.flat_map(|conf| [&conf.deny, &conf.allow, &conf.allow_with_shadow_deny]);
-        lists.flatten().flatten().any(|matched| matched.sni.is_some())
+        confs.flat_map(|conf| conf.entries()).any(|entry| entry.caller.sni.is_some())
+    }
+
+    /// The rules for TCP. See [`TrafficPermissionConf::remove_conditions`].
+    pub(super) fn without_conditions(&self) -> Self {
+        let mut rules = self.clone();
+        let confs = rules.0.iter_mut().flat_map(|permission| &mut permission.conf);
+        for conf in confs.filter(|conf| conf.entries().any(PermissionEntry::is_conditional)) {
+            Arc::make_mut(conf).remove_conditions();
+        }
+        rules
     }
 
     /// Removes the permissions for external services. At an inbound, a client could send their SNI as well.
@@ -44,14 +54,14 @@ impl Permissions {
         }
         for conf in self.0.iter_mut().flat_map(|permission| &mut permission.conf).map(Arc::make_mut) {
             for allowed in conf.allow.iter_mut().chain(&mut conf.allow_with_shadow_deny) {
-                allowed.retain(|matched| !matched.sni.as_ref().is_some_and(|sni| is_external(&sni.value)));
+                allowed.retain(|entry| !entry.caller.sni.as_ref().is_some_and(|sni| is_external(&sni.value)));
             }
         }
     }
 
     /// The same decisions as [`Self::matcher`], without policies and unknown types.
     pub(super) fn caller_rules(&self) -> CallerRules {
-        let is_known = |matched: &Match| predicate::from_match(matched).is_some();
+        let is_known = |entry: &PermissionEntry| predicate::from_match(entry.callers()).is_some();
         let mut rules = CallerRules::default();
         for permission in &self.0 {
             let Some(conf) = permission.conf.as_ref().filter(|conf| conf.deny.iter().flatten().all(is_known)) else {
@@ -78,7 +88,7 @@ impl Permissions {
             let conf = permission.conf.as_ref()?;
             let listed = conf.allow.iter().chain(&conf.allow_with_shadow_deny).flatten();
             Some(decide_if(
-                any_of(listed.filter_map(predicate::from_match).collect())?,
+                any_of(listed.filter_map(|entry| from_entry(entry, PermissionEffect::Allow)).collect())?,
                 &permission.policy,
                 Verdict::Allow,
             ))
@@ -93,7 +103,7 @@ impl Permissions {
     fn allow_unlisted_ids(&self) -> bool {
         let confs = self.0.iter().filter_map(|permission| permission.conf.as_ref());
         let mut allowed = confs.flat_map(|conf| [&conf.allow, &conf.allow_with_shadow_deny]).flatten().flatten();
-        allowed.any(|matched| matched.spiffe_id.as_ref().is_none_or(|id| id.kind != SpiffeMatchType::Exact))
+        allowed.any(|entry| entry.caller.spiffe_id.as_ref().is_none_or(|id| id.kind != SpiffeMatchType::Exact))
     }
 
     /// The matcher that only counts: it decides as if no rule had `allowWithShadowDeny`. `None` when none has.
@@ -112,6 +122,6 @@ fn deny_by_default(matchers: Vec<FieldMatcher>) -> Matcher {
 }
 
 /// Matches denied clients. An unknown match type could mean anyone, so it denies everyone.
-fn any_denied(matches: &[Match]) -> Option<Predicate> {
-    any_of(matches.iter().map(|matched| predicate::from_match(matched).unwrap_or_else(everyone)).collect())
+fn any_denied(entries: &[PermissionEntry]) -> Option<Predicate> {
+    any_of(entries.iter().map(|entry| from_entry(entry, PermissionEffect::Deny).unwrap_or_else(everyone)).collect())
 }

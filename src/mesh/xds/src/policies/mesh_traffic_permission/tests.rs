@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use model::kinds::matches::{Match, SniMatch, SniMatchType, SpiffeIdMatch, SpiffeMatchType};
+use model::kinds::mesh_traffic_permission::PermissionEntry;
 use model::spiffe::SpiffeId;
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -92,7 +93,7 @@ fn without_identity_nothing_is_added() {
 #[test]
 fn what_cannot_be_read_lets_no_one_in() {
     let allow = TrafficPermissionConf {
-        allow: Some(vec![Match::default(), spiffe(SpiffeMatchType::Prefix, "spiffe://")]),
+        allow: Some(vec![PermissionEntry::default(), spiffe(SpiffeMatchType::Prefix, "spiffe://")]),
         ..TrafficPermissionConf::default()
     };
     let unread = Permissions(vec![permission(allow), Permission { policy: "p".to_owned(), conf: None }]);
@@ -106,8 +107,8 @@ fn what_cannot_be_read_lets_no_one_in() {
     assert!(!allows(&Permissions(vec![permission(unknown)]).matcher(), "spiffe://a", "x"));
 }
 
-fn spiffe(kind: SpiffeMatchType, value: &str) -> Match {
-    Match { spiffe_id: Some(SpiffeIdMatch { kind, value: value.to_owned() }), sni: None }
+fn spiffe(kind: SpiffeMatchType, value: &str) -> PermissionEntry {
+    Match { spiffe_id: Some(SpiffeIdMatch { kind, value: value.to_owned() }), sni: None }.into()
 }
 
 fn permission(conf: TrafficPermissionConf) -> Permission {
@@ -160,14 +161,14 @@ fn holds(predicate: &Predicate, spiffe_id: &str, sni: &str) -> bool {
 /// What the policies say, read plainly: denied when any denial matches, else allowed when any
 /// permission matches, else denied.
 fn reference(confs: &[TrafficPermissionConf], spiffe_id: &str, sni: &str) -> bool {
-    let named = |matched: &Match| {
+    let named = |PermissionEntry { caller: matched, .. }: &PermissionEntry| {
         let id = matched.spiffe_id.as_ref().is_none_or(|id| match id.kind {
             SpiffeMatchType::Exact => id.value == spiffe_id,
             _ => spiffe_id.starts_with(&id.value),
         });
         id && matched.sni.as_ref().is_none_or(|name| name.value == sni)
     };
-    let any = |list: fn(&TrafficPermissionConf) -> &Option<Vec<Match>>| {
+    let any = |list: fn(&TrafficPermissionConf) -> &Option<Vec<PermissionEntry>>| {
         confs.iter().any(|c| list(c).iter().flatten().any(named))
     };
     !any(|c| &c.deny) && (any(|c| &c.allow) || any(|c| &c.allow_with_shadow_deny))
@@ -188,7 +189,7 @@ fn any_match() -> impl Strategy<Value = Match> {
 }
 
 fn any_conf() -> impl Strategy<Value = TrafficPermissionConf> {
-    let list = || prop::option::of(prop::collection::vec(any_match(), 0..3));
+    let list = || prop::option::of(prop::collection::vec(any_match().prop_map(PermissionEntry::from), 0..3));
     (list(), list(), list()).prop_map(|(deny, allow, allow_with_shadow_deny)| TrafficPermissionConf {
         deny,
         allow_with_shadow_deny,
@@ -235,7 +236,7 @@ proptest! {
         id in "spiffe://[a._A]{0,2}(/[.]{0,3}[aZ0_-]?){0,3}(||||[;,=%\"é\n]a|,spiffe://a)",
     ) {
         let by_name = Match { spiffe_id: None, sni: Some(SniMatch { kind: SniMatchType::Exact, value: "one".to_owned() }) };
-        for matched in [spiffe(SpiffeMatchType::Prefix, "spiffe://"), by_name] {
+        for matched in [spiffe(SpiffeMatchType::Prefix, "spiffe://"), by_name.into()] {
             let conf = TrafficPermissionConf { allow: Some(vec![matched]), ..Default::default() };
             let matcher = Permissions(vec![permission(conf)]).matcher();
             prop_assert_eq!(allows(&matcher, &id, "one"), SpiffeId::parse(&id).is_ok());
@@ -271,7 +272,7 @@ proptest! {
         if let Some(sni) = matched.sni.as_mut().filter(|_| is_unknown) {
             sni.kind = "Future".into();
         }
-        let list = Some(vec![matched.clone()]);
+        let list = Some(vec![matched.clone().into()]);
         let everyone = Some(vec![spiffe(SpiffeMatchType::Prefix, "spiffe://")]);
         let [allowing, denying] = [(list.clone(), None), (everyone, list)].map(|(allow, deny)| {
             Permissions(vec![permission(TrafficPermissionConf { allow, deny, ..Default::default() })]).matcher()
@@ -288,7 +289,7 @@ proptest! {
     #[test]
     fn one_more_denial_never_lets_anyone_in(confs in prop::collection::vec(any_conf(), 0..4), denied in any_match()) {
         let before = Permissions(confs.iter().cloned().map(permission).collect()).matcher();
-        let more = TrafficPermissionConf { deny: Some(vec![denied]), ..TrafficPermissionConf::default() };
+        let more = TrafficPermissionConf { deny: Some(vec![denied.into()]), ..TrafficPermissionConf::default() };
         let after = Permissions(confs.into_iter().chain([more]).map(permission).collect()).matcher();
         for id in IDS {
             for name in NAMES {

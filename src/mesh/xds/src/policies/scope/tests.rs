@@ -29,6 +29,7 @@ fn confs() -> Vec<Value> {
         json!({"rules": [{"default": {"http": [{"abort": {"httpStatus": 503, "percentage": 50}}]}}]}),
         json!({"rules": [{"default": {"local": {"http": rate}}}]}),
         json!({"rules": [{"default": timeouts}], "to": [all(&timeouts)]}),
+        json!({"rules": [{"default": {"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]}}]}),
         json!({"rules": [{"default": {"allow": [{"spiffeID": {"type": "Prefix", "value": "spiffe://td/"}}]}}]}),
         json!({"to": [all(&json!({"interval": "7s", "http": {"path": "/up"}, "tcp": {}}))]}),
         json!({"rules": [{"default": limits}], "to": [all(&limits)]}),

@@ -61,6 +61,7 @@ fn for_all(kind: Kind) -> Value {
             json!({"appendModifications": [{"cluster": {"operation": "Add", "value": "name: patched"}}]})
         }
         "MeshRateLimit" => json!({"local": {"http": {"requestRate": {"num": 7, "interval": "1s"}}}}),
+        "MeshRequestAuthentication" => json!({"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]}),
         "MeshScope" => json!({"mode": "Matched", "refs": []}),
         "MeshTimeout" => json!({"http": {"requestTimeout": "7s"}}),
         "MeshTLS" => json!({"mode": "Permissive"}),

@@ -133,7 +133,7 @@ fn other_changes_name_their_cause() {
         (service("new", "db", "241.0.0.9"), &[]),
         (external("new", "http"), &[]),
         (patch("lua.v3.Lua"), &[]),
-        (patch("jwt_authn.v3.JwtAuthentication"), &[Listener]),
+        (patch("oauth2.v3.OAuth2"), &[Listener]),
         (patch("rbac.v3.RBAC"), &[Tls, Listener]),
         (edited(web(), "/spec/networking/inbound/0/protocol", "tcp"), &[Protocol]),
         (edited(web(), "/spec/networking/inbound/0/name", "renamed"), &[Removed]),
@@ -181,4 +181,19 @@ fn the_parts_of_an_inbound() {
         resources.as_object_mut().unwrap().retain(|name, _| name.starts_with(HTTP_INBOUND) || name == "system_grants");
     }
     expect_test::expect_file!["golden/split_inbound.json"].assert_eq(&format!("{:#}\n", Value::Object(shown)));
+}
+
+#[test]
+fn conditions_close_only_tcp_connections() {
+    let allow = permission("td/a")["spec"]["rules"][0]["default"]["allow"].take();
+    let reads = json!([{"spiffeID": allow[0]["spiffeID"], "method": "GET"}]);
+    for conf in [json!({"allow": reads}), json!({"allow": allow, "deny": [{"method": "PUT"}]})] {
+        let mut world = world_with(&[permission("td/a")]);
+        let before = world.split_config("web");
+        world.put(&inbound("MeshTrafficPermission", &conf));
+        let after = world.split_config("web");
+        assert!(after.grants().iter().any(|chain| chain.is_http) && after.grants().iter().any(|chain| !chain.is_http));
+        assert!(after.grants().iter().all(|chain| chain.callers.len() == usize::from(chain.is_http)), "{conf}");
+        assert!(find_closures([[&*before, &*after]])[0].iter().all(|it| it.cause == ClosureCause::Revoked));
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::Labels;
 use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_tls::{TlsConf, TlsMode};
-use model::kinds::mesh_traffic_permission::TrafficPermissionConf;
+use model::kinds::mesh_traffic_permission::{PermissionEntry, TrafficPermissionConf};
 use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::sni::is_external;
 use policy::selection::required_labels;
@@ -76,13 +76,17 @@ impl Callers {
 }
 
 fn allowed(rules: &ListenerRules) -> impl Iterator<Item = &Match> {
-    rules.iter().flat_map(|conf| conf.allow.iter().chain(&conf.allow_with_shadow_deny)).flatten()
+    rules
+        .iter()
+        .flat_map(|conf| conf.allow.iter().chain(&conf.allow_with_shadow_deny))
+        .flatten()
+        .map(PermissionEntry::callers)
 }
 
 fn allows(rules: &ListenerRules, id: &str, server_name: Option<&str>) -> bool {
-    let mut denied = rules.iter().flat_map(|conf| &conf.deny).flatten();
+    let mut denied = rules.iter().flat_map(|conf| &conf.deny).flatten().filter(|entry| !entry.is_conditional());
     allowed(rules).any(|rule| matches_caller(rule, id, server_name) != Some(false))
-        && !denied.any(|rule| matches_caller(rule, id, server_name) == Some(true))
+        && !denied.any(|entry| matches_caller(entry.callers(), id, server_name) == Some(true))
 }
 
 /// Whether a rule is for the caller with this SPIFFE ID; `None` if that is unknown. An inbound is called under the server names

@@ -2,16 +2,24 @@
 
 use std::sync::Arc;
 
-use model::UnappliedReason::{ConfinedToNamespace, InvalidResource, NoIdentity, NoMatch, UnresolvedReference};
+use model::UnappliedReason::{
+    ConfinedToNamespace, InvalidResource, IssuerKeysNotRefreshed, NoIdentity, NoIssuerKeys, NoMatch, NotHttp,
+    UnresolvedReference,
+};
 use model::kinds::conditions::{ConditionStatus, ConditionsStatus};
+use model::kinds::mesh_request_authentication::{
+    FetchedKeySet, MeshRequestAuthentication, RequestAuthenticationStatus,
+};
 use model::kinds::target_ref::{BackendRef, RefKind};
-use model::registry::{DATAPLANE, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::registry::{
+    DATAPLANE, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION,
+};
 use model::{Kri, Resource, Unapplied};
 use policy::Policy;
 use policy::backend::{self, Unresolved};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
-use policy::warnings::{KnownTrustDomains, KnownWorkloads, label_hint, typo_hint};
+use policy::warnings::{KnownTrustDomains, KnownWorkloads, find_tcp_port, find_unknown_issuer, label_hint, typo_hint};
 
 use crate::view::identities::has_provider;
 use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
@@ -52,6 +60,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         let unknown_ids = domains.iter().flat_map(|domains| domains.warnings(policy));
         found.extend(unknown_ids.map(|message| Unapplied::new(key, NoMatch, message)));
         found.extend(missing_telemetry_backend(view, policy));
+        check_requests(view, policy, found);
         check_targets(view, policy, found);
     }
 }
@@ -81,6 +90,26 @@ fn missing_telemetry_backend(view: &MeshView, policy: &Policy) -> Option<Unappli
     let resolved = stored.status::<ConditionsStatus>()?.condition("BackendRefsResolved")?;
     (resolved.status == ConditionStatus::False)
         .then(|| Unapplied::new(&stored.key, UnresolvedReference, &resolved.message))
+}
+
+/// Checks the ports and the issuers of a policy for requests.
+fn check_requests(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
+    let mut add = |reason, message: String| found.push(Unapplied::new(&policy.resource.key, reason, message));
+    if let Some(message) = find_tcp_port(policy, |kind| view.list_kind(kind)) {
+        add(NotHttp, message);
+    }
+    if let Some(message) = find_unknown_issuer(policy, view.list_kind(MESH_REQUEST_AUTHENTICATION)) {
+        add(NoMatch, message);
+    }
+    let (spec, status) = (policy.resource.spec(), policy.resource.status::<RequestAuthenticationStatus>());
+    let issuers = spec.into_iter().flat_map(MeshRequestAuthentication::remote_issuers);
+    for FetchedKeySet { issuer, jwks, error } in issuers.filter_map(|rule| status?.find(&rule.issuer)) {
+        match (error, jwks) {
+            (Some(why), None) => add(NoIssuerKeys, format!("all tokens of {issuer} are refused: {why}")),
+            (Some(why), Some(_)) => add(IssuerKeysNotRefreshed, format!("the stored keys of {issuer} are used: {why}")),
+            (None, _) => {}
+        }
+    }
 }
 
 /// Checks the items of `to`, and the backends of routes.

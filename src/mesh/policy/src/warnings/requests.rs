@@ -1,0 +1,66 @@
+//! Finds rules for requests that a proxy cannot evaluate.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::kinds::dataplane::{Dataplane, ListenerType};
+use model::kinds::mesh_external_service::MeshExternalService;
+use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_REQUEST_AUTHENTICATION};
+use model::{Kind, Resource, input, shortened, sni};
+
+use super::selects;
+use crate::policy::Policy;
+use crate::selection::{ProxySubject, select};
+
+/// A warning about the first TCP port that a policy for requests selects. `in_mesh` lists the resources of a kind.
+pub fn find_tcp_port<'a, I>(policy: &Policy, in_mesh: impl Fn(Kind) -> I) -> Option<String>
+where
+    I: Iterator<Item = &'a Arc<Resource>>,
+{
+    let is_authentication = policy.resource.key.kind == MESH_REQUEST_AUTHENTICATION;
+    let effect = if is_authentication { "no token is checked" } else { describe_effect(policy.resource.spec()?)? };
+    let port = in_mesh(DATAPLANE).filter(|dataplane| selects(policy, dataplane)).find_map(|dataplane| {
+        let (spec, selection) = (dataplane.spec::<Dataplane>()?, select(policy, &ProxySubject::read(dataplane).ok()?));
+        let mut selected = spec.inbounds().iter().filter(|inbound| selection.covers(&inbound.section_name()));
+        if let Some(inbound) = selected.find(|inbound| !inbound.parsed_protocol().is_http()) {
+            return Some(format!("port {} of {:?}", inbound.port, dataplane.key.name));
+        }
+        if is_authentication || !spec.has_listener(ListenerType::ZoneEgress) {
+            return None;
+        }
+        let is_tcp = |spec: &MeshExternalService| !spec.matched.parsed_protocol().is_http();
+        let service = in_mesh(MESH_EXTERNAL_SERVICE).find(|service| service.spec().is_some_and(is_tcp))?;
+        Some(format!("the external service {:?}", service.key.name))
+    })?;
+    Some(format!(
+        "{port} is TCP, so {effect} there: set its protocol to http, http2 or grpc, or select other ports with spec.targetRef"
+    ))
+}
+
+/// What the conditions do on a TCP port; `None` without any. Entries for one external service do not count.
+fn describe_effect(spec: &MeshTrafficPermission) -> Option<&'static str> {
+    let counts = |entry: &PermissionEntry| {
+        entry.is_conditional() && !entry.caller.sni.as_ref().is_some_and(|name| sni::is_external(&name.value))
+    };
+    if spec.rules.iter().flat_map(|rule| &rule.default.deny).flatten().any(counts) {
+        return Some("a deny with conditions denies all connections of its callers");
+    }
+    spec.entries().any(counts).then_some("an allow with conditions allows nothing")
+}
+
+/// A warning about the first issuer in a permission that none of these MeshRequestAuthentications has.
+pub fn find_unknown_issuer<'a>(
+    policy: &Policy,
+    authentications: impl Iterator<Item = &'a Arc<Resource>>,
+) -> Option<String> {
+    let entries = policy.resource.spec::<MeshTrafficPermission>()?.entries();
+    let mut named = entries.flat_map(|entry| &entry.request.jwt).map(|jwt| jwt.issuer.as_str()).peekable();
+    named.peek()?;
+    let rules = authentications.filter_map(|it| it.spec()).flat_map(MeshRequestAuthentication::issuers);
+    let known: BTreeSet<_> = rules.map(|rule| rule.issuer.as_str()).collect();
+    let issuer = named.find(|issuer| !known.contains(issuer))?;
+    let hint = input::did_you_mean(input::nearest(issuer, known));
+    Some(shortened(format!("jwt.issuer {issuer:?} matches no request until a MeshRequestAuthentication has it{hint}")))
+}

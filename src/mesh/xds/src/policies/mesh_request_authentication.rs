@@ -1,0 +1,100 @@
+//! MeshRequestAuthentication: verifies JSON Web Tokens.
+//! Touches: the JWT filter of every HTTP filter chain of an inbound, also in plaintext.
+//!
+//! The keys are part of the filter, so a proxy never calls an issuer. An invalid policy refuses all requests.
+
+use std::sync::Arc;
+
+use model::kinds::mesh_request_authentication::{BEARER, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS};
+use model::registry;
+use serde_json::{Value, json};
+
+use super::{Edit, Part, PolicyPlugin, Reads};
+use crate::envoy::core::{DataSource, data_source::Specifier};
+use crate::envoy::http::jwt_authn::v3::jwt_provider::{JwksSourceSpecifier, NormalizePayload};
+use crate::envoy::http::jwt_authn::v3::jwt_requirement::RequiresType;
+use crate::envoy::http::jwt_authn::v3::requirement_rule::RequirementType;
+use crate::envoy::http::jwt_authn::v3::{
+    JwtAuthentication, JwtClaimToHeader, JwtHeader, JwtProvider, JwtRequirement, JwtRequirementOrList, RequirementRule,
+};
+use crate::envoy::pack;
+use crate::envoy::route::{RouteMatch, route_match::PathSpecifier};
+use crate::resource_set::{FilterStage, Origin, add_http_filter};
+
+/// The key of the verified claims in the metadata of the filter.
+pub(super) const CLAIMS: &str = "claims";
+
+/// An Ed25519 key that verifies nothing, because no point of the curve has y = 2.
+const UNUSABLE_KEY: &str = "AgAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
+    kind: registry::MESH_REQUEST_AUTHENTICATION,
+    edits: &[(Part::Inbounds, &[Reads::InboundRules])],
+    edit,
+};
+
+fn edit(edit: &mut Edit<'_>) {
+    for listener in edit.set.listeners.values_mut().filter(|listener| listener.origin == Origin::Inbound) {
+        let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
+        let Some(own) = own.filter(|own| !own.rules.is_empty()) else { continue };
+        let confs = own.rules.iter().map(|rule| edit.unapplied.read(&rule.conf, Some(&rule.origin.policy)));
+        let filter = pack(&build_filter(&confs.collect::<Option<Vec<_>>>().unwrap_or_default()));
+        for hcm in listener.chains.iter_mut().filter_map(|chain| chain.hcm_mut()) {
+            add_http_filter(hcm, FilterStage::Jwt, filter.clone());
+        }
+    }
+}
+
+/// Without issuers, it refuses all requests.
+fn build_filter(confs: &[Arc<RequestAuthenticationConf>]) -> JwtAuthentication {
+    let mut providers: Vec<_> = confs.iter().flat_map(|conf| &conf.jwt_rules).map(build_provider).collect();
+    let allows_missing = !providers.is_empty() && confs.iter().all(|conf| conf.allow_missing == Some(true));
+    if providers.is_empty() {
+        providers.push(JwtProvider { jwks_source_specifier: Some(build_keys(None)), ..Default::default() });
+    }
+    let require = |what| JwtRequirement { requires_type: Some(what) };
+    let by_name = (0..providers.len()).map(|at| RequiresType::ProviderName(at.to_string()));
+    let missing = allows_missing.then(|| RequiresType::AllowMissing(Default::default()));
+    let requirement = match <[_; 1]>::try_from(Vec::from_iter(by_name.chain(missing).map(require))) {
+        Ok([only]) => only,
+        Err(requirements) => require(RequiresType::RequiresAny(JwtRequirementOrList { requirements })),
+    };
+    let rule = RequirementRule {
+        r#match: Some(RouteMatch { path_specifier: Some(PathSpecifier::Prefix(String::new())), ..Default::default() }),
+        requirement_type: Some(RequirementType::Requires(requirement)),
+    };
+    let providers = providers.into_iter().enumerate().map(|(at, provider)| (at.to_string(), provider));
+    JwtAuthentication { providers: providers.collect(), rules: vec![rule], ..Default::default() }
+}
+
+fn build_provider(rule: &JwtRule) -> JwtProvider {
+    let headers = rule.output_claim_to_headers.iter();
+    let headers = headers.map(|it| JwtClaimToHeader {
+        header_name: it.header.clone(),
+        claim_name: it.claim.clone(),
+        ..Default::default()
+    });
+    JwtProvider {
+        issuer: rule.issuer.clone(),
+        audiences: rule.audiences.clone(),
+        jwks_source_specifier: Some(build_keys(rule.jwks.as_deref())),
+        // By default Envoy would also read a token in the query.
+        from_headers: vec![JwtHeader { name: "authorization".to_owned(), value_prefix: BEARER.to_owned() }],
+        forward: rule.forward_original_token == Some(true),
+        claim_to_headers: headers.collect(),
+        payload_in_metadata: CLAIMS.to_owned(),
+        normalize_payload_in_metadata: Some(NormalizePayload {
+            space_delimited_claims: SPACE_DELIMITED_CLAIMS.map(str::to_owned).into(),
+        }),
+        ..Default::default()
+    }
+}
+
+/// Envoy rejects a filter without a readable key, and would then go on without checking tokens. So each set has one more.
+fn build_keys(jwks: Option<&str>) -> JwksSourceSpecifier {
+    let set: Value = jwks.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    let mut keys = set["keys"].as_array().cloned().unwrap_or_default();
+    keys.push(json!({"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "unusable", "x": UNUSABLE_KEY}));
+    let specifier = Some(Specifier::InlineString(json!({"keys": keys}).to_string()));
+    JwksSourceSpecifier::LocalJwks(DataSource { specifier, ..Default::default() })
+}

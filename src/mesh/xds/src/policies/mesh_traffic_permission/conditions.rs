@@ -1,0 +1,66 @@
+//! Converts the method, path and token of a permission into Envoy's matching API.
+
+use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::DynamicMetadataInput;
+use envoy_types::pb::envoy::extensions::matching::common_inputs::network::v3::dynamic_metadata_input::{
+    PathSegment, path_segment::Segment,
+};
+use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::Metadata;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use model::kinds::mesh_traffic_permission::{
+    ANY_PATH, JwtCondition, PathCondition, PermissionEffect, PermissionEntry, build_dot_segment_regex,
+};
+
+use crate::envoy::matcher::value_matcher::MatchPattern;
+use crate::envoy::matcher::{
+    HttpRequestHeaderMatchInput, ListMatcher, OrMatcher, StringMatcher, ValueMatcher, list_matcher, string_matcher,
+};
+use crate::generators::envoy_builders::predicate::{
+    all_of, any_of, custom, everyone, extension, from_match, not, regex_pattern, single,
+};
+use crate::policies::mesh_request_authentication::CLAIMS;
+use crate::resource_set::FilterStage;
+
+/// Matches the callers and their requests; `None` if the entry is empty, or its callers have an unknown type.
+pub(super) fn from_entry(entry: &PermissionEntry, effect: PermissionEffect) -> Option<Predicate> {
+    let mut all = vec![from_match(entry.callers())?];
+    // Some servers take `delete` for `DELETE`.
+    let flags = if effect == PermissionEffect::Deny { "(?i)" } else { "" };
+    all.extend(entry.request.method.iter().map(|it| has_header(":method", &format!("{flags}{}", regex::escape(it)))));
+    for path in entry.request.list_paths() {
+        all.push(has_path(&path, effect)?);
+    }
+    for (paths, value) in entry.request.jwt.iter().flat_map(JwtCondition::list_claims) {
+        all.push(any_of(paths.iter().map(|path| has_claim(path, value)).collect())?);
+    }
+    Some(all_of(all))
+}
+
+fn has_path(path: &PathCondition, effect: PermissionEffect) -> Option<Predicate> {
+    let is_named = path.build_regex(effect).map(|regex| has_header(":path", &regex));
+    let has_dots = has_header(":path", &build_dot_segment_regex());
+    match effect {
+        PermissionEffect::Allow => Some(all_of(vec![is_named?, not(has_dots)])),
+        PermissionEffect::Deny => {
+            any_of(vec![is_named.unwrap_or_else(everyone), has_dots, not(has_header(":path", ANY_PATH))])
+        }
+    }
+}
+
+fn has_header(name: &str, regex: &str) -> Predicate {
+    single(extension("header", &HttpRequestHeaderMatchInput { header_name: name.to_owned() }), regex_pattern(regex))
+}
+
+/// Matches this string, a list with it, or the boolean that it spells.
+fn has_claim(path: &[&str], value: &str) -> Predicate {
+    let matcher = |pattern| ValueMatcher { match_pattern: Some(pattern) };
+    let exact = Some(string_matcher::MatchPattern::Exact(value.to_owned()));
+    let text = matcher(MatchPattern::StringMatch(StringMatcher { match_pattern: exact, ignore_case: false }));
+    let list = ListMatcher { match_pattern: Some(list_matcher::MatchPattern::OneOf(Box::new(text.clone()))) };
+    let mut value_matchers = vec![text, matcher(MatchPattern::ListMatch(Box::new(list)))];
+    value_matchers.extend(value.parse().ok().map(MatchPattern::BoolMatch).map(matcher));
+    let value = Some(matcher(MatchPattern::OrMatch(OrMatcher { value_matchers })));
+
+    let path = [CLAIMS].iter().chain(path).map(|key| PathSegment { segment: Some(Segment::Key((*key).to_owned())) });
+    let input = DynamicMetadataInput { filter: FilterStage::Jwt.name().to_owned(), path: path.collect() };
+    custom(extension("claim", &input), extension("value", &Metadata { value, invert: false }))
+}

@@ -1,0 +1,136 @@
+//! Permissions for methods, paths and tokens. `src/web/tests/policies/jwt.spec.ts` has a real issuer, and the rotation of its keys.
+
+use anyhow::{Context, Result, ensure};
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
+use base64::Engine;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use serde_json::{Value, json};
+
+use crate::application::Application;
+use crate::services::Services;
+
+const PERMISSION: &str = "MeshTrafficPermission";
+
+/// Signs tokens of the issuer `login` for the audience `app`.
+pub(crate) struct Issuer(EcdsaKeyPair);
+
+impl Issuer {
+    pub(crate) fn new() -> Result<Self> {
+        Ok(Self(EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING)?))
+    }
+
+    /// The spec of a MeshRequestAuthentication.
+    pub(crate) fn policy(&self, allow_missing: bool) -> Value {
+        let (x, y) = self.0.public_key().as_ref()[1..].split_at(32);
+        let keys = json!({"keys": [{"kty": "EC", "crv": "P-256", "x": BASE64.encode(x), "y": BASE64.encode(y)}]});
+        rules(json!({"allowMissing": allow_missing, "jwtRules": [{"issuer": "login", "audiences": ["app"],
+            "jwks": keys.to_string(), "outputClaimToHeaders": [{"header": "x-user", "claim": "sub"}]}]}))
+    }
+
+    /// The header with a token, without the end of its line.
+    pub(crate) fn sign(&self, mut claims: Value) -> Result<String> {
+        for (name, default) in [("iss", "login"), ("aud", "app")] {
+            claims.as_object_mut().context("no claims")?.entry(name).or_insert(default.into());
+        }
+        let signed = [json!({"alg": "ES256"}), claims].map(|part| BASE64.encode(part.to_string())).join(".");
+        let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes())?;
+        Ok(format!("authorization: Bearer {signed}.{}", BASE64.encode(signature)))
+    }
+}
+
+fn rules(conf: Value) -> Value {
+    json!({"rules": [{"default": conf}]})
+}
+
+fn path(kind: &str, value: &str) -> Value {
+    json!({"path": {"type": kind, "value": value}})
+}
+
+/// `paths` are separated by spaces.
+async fn expect(mesh: &Services, status: u16, method: &str, paths: &str, headers: &str) -> Result<()> {
+    for path in paths.split_whitespace() {
+        let response = mesh.ask(method, path, headers).await?;
+        ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "{method} {path} {headers}: {response}");
+        ensure!(status != 200 || response.contains(&format!(" {path} ")), "{path} was changed: {response}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn no_spelling_of_a_path_bypasses_a_permission() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    // An attacker's proxy would not normalize paths.
+    let patch = json!({"networkFilter": {"operation": "Patch",
+        "match": {"name": "envoy.filters.network.http_connection_manager", "origin": "outbound"},
+        "jsonPatches": [{"op": "add", "path": "/normalizePath", "value": false}]}});
+    mesh.apply("MeshProxyPatch", "raw", json!({"default": {"appendModifications": [patch]}})).await?;
+    let spellings = r"/admin //admin /x/../admin /%61dmin /x/%2e%2e/admin /x%2f..%2fadmin /x\..\admin /x/..;/admin
+        /;a/admin /Admin /admin;a /admin/x /admin%2Fx /admin?a /%2541dmin /./admin /admin%00 /a/b:c/ /a//b%3Ac";
+    expect(&mesh, 200, "GET", spellings, "").await?;
+
+    let deny = json!([path("Prefix", "/admin"), path("Exact", "/a/b:c"), {"method": "DELETE"}]);
+    mesh.apply(PERMISSION, "deny", rules(json!({"deny": deny}))).await?;
+    expect(&mesh, 403, "GET", spellings, "").await?;
+    expect(&mesh, 403, "delete", "/", "").await?;
+    expect(&mesh, 200, "GET", "/ /administrator /x/admin /x?/../admin /x//a%2Fb;c /.well-known /a/b:c/d", "").await?;
+
+    let mut reads = path("Prefix", "/x");
+    reads["method"] = json!("GET");
+    let allow = rules(json!({"allow": [reads, {"grpc": {"service": "shop.Orders", "method": "Get"}}]}));
+    mesh.apply(PERMISSION, "allow", allow.clone()).await?;
+    mesh.apply(PERMISSION, "deny", allow).await?;
+    expect(&mesh, 403, "GET", &format!("{spellings} /xy /X /x/.. /x/%252e%252e/y"), "").await?;
+    expect(&mesh, 403, "POST", "/x /shop.Orders/GetAll /shop-Orders/Get", "").await?;
+    expect(&mesh, 200, "GET", "/x /x?y /x/a%2Fb", "").await?;
+    expect(&mesh, 200, "POST", "/shop.Orders/Get", "").await
+}
+
+#[tokio::test]
+async fn on_a_tcp_port_conditions_allow_nothing_and_deny_everything() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::with_protocol("tcp", &[("app", application.port())]).await?;
+    let all = json!([{"spiffeID": {"type": "Prefix", "value": "spiffe://default"}}]);
+    for (conf, is_allowed) in [
+        (json!({"allow": [{"method": "GET"}]}), false),
+        (json!({"allow": all}), true),
+        (json!({"allow": all, "deny": [{"method": "PUT"}]}), false),
+    ] {
+        mesh.apply(PERMISSION, "allow", rules(conf.clone())).await?;
+        assert_eq!(expect(&mesh, 200, "GET", "/", "").await.is_ok(), is_allowed, "{conf}");
+        let explained = mesh.control_plane.get("/meshes/default/dataplanes/client/_explain/request?to=app").await?;
+        assert_eq!(explained["verdict"] == "Allowed", is_allowed, "{explained}");
+        assert_eq!(mesh.control_plane.get("/faults").await?.to_string().contains("NotHttp"), !is_allowed);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_verified_claims_count() -> Result<()> {
+    let (application, issuer) = (Application::start("app", None).await?, Issuer::new()?);
+    let mesh = Services::start(&[("app", &application)]).await?;
+    mesh.apply("MeshRequestAuthentication", "login", issuer.policy(false)).await?;
+    let claims = json!({"scope": "write", "realm.roles": "admin", "verified": "true"});
+    mesh.apply(PERMISSION, "allow", rules(json!({"allow": [{"jwt": {"issuer": "login", "claims": claims}}]}))).await?;
+    let valid = json!({"sub": "ann", "scope": "read write", "realm": {"roles": ["admin"]}, "verified": true});
+    // The open connection has no JWT filter yet. Its last request must not pass either.
+    ensure!(mesh.ask("GET", "/", "").await?.starts_with("HTTP/1.1 40"));
+    mesh.client.call_until(crate::world::SOON, |status, _| status == 401).await?;
+    expect(&mesh, 401, "GET", "/", &(Issuer::new()?.sign(valid.clone())? + "\r\n")).await?;
+    for (name, value, status) in [
+        ("exp", json!(1), 401),
+        ("iss", json!("other"), 401),
+        ("aud", json!("other"), 403),
+        ("scope", json!("read"), 403),
+        ("verified", json!(false), 403),
+        ("sub", json!("ann"), 200),
+    ] {
+        let mut claims = valid.clone();
+        claims[name] = value;
+        expect(&mesh, status, "GET", "/", &(issuer.sign(claims)? + "\r\nx-user: root\r\n")).await?;
+    }
+    let seen = application.last_request();
+    ensure!(seen.contains("x-user: ann") && !seen.contains("root") && !seen.contains("Bearer"), "{seen}");
+    Ok(())
+}

@@ -1,0 +1,91 @@
+//! Policies for zones that cannot check requests: those of Kuma, and of earlier releases. They drop the fields that they do not
+//! know, which would turn an allow for one path into one for the whole port.
+
+use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
+use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
+use model::kinds::mesh_rollout::find_active;
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
+use model::kinds::target_ref::TargetRef;
+use model::labels::ZONE;
+use model::registry::MESH_TRAFFIC_PERMISSION;
+use model::{Resource, Spec};
+use serde::Deserialize;
+
+/// The proxies that the rules for requests in a policy or rollout select. It is empty if there are no such rules.
+fn list_targets(resource: &Resource) -> Vec<Option<TargetRef>> {
+    let if_conditional = |spec: &MeshTrafficPermission| {
+        spec.entries().any(PermissionEntry::is_conditional).then(|| spec.target_ref.clone())
+    };
+    let staged = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
+    let staged = staged.filter(|policy| policy.kind == MESH_TRAFFIC_PERMISSION.name).flat_map(|policy| &policy.spec);
+    let staged = staged.filter_map(|spec| if_conditional(&MeshTrafficPermission::deserialize(spec).ok()?));
+    let of_tokens = resource.spec::<MeshRequestAuthentication>().map(|spec| spec.target_ref.clone());
+    staged.chain(resource.spec().and_then(if_conditional)).chain(of_tokens).collect()
+}
+
+pub(super) fn has_request_rules(resource: &Resource) -> bool {
+    !list_targets(resource).is_empty()
+}
+
+/// What such a zone does instead, with the remedy; `None` if the resource has no rules for requests in this zone.
+pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<String> {
+    let may_select = |target: &Option<TargetRef>| target.iter().filter_map(|it| it.label(ZONE)).all(|it| it == zone);
+    let effect = if resource.key.kind == MESH_TRAFFIC_PERMISSION {
+        "an allow with conditions allows nothing there, and a deny with conditions denies all calls of its callers"
+    } else {
+        "this has no effect there"
+    };
+    list_targets(resource).iter().any(may_select).then(|| {
+        format!("it cannot check requests, so {effect}; upgrade it, or select another zone with the label {ZONE}")
+    })
+}
+
+/// A permission as it applies to TCP ports; `None` if nothing is left of it, and for other kinds.
+pub(super) fn remove_conditions(spec: &Spec) -> Option<Spec> {
+    let mut permission = spec.get::<MeshTrafficPermission>()?.clone();
+    for conf in permission.rules.iter_mut().map(|rule| &mut rule.default) {
+        if conf.deny.iter().flatten().any(|entry| entry.caller.is_empty()) {
+            conf.deny = Some(list_all_callers());
+        }
+        conf.remove_conditions();
+    }
+    permission.rules.retain(|rule| rule.default.entries().next().is_some());
+    if permission.rules.is_empty() { None } else { Spec::from_typed(permission).ok() }
+}
+
+/// These zones refuse the prefix `spiffe://`, so this has one for each character that can start a trust domain.
+fn list_all_callers() -> Vec<PermissionEntry> {
+    let prefixes = ('a'..='z').chain('0'..='9').chain(['.', '-', '_']).map(|first| format!("spiffe://{first}"));
+    let ids = prefixes.map(|value| SpiffeIdMatch { kind: SpiffeMatchType::Prefix, value });
+    ids.map(|id| Match { spiffe_id: Some(id), sni: None }.into()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Key, Meta, Timestamp};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::flow::{ZonePeer, from_global, to_zone};
+
+    #[test]
+    fn a_zone_that_drops_conditions_never_allows_more() {
+        let web = json!({"spiffeID": {"type": "Exact", "value": "spiffe://td/web"}});
+        let reads = json!({"spiffeID": web["spiffeID"], "method": "GET"});
+        let spec = |conf: Value| MESH_TRAFFIC_PERMISSION.codec.admit(json!({"rules": [{"default": conf}]})).unwrap();
+        for (conf, expected) in [
+            (json!({"allow": [reads], "allowWithShadowDeny": [reads]}), None),
+            (json!({"allow": [reads, web]}), Some(json!({"allow": [web]}))),
+            (json!({"deny": [reads]}), Some(json!({"deny": [web]}))),
+            (json!({"deny": [{"method": "GET"}]}), Some(json!({"deny": list_all_callers()}))),
+        ] {
+            let (key, meta) = (Key::new(MESH_TRAFFIC_PERMISSION, "m", "p"), Meta::new(Timestamp::UNIX_EPOCH));
+            let policy = Resource { key, meta, spec: spec(conf), status: None };
+            assert_eq!(to_zone(&policy, &ZonePeer::new("east")).unwrap().spec, policy.spec);
+            let copy = to_zone(&policy, &ZonePeer { checks_requests: false, ..ZonePeer::new("east") });
+            copy.iter().for_each(|copy| from_global(copy, None).unwrap());
+            assert_eq!(copy.map(|copy| copy.spec), expected.map(spec));
+            assert!(explain_unsupported(&policy, "east").is_some());
+        }
+    }
+}
