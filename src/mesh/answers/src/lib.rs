@@ -5,6 +5,7 @@
 //!
 //! | directory | what it contains |
 //! |---|---|
+//! | `access` | whether a port accepts a caller, or one of its requests |
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `observed` | permissions from the callers that were seen, and who of them would be denied |

@@ -74,7 +74,10 @@ pub(super) fn index_ports(view: &MeshView) -> BTreeMap<WorkloadPort, PortInstanc
         for (key, section) in entry.subject.inbounds().filter(|(key, _)| key.port != u32::from(NO_SERVICE_PORT)) {
             let Some(access) = all.get(key) else { continue };
             if egresses.iter().any(|egress| u32::from(egress.port) == key.port) {
-                external.iter().for_each(|kri| add(PortSection::External(kri.to_string()), access, vec![kri.clone()]));
+                for kri in &external {
+                    let access = access.clone().for_service(view.destination(kri).map(|it| &it.details));
+                    add(PortSection::External(kri.to_string()), &access, vec![kri.clone()]);
+                }
             } else {
                 let services = served.iter().filter(|it| it.2 == key.port).map(|(it, port, _)| it.port_kri(port));
                 add(PortSection::Inbound(section.to_owned()), access, services.collect());
