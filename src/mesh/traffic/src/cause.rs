@@ -21,7 +21,7 @@ pub enum FailureCause {
     ConnectionReset = 4,
     /// The TLS handshake failed.
     Tls = 5,
-    /// No MeshTrafficPermission allows the call.
+    /// No MeshTrafficPermission allows the call, or it has no valid token.
     Denied = 6,
     /// The destination is outside the MeshScope of the caller, or no MeshPassthrough allows it.
     Blocked = 7,

@@ -1,6 +1,7 @@
 // MeshRequestAuthentication with the tokens of a real provider.
 
 import { generateKeyPairSync } from "node:crypto";
+import { writeFileSync } from "node:fs";
 import { freePort } from "../../scripts/control-plane.js";
 import { expect, test } from "../support/fixtures";
 import { startProvider } from "../support/provider";
@@ -28,11 +29,14 @@ test("valid tokens pass during an outage of the issuer and a rotation of its key
   // The other calls of this mesh have no token.
   const conf = { allowMissing: true, jwtRules: [{ issuer, audiences: [AUDIENCE], refreshInterval: "1s" }] };
   const spec = { rules: [{ default: conf }] };
-  await api.put(POLICY, { type: "MeshRequestAuthentication", mesh: "default", name: "login", spec });
+  const policy = { type: "MeshRequestAuthentication", mesh: "default", name: "login", spec };
+  const file = test.info().outputPath("policy.json");
+  writeFileSync(file, JSON.stringify(policy));
+  await api.put(POLICY, policy);
   await expect.poll(() => read("/faults")).toContain("NoIssuerKeys");
   await expect.poll(() => call(oldToken)).toBe(401);
   provider = await start(first);
-  await expect.poll(() => call(oldToken)).toBe(200);
+  await expect(() => expectAccepted(oldToken)).toPass();
 
   provider.stop();
   await expect.poll(() => read("/faults")).toContain("IssuerKeysNotRefreshed");
@@ -41,7 +45,7 @@ test("valid tokens pass during an outage of the issuer and a rotation of its key
   // A provider publishes its next key before it signs with it.
   provider = await start(first, second);
   await expect.poll(() => read(POLICY)).toContain("second");
-  api.kumactl("wait");
+  api.kumactl("wait", "-f", file);
   await expectAccepted(oldToken);
   provider.stop();
   provider = await start(second, first);

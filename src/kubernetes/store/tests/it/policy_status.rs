@@ -3,7 +3,7 @@
 use http::Method;
 use kubernetes_store::{KubernetesStore, StatusWriteError};
 use model::kinds::conditions::{Condition, ConditionsStatus, READY};
-use model::registry::MESH_TRACE;
+use model::registry::{MESH_REQUEST_AUTHENTICATION, MESH_TRACE};
 use model::{Key, Labels, Spec};
 use serde_json::json;
 use store::{Store, Txn};
@@ -52,4 +52,17 @@ async fn the_ready_condition_changes_neither_the_generation_nor_the_resource() {
         async || matches!(store.set_ready(&evaluated, &ready).await, Err(StatusWriteError::OutdatedDefinition));
     eventually("the subresource is gone", is_outdated).await.unwrap();
     put_status(&store, &key, "Third").await;
+    check_key_sets(&store).await;
+}
+
+async fn check_key_sets(store: &KubernetesStore) {
+    let key = Key::new(MESH_REQUEST_AUTHENTICATION, "default", "a.kuma-system");
+    let rule = json!({"default": {"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]}});
+    let spec = key.kind.codec.admit(json!({"rules": [rule]})).unwrap();
+    store.commit(Txn::new().put(key.clone(), Labels::new(), spec)).await.unwrap();
+    for field in ["error", "jwks"] {
+        let status = (key.kind.codec.decode_status)(json!({"keySets": [{"issuer": "a", field: "b"}]})).unwrap();
+        store.commit(Txn::new().put_status(key.clone(), status.clone())).await.unwrap();
+        assert_eq!(store.snapshot().get(&key).unwrap().status, Some(status));
+    }
 }

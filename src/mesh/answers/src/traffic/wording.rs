@@ -11,7 +11,7 @@ use model::Kind;
 use model::defaults::NO_LIMIT;
 use model::registry::{
     MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_PASSTHROUGH, MESH_RATE_LIMIT,
-    MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION,
+    MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION,
 };
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
@@ -142,7 +142,12 @@ impl TrafficFacts<'_> {
         }
         let fails = |verdict| matches!(verdict, RequestVerdict::Denied | RequestVerdict::Failed);
         let of_routes = explanation.routes.iter().filter(|it| it.verdict.is_some_and(fails)).map(|it| &it.message);
-        let of_groups = groups().filter(|it| fails(it.verdict) && !it.standby).map(|it| &it.message);
+        // Reports have no tokens, so the explained request can be denied although the real ones pass.
+        let may_pass = |reason| {
+            !is_denial(symptom) && matches!(reason, AccessReason::MissingToken | AccessReason::RequestNotPermitted)
+        };
+        let of_groups = groups().filter(|it| fails(it.verdict) && !it.standby);
+        let of_groups = of_groups.filter(|it| !it.access.iter().any(|it| may_pass(it.reason))).map(|it| &it.message);
         let of_scope = explanation.scope.address.is_none().then_some(&explanation.scope.message);
         let reasons =
             of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new("Configuration", message));
@@ -280,7 +285,7 @@ impl TrafficFacts<'_> {
 /// The policies that decide whether a call has the symptom, also by their absence.
 fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
     match symptom {
-        Symptom::Failing(Denied) => vec![MESH_TRAFFIC_PERMISSION],
+        Symptom::Failing(Denied) => vec![MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION],
         Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
         Symptom::Failing(NoRoute) => vec![MESH_HTTP_ROUTE, MESH_TCP_ROUTE],
         _ => Vec::new(),

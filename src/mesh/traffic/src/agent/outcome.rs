@@ -9,6 +9,7 @@ use crate::report::CallSide;
 /// The gRPC codes that OpenTelemetry counts as errors of a server.
 const GRPC_SERVER_ERRORS: [u64; 6] = [2, 4, 12, 13, 14, 15];
 const GRPC_PERMISSION_DENIED: u64 = 7;
+const TOKEN_REFUSED: &str = "jwt_authn_access_denied";
 
 /// How a call ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
         None if status == 0 => NoResponse,
         None if !is_error => return Outcome::Success,
         None if !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
-        None if line.details.starts_with("rbac_access_denied") => Denied,
+        None if line.details.starts_with("rbac_access_denied") || line.details.starts_with(TOKEN_REFUSED) => Denied,
         None if line.details == "direct_response" && line.side == CallSide::Passthrough => Blocked,
         None if line.details == "direct_response" => NoRoute,
         None if line.latency_ms.is_none() => ProxyError,
@@ -72,6 +73,7 @@ fn classify_mark(mark: &str, is_forbidden: bool) -> FailureCause {
         ("reset", _) => ConnectionReset,
         // Envoy sets this flag only after it has sent the response.
         (_, "local_rate_limited") => RateLimit,
+        (_, details) if details.starts_with(TOKEN_REFUSED) => Denied,
         (flags, details) => {
             classify_flags(flags, details, CallSide::Egress).unwrap_or(if is_forbidden { Denied } else { ProxyError })
         }

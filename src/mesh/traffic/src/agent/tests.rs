@@ -46,6 +46,8 @@ fn each_end_of_a_request_has_its_cause() {
         (0, "7;-;via_upstream;403;-;3;1;GET;proxy,-", Some(Denied)),
         (0, "7;-;via_upstream;200;7;3;1;POST;proxy,", Some(Denied)),
         (1, "0;-;rbac_access_denied_matched_policy[none];403", Some(Denied)),
+        (1, "0;-;jwt_authn_access_denied{Jwt_is_missing};401", Some(Denied)),
+        (0, "7;-;via_upstream;401;-;3;1;GET;proxy,- jwt_authn_access_denied{Jwt_is_missing}", Some(Denied)),
         (3, "0;-;direct_response;503", Some(Blocked)),
         (0, "0;-;direct_response;500", Some(NoRoute)),
         (0, "0;NR;route_not_found;404", Some(NoRoute)),
