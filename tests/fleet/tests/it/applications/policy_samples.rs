@@ -19,6 +19,11 @@ pub(super) fn permission(list: &str, prefix: &str) -> Value {
     inbound(json!({list: [{"spiffeID": {"type": "Prefix", "value": prefix}}]}))
 }
 
+fn optional_token(audience: &str) -> Value {
+    let jwks = json!({"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}).to_string();
+    inbound(json!({"allowMissing": true, "jwtRules": [{"issuer": "a", "audiences": [audience], "jwks": jwks}]}))
+}
+
 /// The specs of a kind in version 1 or 2. The client also calls port 7001 of `outside`, which is no service.
 pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value> {
     let (many, long) = (5000 + version, format!("{version}h"));
@@ -58,8 +63,7 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
             spec["targetRef"] = json!({"kind": "Dataplane"});
             vec![spec]
         }
-        "MeshRequestAuthentication" => vec![inbound(json!({"allowMissing": true, "jwtRules": [
-            {"issuer": "a", "audiences": [long], "jwks": r#"{"keys": [{"kty": "RSA", "n": "AQAB", "e": "AQAB"}]}"#}]}))],
+        "MeshRequestAuthentication" => vec![optional_token(&long)],
         "MeshRetry" => {
             let retries = json!({"numRetries": version});
             vec![outbound(json!({"http": retries, "grpc": retries, "tcp": {"maxConnectAttempt": version}}))]
@@ -86,9 +90,7 @@ pub(super) fn specs(kind: &str, version: usize, outside: Ipv4Addr) -> Vec<Value>
         "MeshTrace" => whole_proxy(
             json!({"backends": [{"type": "Zipkin", "zipkin": {"url": format!("http://{outside}:{many}/api")}}]}),
         ),
-        "MeshTrafficPermission" => {
-            vec![permission("allow", &format!("spiffe://default.west.mesh.local/workload/v{version}"))]
-        }
+        "MeshTrafficPermission" => vec![permission("allow", &format!("spiffe://default.west.mesh.local/v{version}"))],
         other => panic!("write a sample of {other}"),
     }
 }

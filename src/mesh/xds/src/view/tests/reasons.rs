@@ -1,6 +1,8 @@
 //! Reasons that no write through the API provokes at once.
 
-use model::UnappliedReason::{ConfinedToNamespace, OfflineEndpoints, PassthroughBypassed, WaitingForTrust};
+use model::UnappliedReason::{
+    ConfinedToNamespace, IssuerKeysNotRefreshed, NoIssuerKeys, OfflineEndpoints, PassthroughBypassed, WaitingForTrust,
+};
 use serde_json::json;
 
 use crate::test_mesh::{World, dataplane, identity, in_namespace, service};
@@ -15,9 +17,18 @@ fn stored_resources_and_statuses_have_their_reasons() {
     offline["status"] = json!({"claimedLabels": [], "tokenId": "", "presence": {"Offline": "2026-01-01T00:00:00Z"}});
     waiting["status"] =
         json!({"conditions": [{"type": "WaitingForTrust", "status": "True", "reason": "", "message": ""}]});
-    for (document, reason) in
-        [(in_namespace("shop", log), ConfinedToNamespace), (offline, OfflineEndpoints), (waiting, WaitingForTrust)]
-    {
+    let unreachable_issuer = |jwks: Option<&str>| {
+        json!({"type": "MeshRequestAuthentication", "name": "login",
+            "spec": {"rules": [{"default": {"jwtRules": [{"issuer": "a", "audiences": ["b"]}]}}]},
+            "status": {"keySets": [{"issuer": "a", "jwks": jwks, "error": "timeout"}]}})
+    };
+    for (document, reason) in [
+        (in_namespace("shop", log), ConfinedToNamespace),
+        (offline, OfflineEndpoints),
+        (waiting, WaitingForTrust),
+        (unreachable_issuer(None), NoIssuerKeys),
+        (unreachable_issuer(Some("{}")), IssuerKeysNotRefreshed),
+    ] {
         let mut world = World::new(&[dataplane("web", "10.0.0.1"), service("web", "web", "241.0.0.1")]);
         let has_it = |world: &World| world.view.unapplied().iter().any(|item| item.reason == reason);
         assert!(!has_it(&world));
