@@ -6,12 +6,15 @@ use futures::future::try_join_all;
 use kubernetes_convert::admission::{AdmissionRequest, AdmissionSettings, Refusal, UserInfo, WriteOperation};
 use model::kinds::mesh_rollout::MeshRollout;
 use model::kinds::references::connection_field;
-use model::registry::{self, MESH_IDENTITY, MESH_ROLLOUT};
-use model::{Spec, crd};
+use model::registry::{self, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT};
+use model::{Kind, Spec, crd};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cluster::{ClusterReader, unreadable};
+
+/// Those for which [`list_rights`] can have a result.
+const KINDS: [Kind; 3] = [MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT];
 
 /// Anybody can send a review, so it must not start any number of requests at once.
 const PARALLEL_MAX: usize = 8;
@@ -27,14 +30,14 @@ struct NeededRight<'a> {
     why: &'a str,
 }
 
-/// Refuses a new spec of a rollout whose policies its author may not write, or of an identity with Vault from somebody who
-/// is no administrator.
+/// Refuses a new spec of a rollout whose policies its author may not write, or one with an address for the control plane
+/// from somebody who is no administrator.
 pub(crate) async fn check(
     cluster: &dyn ClusterReader,
     request: &AdmissionRequest,
     settings: &AdmissionSettings,
 ) -> Result<(), Refusal> {
-    let Some(kind) = [MESH_IDENTITY, MESH_ROLLOUT].into_iter().find(|kind| kind.name == request.kind.kind) else {
+    let Some(kind) = KINDS.into_iter().find(|kind| kind.name == request.kind.kind) else {
         return Ok(());
     };
     let spec = &request.object["spec"];
@@ -90,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rollouts_and_vault_need_further_rights() {
+    fn rollouts_and_addresses_need_further_rights() {
         let vault =
             "{name: vault, config: {connection: {server: {address: 'https://a', auth: {kubernetes: {role: a}}}}}}";
         for (kind, spec, expected) in [
@@ -101,7 +104,13 @@ mod tests {
                 "{policies: [{type: MeshRetry, name: a, namespace: shop, delete: true}]}",
                 "delete meshretries shop;",
             ),
+            (
+                MESH_REQUEST_AUTHENTICATION,
+                "{rules: [{default: {jwtRules: [{issuer: 'https://a', audiences: [a]}]}}]}",
+                "get secrets system;",
+            ),
         ] {
+            assert!(KINDS.contains(&kind));
             let spec = (kind.codec.decode)(model::yaml::read(spec).unwrap()).unwrap();
             let rights = list_rights(&spec, "system")
                 .into_iter()

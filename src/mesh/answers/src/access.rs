@@ -258,7 +258,12 @@ impl InboundAccess {
                 for (at, entry) in list.iter().flatten().enumerate() {
                     let field =
                         policy_field(&origin.policy, format!("spec.rules[{}].default.{name}[{at}]", origin.rule_index));
-                    grants.push(Grant { field, is_audit, callers: entry.callers().clone(), is_conditional: entry.is_conditional() });
+                    grants.push(Grant {
+                        field,
+                        is_audit,
+                        callers: entry.callers().clone(),
+                        is_conditional: entry.is_conditional(),
+                    });
                 }
             }
         }

@@ -72,7 +72,7 @@ pub(crate) fn features(settings: &Settings, reports_calls: bool) -> Vec<&'static
         ("feature-reuse-port", true),
         ("feature-drop-empty-tags", true),
         ("feature-ca-updates", true),
-        ("feature-call-reports", reports_calls),
+        ("feature-call-reports-2", reports_calls),
         ("feature-connection-limit", settings.connection_limit().is_some()),
     ]
     .into_iter()

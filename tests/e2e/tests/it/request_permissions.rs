@@ -67,7 +67,7 @@ async fn no_spelling_of_a_path_bypasses_a_permission() -> Result<()> {
         "jsonPatches": [{"op": "add", "path": "/normalizePath", "value": false}]}});
     mesh.apply("MeshProxyPatch", "raw", json!({"default": {"appendModifications": [patch]}})).await?;
     let spellings = r"/admin //admin /x/../admin /%61dmin /x/%2e%2e/admin /x%2f..%2fadmin /x\..\admin /x/..;/admin
-        /;a/admin /Admin /admin;a /admin/x /admin%2Fx /admin?a /%2541dmin /./admin /admin%00 /a/b:c/ /a//b%3Ac";
+        /;a/admin /Admin /admin;a /admin/x /admin%2Fx /admin?a /%2541dmin /./admin /admin%00 /a/b:c/ /a//b%3Ac //x/admin";
     expect(&mesh, 200, "GET", spellings, "").await?;
 
     let deny = json!([path("Prefix", "/admin"), path("Exact", "/a/b:c"), {"method": "DELETE"}]);
@@ -128,7 +128,7 @@ async fn only_verified_claims_count() -> Result<()> {
     ] {
         let mut claims = valid.clone();
         claims[name] = value;
-        expect(&mesh, status, "GET", "/", &(issuer.sign(claims)? + "\r\nx-user: root\r\n")).await?;
+        expect(&mesh, status, "GET", "/", &(issuer.sign(claims)? + "\r\nx-user: root\r\nx_user: root\r\n")).await?;
     }
     let seen = application.last_request();
     ensure!(seen.contains("x-user: ann") && !seen.contains("root") && !seen.contains("Bearer"), "{seen}");

@@ -13,4 +13,4 @@ mod zone;
 
 pub use denials::{has_audit_rules, list_audited, list_newly_denied, sort_recent_first};
 pub use policies::generate_permissions;
-pub use zone::{CallerReporting, ZoneCallers, review_callers};
+pub use zone::{CallerReporting, FailoverCallers, ZoneCallers, review_callers};

@@ -17,7 +17,7 @@ const NAME_LEN_MAX: usize = 48;
 /// The permissions to apply at the control plane `site`, from the reviews by zone.
 ///
 /// A permission selects one zone. If the same port is behind a multizone service in several zones, each of them gets the callers
-/// of all, which would otherwise be denied after a failover.
+/// of all that it allows today, which would otherwise be denied after a failover.
 pub fn generate_permissions(site: &Site, zones: &BTreeMap<String, ZoneCallers>) -> ObservedPermissions {
     let qualify = |zone| site.zone().is_none().then_some(zone);
     let mut shared = BTreeMap::<_, Vec<_>>::new();
@@ -33,7 +33,7 @@ pub fn generate_permissions(site: &Site, zones: &BTreeMap<String, ZoneCallers>) 
             .gaps
             .extend(review.gaps.iter().map(|gap| zone.map_or(gap.clone(), |zone| format!("Zone {zone}: {gap}"))));
         report.periods.push(ObservedPeriod { zone: name.clone(), since: review.since.map(to_timestamp) });
-        for ReviewedPort { port, is_multizone, callers, restricted } in &review.ports {
+        for ReviewedPort { port, is_multizone, callers, restricted, accepted } in &review.ports {
             let describe = |(zone, callers): (Option<&str>, &BTreeMap<String, u32>)| {
                 Vec::from_iter(callers.iter().map(|(caller, time)| describe_call(port, zone, caller, *time)))
             };
@@ -41,6 +41,10 @@ pub fn generate_permissions(site: &Site, zones: &BTreeMap<String, ZoneCallers>) 
             let mut calls: Vec<_> = sources.into_iter().flat_map(describe).collect();
             report.idle_ports.extend((calls.is_empty() && restricted.is_empty()).then(|| name_port(port, zone)));
             calls.retain(|call| has_identity(&call.caller) && !restricted.contains_key(&call.caller));
+            let refused =
+                calls.extract_if(.., |it| !callers.contains_key(&it.caller) && !accepted.contains(&it.caller));
+            let server = |call: &SeenCall| format!("{} (which fails over to zone {name})", call.server);
+            report.restricted.extend(refused.map(|call| SeenCall { server: server(&call), ..call }));
             report
                 .without_identity
                 .extend(describe((zone, callers)).into_iter().filter(|it| !has_identity(&it.caller)));

@@ -23,7 +23,9 @@ fn inbound_port() -> PortSection {
 }
 
 fn generate(documents: &[Value], section: &PortSection, reporting: CallerReporting) -> ObservedPermissions {
-    let zone = ask(documents, |facts| review_callers(facts.view, record(facts.view, section), |_| reporting));
+    let zone = ask(documents, |facts| {
+        review_callers(facts.view, record(facts.view, section), &FailoverCallers::default(), |_| reporting)
+    });
     generate_permissions(&Site::Global, &[("east".to_owned(), zone)].into())
 }
 
@@ -61,4 +63,35 @@ fn generated_permissions_leave_no_caller_of_a_pod_in_audit_mode() {
         stored.extend(policies.into_iter().map(|it| named("MeshTrafficPermission", &it.name, it.spec)));
         assert_eq!(audit(&stored).total, 0);
     }
+}
+
+#[test]
+fn a_permission_for_some_requests_is_not_widened() {
+    let mut reads = permission("reads", "allow", "/workload/web");
+    reads["spec"]["rules"][0]["default"]["allow"][0]["method"] = json!("GET");
+    reads["spec"]["targetRef"] = json!({"kind": "Dataplane", "sectionName": "8080"});
+    let stored = [reads, permission("all", "allowWithShadowDeny", "")];
+    for section in [inbound_port(), PortSection::OtherPorts, PortSection::Inbound("without-instance".to_owned())] {
+        let report = generate(&stored, &section, CallerReporting::Active);
+        assert!(report.restricted.iter().any(|it| it.caller.ends_with("web")), "{section:?}");
+        assert!(report.policies.iter().flat_map(|it| &it.calls).all(|it| it.caller.ends_with("job")), "{section:?}");
+    }
+}
+
+#[test]
+fn a_zone_gets_only_those_callers_of_another_that_it_allows() {
+    let review = |stored: &[Value], has_calls: bool, failover: &FailoverCallers| {
+        let mut zone = ask(stored, |facts| {
+            let history = if has_calls { record(facts.view, &inbound_port()) } else { CallerHistory::default() };
+            review_callers(facts.view, history, failover, |_| CallerReporting::Active)
+        });
+        zone.ports.iter_mut().for_each(|port| port.is_multizone = true);
+        zone
+    };
+    let east = review(&[], true, &FailoverCallers::default());
+    let failover = FailoverCallers::collect([&east].into_iter()).unwrap();
+    let west = review(&[permission("all", "allow", "/workload/web")], false, &failover);
+    let report = generate_permissions(&Site::Global, &[("east".to_owned(), east), ("west".to_owned(), west)].into());
+    assert_eq!(Vec::from_iter(report.policies.iter().map(|it| it.calls.len())), [2, 1]);
+    assert_eq!(report.restricted[0].server, "api@east:8080 (which fails over to zone west)");
 }

@@ -42,14 +42,30 @@ pub(super) struct ReviewedPort {
     /// Whether a MeshMultiZoneService leads to it.
     pub(super) is_multizone: bool,
     pub(super) callers: BTreeMap<String, u32>,
-    /// Those that must get no permission, because it would allow more than the current ones do.
+    /// Those that must get no permission, because it could allow more than the current ones do.
     pub(super) restricted: BTreeMap<String, u32>,
+    /// The [`FailoverCallers`] that may get a permission here.
+    pub(super) accepted: BTreeSet<String>,
+}
+
+/// The callers of ports behind multizone services, from all zones. Each zone decides which of them it accepts.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct FailoverCallers(Vec<(WorkloadPort, Vec<String>)>);
+
+impl FailoverCallers {
+    /// `None` if there are none.
+    pub fn collect<'a>(zones: impl Iterator<Item = &'a ZoneCallers>) -> Option<Self> {
+        let ports = zones.flat_map(|zone| &zone.ports).filter(|it| it.is_multizone && !it.callers.is_empty());
+        let all = Vec::from_iter(ports.map(|it| (it.port.clone(), it.callers.keys().cloned().collect())));
+        (!all.is_empty()).then_some(Self(all))
+    }
 }
 
 /// Compares the callers in a mesh with its permissions. `reporting` takes the name of a Dataplane.
 pub fn review_callers(
     view: &MeshView,
     mut history: CallerHistory,
+    failover: &FailoverCallers,
     reporting: impl Fn(&str) -> CallerReporting,
 ) -> ZoneCallers {
     let mut ports = index_ports(view);
@@ -69,8 +85,8 @@ pub fn review_callers(
     for port in history.ports.keys() {
         ports.entry(port.clone()).or_default();
     }
-    for (port, instances) in ports {
-        let calls = history.ports.remove(&port).map(|it| it.last_calls).unwrap_or_default();
+    for (port, instances) in &ports {
+        let calls = history.ports.remove(port).map(|it| it.last_calls).unwrap_or_default();
         if calls.is_empty() && port.section == PortSection::OtherPorts {
             continue;
         }
@@ -79,13 +95,30 @@ pub fn review_callers(
             let is_used = identities.iter().any(|caller| caller.matches(&grant.callers) == Some(true));
             if is_used { &mut zone.used } else { &mut zone.unused }.insert(grant.field.clone());
         }
-        let is_allowed =
-            |caller: &str| instances.list_reach(caller, |_| true).iter().all(|reach| *reach == Reach::Whole);
+        let opened = Vec::from_iter(ports.iter().filter(|(other, _)| opens(port, other)).map(|(_, it)| it));
+        // Without an instance, the current permissions of the port are unknown.
+        let is_allowed = |caller: &str| {
+            !instances.list_reach(caller, |_| true).is_empty() && opened.iter().all(|it| is_open_to(it, caller))
+        };
+        let elsewhere = failover.0.iter().filter(|(of, _)| of == port).flat_map(|(_, callers)| callers);
+        let accepted = elsewhere.filter(|it| is_allowed(it)).cloned().collect();
         let (callers, restricted) = calls.into_iter().partition(|(it, _)| !has_identity(it) || is_allowed(it));
         let is_multizone = instances.services.keys().any(|kri| members.contains(&kri.with_section("")));
-        zone.ports.push(ReviewedPort { port, is_multizone, callers, restricted });
+        zone.ports.push(ReviewedPort { port: port.clone(), is_multizone, callers, restricted, accepted });
     }
     zone
+}
+
+/// Whether the permission for `port` also applies to `other`.
+fn opens(port: &WorkloadPort, other: &WorkloadPort) -> bool {
+    (port.section == other.section || port.section == PortSection::OtherPorts)
+        && port.labels.iter().all(|(key, value)| other.labels.get(key) == Some(value))
+}
+
+/// Whether all requests of a caller are allowed, and no `allow` is meant to limit them after audit mode.
+fn is_open_to(instances: &PortInstances<'_>, caller: &str) -> bool {
+    instances.list_reach(caller, |_| true).iter().all(|reach| *reach == Reach::Whole)
+        && !instances.list_reach(caller, |grant| !grant.is_audit).contains(&Reach::SomeRequests)
 }
 
 /// Names the proxies whose callers are unknown. One that is offline counts only if all instances of its port are.

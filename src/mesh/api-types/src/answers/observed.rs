@@ -20,7 +20,7 @@ pub struct ObservedPermissions {
     pub policies: Vec<GeneratedPermission>,
     /// Callers without mTLS, to which no permission applies; at most five addresses for each port.
     pub without_identity: Vec<SeenCall>,
-    /// Callers that the policies leave out, because the current permissions deny all or some of their calls.
+    /// Callers that the policies leave out, because the current permissions limit them, or the port has no instance with mTLS.
     pub restricted: Vec<SeenCall>,
     /// The ports that had no caller.
     pub idle_ports: Vec<String>,

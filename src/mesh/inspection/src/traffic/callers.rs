@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use answers::observed::{
-    CallerReporting, ZoneCallers, generate_permissions, has_audit_rules, list_audited, review_callers,
+    CallerReporting, FailoverCallers, ZoneCallers, generate_permissions, has_audit_rules, list_audited, review_callers,
     sort_recent_first,
 };
 use api_types::{Excerpt, ObservedPermissions, SeenCall, TrafficReport, UnreachablePeer};
@@ -21,7 +21,10 @@ use crate::inspector::{Inspector, ONLY_GLOBAL};
 
 /// Asks a zone for the callers in a mesh.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct CallersQuestion(pub(crate) String);
+pub(crate) struct CallersQuestion {
+    mesh: String,
+    failover: FailoverCallers,
+}
 
 impl Question for CallersQuestion {
     type Answer = ZoneCallers;
@@ -48,9 +51,16 @@ impl Question for AuditQuestion {
 impl Inspector {
     /// The permissions for the calls that were seen in a mesh, in this zone or in all.
     pub async fn generate_permissions(&self, state: &State, mesh: &str) -> ObservedPermissions {
-        let (site, question) = (&self.status.site, CallersQuestion(mesh.to_owned()));
-        let Gathered { mut answers, unreachable } =
+        let site = &self.status.site;
+        let mut question = CallersQuestion { mesh: mesh.to_owned(), failover: FailoverCallers::default() };
+        let Gathered { mut answers, mut unreachable } =
             self.status.ask_zones(self.status.zone_names(state), &question).await;
+        if let Some(failover) = FailoverCallers::collect(answers.values()) {
+            question.failover = failover;
+            let second = self.status.ask_zones(Vec::from_iter(answers.into_keys()), &question).await;
+            answers = second.answers;
+            unreachable.extend(second.unreachable);
+        }
         if let Some(zone) = site.zone() {
             answers.insert(zone.to_owned(), self.review_own_callers(question).await);
         }
@@ -60,10 +70,10 @@ impl Inspector {
         report
     }
 
-    pub(crate) async fn review_own_callers(&self, CallersQuestion(mesh): CallersQuestion) -> ZoneCallers {
+    pub(crate) async fn review_own_callers(&self, CallersQuestion { mesh, failover }: CallersQuestion) -> ZoneCallers {
         let lag = self.status.store.caught_up().await.err();
-        let review = |state: &State, view: &MeshView, history| {
-            review_callers(view, history, |name| {
+        let review = move |state: &State, view: &MeshView, history| {
+            review_callers(view, history, &failover, |name| {
                 let key = Key::new(DATAPLANE, view.mesh(), name);
                 match read_metadata(state, &key) {
                     _ if !state.is_proxy_online(&key) => CallerReporting::Offline,

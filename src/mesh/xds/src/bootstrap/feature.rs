@@ -27,7 +27,7 @@ impl Feature {
     pub const fn flag(self) -> &'static str {
         match self {
             Self::BindOutbounds => "feature-bind-outbounds",
-            Self::CallReports => "feature-call-reports",
+            Self::CallReports => "feature-call-reports-2",
             Self::CaUpdates => "feature-ca-updates",
             Self::SplitListeners => "feature-split-listeners",
             Self::Spire => "feature-spire",

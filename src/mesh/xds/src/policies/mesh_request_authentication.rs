@@ -1,11 +1,13 @@
 //! MeshRequestAuthentication: verifies JSON Web Tokens.
-//! Touches: the JWT filter of every HTTP filter chain of an inbound, also in plaintext.
+//! Touches: the JWT filter and the removed headers of every HTTP filter chain of an inbound, also in plaintext.
 //!
 //! The keys are part of the filter, so a proxy never calls an issuer. An invalid policy refuses all requests.
 
 use std::sync::Arc;
 
-use model::kinds::mesh_request_authentication::{BEARER, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS};
+use model::kinds::mesh_request_authentication::{
+    BEARER, ClaimHeader, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS,
+};
 use model::registry;
 use serde_json::{Value, json};
 
@@ -19,7 +21,7 @@ use crate::envoy::http::jwt_authn::v3::{
 };
 use crate::envoy::pack;
 use crate::envoy::route::{RouteMatch, route_match::PathSpecifier};
-use crate::resource_set::{FilterStage, Origin, add_http_filter};
+use crate::resource_set::{FilterStage, Origin, add_http_filter, route_config_mut};
 
 /// The key of the verified claims in the metadata of the filter.
 pub(super) const CLAIMS: &str = "claims";
@@ -38,9 +40,15 @@ fn edit(edit: &mut Edit<'_>) {
         let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
         let Some(own) = own.filter(|own| !own.rules.is_empty()) else { continue };
         let confs = own.rules.iter().map(|rule| edit.unapplied.read(&rule.conf, Some(&rule.origin.policy)));
-        let filter = pack(&build_filter(&confs.collect::<Option<Vec<_>>>().unwrap_or_default()));
+        let confs = confs.collect::<Option<Vec<_>>>().unwrap_or_default();
+        let filter = pack(&build_filter(&confs));
+        let headers = confs.iter().flat_map(|conf| &conf.jwt_rules).flat_map(|rule| &rule.output_claim_to_headers);
+        let aliases = Vec::from_iter(headers.flat_map(ClaimHeader::list_aliases));
         for hcm in listener.chains.iter_mut().filter_map(|chain| chain.hcm_mut()) {
             add_http_filter(hcm, FilterStage::Jwt, filter.clone());
+            if let Some(routes) = route_config_mut(hcm) {
+                routes.request_headers_to_remove.extend_from_slice(&aliases);
+            }
         }
     }
 }

@@ -15,6 +15,8 @@ pub const ANY_PATH: &str = "/.*";
 const ESCAPE: &str = "%(?:25)*";
 const SLASH: &str = r"(?:[/\\]|%(?:25)*(?:2f|5c))";
 const SEMICOLON: &str = "(?:;|%(?:25)*3b)";
+/// Parsers of URLs take the `x` in `//x/admin` for a host.
+const HOST: &str = r"(?:[/\\]{2,}[^/\\?]*)";
 /// What ends a path.
 const END: &str = "(?:[?#]|%(?:25)*(?:00|23|3f))";
 
@@ -66,8 +68,12 @@ impl PathCondition {
             (PermissionEffect::Allow, PathConditionType::Prefix) => {
                 format!("{}(?:[/?].*)?", regex::escape(self.value.trim_end_matches('/')))
             }
-            (PermissionEffect::Deny, PathConditionType::Exact) => format!("(?i){}{gap}*(?:{END}.*)?", spellings()),
-            (PermissionEffect::Deny, PathConditionType::Prefix) => format!("(?i){}(?:(?:{gap}|{END}).*)?", spellings()),
+            (PermissionEffect::Deny, PathConditionType::Exact) => {
+                format!("(?i){HOST}?{}{gap}*(?:{END}.*)?", spellings())
+            }
+            (PermissionEffect::Deny, PathConditionType::Prefix) => {
+                format!("(?i){HOST}?{}(?:(?:{gap}|{END}).*)?", spellings())
+            }
         })
     }
 

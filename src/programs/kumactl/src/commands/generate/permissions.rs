@@ -21,6 +21,9 @@ pub(super) async fn run(flags: &PermissionsFlags, client: &Client) -> Result<()>
         report.gaps.join("\n  ")
     );
     report.gaps.iter().for_each(|gap| eprintln!("Warning: {gap}"));
+    if !report.restricted.is_empty() {
+        eprintln!("Warning: some callers get no permission. The comment \"Left out\" lists them.");
+    }
     let policies = Vec::from_iter(report.policies.iter().map(|policy| format_policy(policy, flags)));
     print!("{}{}", format_summary(&report, Timestamp::now()), policies.join("---\n"));
     ensure!(
@@ -46,7 +49,10 @@ fn format_summary(report: &ObservedPermissions, now: Timestamp) -> String {
             "Callers without an identity. No permission applies to them, and strict mTLS denies them",
             format_calls(&report.without_identity),
         ),
-        ("Left out, because the current permissions deny all or some of their calls", format_calls(&report.restricted)),
+        (
+            "Left out, because the current permissions limit them, or the port has no instance with mTLS",
+            format_calls(&report.restricted),
+        ),
         ("Ports that nobody has called. They get no permission", report.idle_ports.clone()),
         ("Existing permissions that nobody has used", report.unused.iter().map(ToString::to_string).collect()),
     ];

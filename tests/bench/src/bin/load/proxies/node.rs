@@ -12,7 +12,7 @@ pub(crate) const MEMORY_BYTES: u64 = 64 << 30;
 
 /// Earlier versions of the control plane ignore it, and send whole listeners.
 const SPLIT_LISTENERS: &str = "feature-split-listeners";
-const CALL_REPORTS: &str = "feature-call-reports";
+const CALL_REPORTS: &str = "feature-call-reports-2";
 
 /// The node of a Pod. Unless its Dataplane is stored, the proxy registers it.
 pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
