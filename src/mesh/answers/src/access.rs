@@ -255,7 +255,8 @@ impl InboundAccess {
             for (name, list, is_audit) in
                 [("allow", &conf.allow, false), ("allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
             {
-                for (at, entry) in list.iter().flatten().enumerate() {
+                let entries = list.iter().flatten().enumerate();
+                for (at, entry) in entries.filter(|(_, entry)| self.is_http || !entry.is_conditional()) {
                     let field =
                         policy_field(&origin.policy, format!("spec.rules[{}].default.{name}[{at}]", origin.rule_index));
                     grants.push(Grant {
