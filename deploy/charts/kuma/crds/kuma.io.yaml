@@ -5334,6 +5334,157 @@ spec:
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  name: meshrequestauthentications.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshRequestAuthentication
+    listKind: MeshRequestAuthenticationList
+    plural: meshrequestauthentications
+    shortNames:
+    - mra
+    singular: meshrequestauthentication
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRef.kind
+      name: TargetRef Kind
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Requires a valid JSON Web Token in the requests to HTTP and gRPC ports. Not in Kuma.
+            properties:
+              rules:
+                description: The tokens that the selected proxies accept.
+                items:
+                  description: One rule.
+                  properties:
+                    default:
+                      description: The accepted tokens. The issuers of all policies add up.
+                      properties:
+                        allowMissing:
+                          description: 'Leaves requests without a token to the permissions, if all policies of the port say so. Default: false.'
+                          type: boolean
+                        jwtRules:
+                          description: 'The trusted issuers. A token is read from the header `Authorization: Bearer TOKEN`.'
+                          items:
+                            description: A trusted issuer.
+                            properties:
+                              audiences:
+                                description: The claim `aud` must have one of these.
+                                items:
+                                  type: string
+                                type: array
+                              caCert:
+                                description: 'The CAs of the issuer''s server, in PEM. Default: those of the control plane''s operating system.'
+                                type: string
+                              forwardOriginalToken:
+                                description: 'Whether the application gets the header with the token. Default: false.'
+                                type: boolean
+                              issuer:
+                                description: The claim `iss`, such as `https://login.example.com`.
+                                type: string
+                              jwks:
+                                description: Public RSA or EC keys as a JSON Web Key Set. With it, no keys are fetched.
+                                type: string
+                              jwksUri:
+                                description: 'The HTTPS URL of the keys. Default: found by OpenID Connect discovery at the issuer.'
+                                type: string
+                              outputClaimToHeaders:
+                                description: Claims that the application gets as headers.
+                                items:
+                                  description: A claim that is copied to a header.
+                                  properties:
+                                    claim:
+                                      description: The name of the claim.
+                                      type: string
+                                    header:
+                                      description: The name of the header. A value that the caller has sent is removed.
+                                      type: string
+                                  required:
+                                  - header
+                                  - claim
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                type: array
+                              refreshInterval:
+                                description: 'How often the control plane fetches the keys. Default: 30s.'
+                                type: string
+                            required:
+                            - issuer
+                            - audiences
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
+                          type: array
+                      required:
+                      - jwtRules
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  required:
+                  - default
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              targetRef:
+                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                properties:
+                  kind:
+                    description: The kind of the target.
+                    enum:
+                    - Mesh
+                    - Dataplane
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                    type: object
+                  sectionName:
+                    description: The name of one inbound or port of the target.
+                    type: string
+                required:
+                - kind
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            default:
+              observedGeneration: -1
+            description: The condition Ready says whether the policy is in effect.
+            properties:
+              observedGeneration:
+                format: int64
+                type: integer
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
   name: meshretries.kuma.io
 spec:
   group: kuma.io
@@ -6817,7 +6968,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: Allows and denies calls by the identity of the caller. It needs mTLS.
+            description: Allows and denies calls by the identity of the caller, and by the method, path and token of the request. It needs mTLS.
             properties:
               rules:
                 description: Who may call the selected proxies.
@@ -6830,8 +6981,65 @@ spec:
                         allow:
                           description: Callers that are allowed.
                           items:
-                            description: 'One match: all of its fields must hold.'
+                            description: Callers and their requests. All fields must match.
                             properties:
+                              grpc:
+                                description: Matches a gRPC call, instead of `method` and `path`. Not in Kuma.
+                                properties:
+                                  method:
+                                    description: 'One of its methods. Default: all methods.'
+                                    type: string
+                                  service:
+                                    description: The service with its package, such as `shop.v1.Orders`.
+                                    type: string
+                                required:
+                                - service
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              jwt:
+                                description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
+                                properties:
+                                  claims:
+                                    additionalProperties:
+                                      type: string
+                                    description: Claims that must have these values, or be lists that contain them. A dot in a name selects a nested claim.
+                                    type: object
+                                  issuer:
+                                    description: The claim `iss`.
+                                    type: string
+                                required:
+                                - issuer
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              method:
+                                description: Matches the HTTP method. Not in Kuma.
+                                enum:
+                                - DELETE
+                                - GET
+                                - HEAD
+                                - OPTIONS
+                                - PATCH
+                                - POST
+                                - PUT
+                                - TRACE
+                                type: string
+                              path:
+                                description: Matches the path, without the query. Not in Kuma.
+                                properties:
+                                  type:
+                                    description: How the path is compared. A prefix matches whole segments.
+                                    enum:
+                                    - Exact
+                                    - Prefix
+                                    type: string
+                                  value:
+                                    description: The path or prefix, such as `/orders`.
+                                    type: string
+                                required:
+                                - type
+                                - value
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
                               sni:
                                 description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:
@@ -6869,10 +7077,67 @@ spec:
                             x-kubernetes-preserve-unknown-fields: true
                           type: array
                         allowWithShadowDeny:
-                          description: Callers that are allowed but recorded as denied, to test a future `deny`.
+                          description: 'Audit mode: callers that are allowed, but reported unless an `allow` matches them too.'
                           items:
-                            description: 'One match: all of its fields must hold.'
+                            description: Callers and their requests. All fields must match.
                             properties:
+                              grpc:
+                                description: Matches a gRPC call, instead of `method` and `path`. Not in Kuma.
+                                properties:
+                                  method:
+                                    description: 'One of its methods. Default: all methods.'
+                                    type: string
+                                  service:
+                                    description: The service with its package, such as `shop.v1.Orders`.
+                                    type: string
+                                required:
+                                - service
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              jwt:
+                                description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
+                                properties:
+                                  claims:
+                                    additionalProperties:
+                                      type: string
+                                    description: Claims that must have these values, or be lists that contain them. A dot in a name selects a nested claim.
+                                    type: object
+                                  issuer:
+                                    description: The claim `iss`.
+                                    type: string
+                                required:
+                                - issuer
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              method:
+                                description: Matches the HTTP method. Not in Kuma.
+                                enum:
+                                - DELETE
+                                - GET
+                                - HEAD
+                                - OPTIONS
+                                - PATCH
+                                - POST
+                                - PUT
+                                - TRACE
+                                type: string
+                              path:
+                                description: Matches the path, without the query. Not in Kuma.
+                                properties:
+                                  type:
+                                    description: How the path is compared. A prefix matches whole segments.
+                                    enum:
+                                    - Exact
+                                    - Prefix
+                                    type: string
+                                  value:
+                                    description: The path or prefix, such as `/orders`.
+                                    type: string
+                                required:
+                                - type
+                                - value
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
                               sni:
                                 description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:
@@ -6912,8 +7177,65 @@ spec:
                         deny:
                           description: Callers that are denied.
                           items:
-                            description: 'One match: all of its fields must hold.'
+                            description: Callers and their requests. All fields must match.
                             properties:
+                              grpc:
+                                description: Matches a gRPC call, instead of `method` and `path`. Not in Kuma.
+                                properties:
+                                  method:
+                                    description: 'One of its methods. Default: all methods.'
+                                    type: string
+                                  service:
+                                    description: The service with its package, such as `shop.v1.Orders`.
+                                    type: string
+                                required:
+                                - service
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              jwt:
+                                description: Matches a token that a MeshRequestAuthentication has verified. Not in Kuma.
+                                properties:
+                                  claims:
+                                    additionalProperties:
+                                      type: string
+                                    description: Claims that must have these values, or be lists that contain them. A dot in a name selects a nested claim.
+                                    type: object
+                                  issuer:
+                                    description: The claim `iss`.
+                                    type: string
+                                required:
+                                - issuer
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              method:
+                                description: Matches the HTTP method. Not in Kuma.
+                                enum:
+                                - DELETE
+                                - GET
+                                - HEAD
+                                - OPTIONS
+                                - PATCH
+                                - POST
+                                - PUT
+                                - TRACE
+                                type: string
+                              path:
+                                description: Matches the path, without the query. Not in Kuma.
+                                properties:
+                                  type:
+                                    description: How the path is compared. A prefix matches whole segments.
+                                    enum:
+                                    - Exact
+                                    - Prefix
+                                    type: string
+                                  value:
+                                    description: The path or prefix, such as `/orders`.
+                                    type: string
+                                required:
+                                - type
+                                - value
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
                               sni:
                                 description: Matches the TLS server name (SNI) that the caller asks for.
                                 properties:

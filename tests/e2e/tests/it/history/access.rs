@@ -60,7 +60,7 @@ async fn secrets_are_not_kept_and_anonymous_clients_learn_no_author() -> Result<
         let told = [&page["items"][0]["author"], &change["entry"]["address"], &change["after"]];
         assert_eq!(told.map(|value| !value.is_null()), [is_known; 3]);
         assert_eq!(get("/history?author=alice").await?.0 == 200, is_known);
-        assert_eq!(get(&format!("/history/{secret}")).await?.0, 403);
+        assert_eq!(get(&format!("/history/{secret}")).await?.0, 404);
     }
     Ok(())
 }
