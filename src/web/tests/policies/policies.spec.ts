@@ -49,7 +49,7 @@ test("an edit in the form previews a denial, and saving it changes the traffic",
   await expect(
     page.getByRole("heading", { name: /of \d+ proxies changes?, client may no longer call backend/ }),
   ).toBeVisible();
-  await expect(page.getByRole("alert")).toContainText(/would fail.*from client to backend/s);
+  await expect(page.getByRole("alert").first()).toContainText(/would fail.*from client to backend/s);
   await expect(page.getByText("orders may now call backend")).toBeVisible();
   await expect(page.getByText("only those of callers that lose their permission")).toBeVisible();
   await expectAccessible();
