@@ -61,7 +61,8 @@ impl Example {
         let may_close = self.values_of("type").any(|kind| CLOSING_KINDS.contains(&kind));
         let mut warnings = applied.text.lines().filter(|line| line.to_lowercase().contains("warning"));
         let is_expected = |warning: &str| {
-            may_close && ["this closes", "this breaks", "more warnings"].iter().any(|it| warning.contains(it))
+            may_close
+                && ["this closes", "this breaks", "this denies", "more warnings"].iter().any(|it| warning.contains(it))
         };
         assert!(applied.code == 0 && warnings.all(is_expected), "{}", applied.text);
         let mut last = String::new();
