@@ -5,7 +5,7 @@ mod request;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api_types::{AccessDecision, AccessReason};
+use api_types::{AccessDecision, AccessReason, PolicyField};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
 use model::kinds::mesh_request_authentication::RequestAuthenticationConf;
@@ -121,10 +121,7 @@ impl InboundAccess {
         request: Option<&ArrivingRequest>,
     ) -> AccessDecision {
         let (reason, rule) = self.evaluate(caller, request);
-        let rule = rule.map(|(InboundRule { origin, .. }, field, at)| {
-            let at = at.map(|at| format!("[{at}]")).unwrap_or_default();
-            policy_field(&origin.policy, format!("spec.rules[{}].default{field}{at}", origin.rule_index))
-        });
+        let rule = rule.map(|(rule, field, at)| locate_field(rule, field, at));
         AccessDecision { allowed: reason.allows(), reason, rule }
     }
 
@@ -136,6 +133,12 @@ impl InboundAccess {
     /// The valid rules of MeshTrafficPermissions.
     pub(crate) fn list_permissions(&self) -> impl Iterator<Item = Arc<TrafficPermissionConf>> {
         self.permissions.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+    }
+
+    /// The rules of the MeshTrafficPermissions for this port, including invalid ones.
+    fn list_applicable_rules(&self) -> impl Iterator<Item = &InboundRule> {
+        let rules = self.permissions.iter().flat_map(|inbound| &inbound.rules);
+        rules.filter(|rule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none())
     }
 
     fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> (AccessReason, Deciding<'_>) {
@@ -188,9 +191,7 @@ impl InboundAccess {
         use AccessReason::{Allowed, AllowedInPart, AllowedWithShadowDeny, Denied, RequestNotPermitted};
         // The first entry for each result. `Denied` stands for a deny of some requests.
         let mut first = BTreeMap::new();
-        let applies =
-            |rule: &&InboundRule| !self.skips_sections || rule.origin.policy.spec.target_ref.section().is_none();
-        for rule in self.permissions.iter().flat_map(|inbound| &inbound.rules).filter(applies) {
+        for rule in self.list_applicable_rules() {
             let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
                 return (AccessReason::InvalidPermission, Some((rule, "", None)));
             };
@@ -234,9 +235,15 @@ impl InboundAccess {
     }
 }
 
+/// The arguments are those of [`Deciding`].
+fn locate_field(InboundRule { origin, .. }: &InboundRule, field: &str, at: Option<usize>) -> PolicyField {
+    let at = at.map(|at| format!("[{at}]")).unwrap_or_default();
+    policy_field(&origin.policy, format!("spec.rules[{}].default{field}{at}", origin.rule_index))
+}
+
 /// An item of `allow` or `allowWithShadowDeny`.
 pub(crate) struct Grant {
-    pub(crate) field: api_types::PolicyField,
+    pub(crate) field: PolicyField,
     pub(crate) callers: Match,
     /// Whether it is in `allowWithShadowDeny`.
     pub(crate) is_audit: bool,
@@ -248,19 +255,15 @@ impl InboundAccess {
     /// The grants of the valid permissions; none if the server checks no permissions.
     pub(crate) fn list_grants(&self) -> Vec<Grant> {
         let mut grants = Vec::new();
-        for InboundRule { origin, conf, .. } in self.permissions.iter().flat_map(|inbound| &inbound.rules) {
-            let applies =
-                self.has_identity && (!self.skips_sections || origin.policy.spec.target_ref.section().is_none());
-            let Some(conf) = conf.typed::<TrafficPermissionConf>().ok().filter(|_| applies) else { continue };
+        for rule in self.list_applicable_rules().filter(|_| self.has_identity) {
+            let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else { continue };
             for (name, list, is_audit) in
-                [("allow", &conf.allow, false), ("allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
+                [(".allow", &conf.allow, false), (".allowWithShadowDeny", &conf.allow_with_shadow_deny, true)]
             {
                 let entries = list.iter().flatten().enumerate();
                 for (at, entry) in entries.filter(|(_, entry)| self.is_http || !entry.is_conditional()) {
-                    let field =
-                        policy_field(&origin.policy, format!("spec.rules[{}].default.{name}[{at}]", origin.rule_index));
                     grants.push(Grant {
-                        field,
+                        field: locate_field(rule, name, Some(at)),
                         is_audit,
                         callers: entry.callers().clone(),
                         is_conditional: entry.is_conditional(),
