@@ -2,25 +2,30 @@
 //! know, which would turn an allow for one path into one for the whole port.
 
 use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
+use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::mesh_rollout::find_active;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use model::kinds::target_ref::TargetRef;
 use model::labels::ZONE;
-use model::registry::MESH_TRAFFIC_PERMISSION;
+use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Resource, Spec};
-use serde::Deserialize;
 
 /// The proxies that the rules for requests in a policy or rollout select. It is empty if there are no such rules.
-fn list_targets(resource: &Resource) -> Vec<Option<TargetRef>> {
-    let if_conditional = |spec: &MeshTrafficPermission| {
-        spec.entries().any(PermissionEntry::is_conditional).then(|| spec.target_ref.clone())
-    };
+fn list_targets(resource: &Resource) -> Vec<TargetRef> {
     let staged = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
-    let staged = staged.filter(|policy| policy.kind == MESH_TRAFFIC_PERMISSION.name).flat_map(|policy| &policy.spec);
-    let staged = staged.filter_map(|spec| if_conditional(&MeshTrafficPermission::deserialize(spec).ok()?));
-    let of_tokens = resource.spec::<MeshRequestAuthentication>().map(|spec| spec.target_ref.clone());
-    staged.chain(resource.spec().and_then(if_conditional)).chain(of_tokens).collect()
+    let staged =
+        staged.filter_map(|policy| by_name(&policy.kind)?.codec.admit(serde_json::json!(policy.spec.as_ref()?)).ok());
+    staged.filter_map(|spec| find_target(&spec)).chain(find_target(&resource.spec)).collect()
+}
+
+fn find_target(spec: &Spec) -> Option<TargetRef> {
+    let permission = spec.get::<MeshTrafficPermission>().filter(|it| it.entries().any(PermissionEntry::is_conditional));
+    let target = permission
+        .map(|it| &it.target_ref)
+        .or(spec.get::<MeshRequestAuthentication>().map(|it| &it.target_ref))
+        .or(spec.get::<MeshExternalAuthorization>().map(|it| &it.target_ref))?;
+    Some(target.clone().unwrap_or_else(TargetRef::mesh))
 }
 
 pub(super) fn has_request_rules(resource: &Resource) -> bool {
@@ -29,7 +34,7 @@ pub(super) fn has_request_rules(resource: &Resource) -> bool {
 
 /// What such a zone does instead, with the remedy; `None` if the resource has no rules for requests in this zone.
 pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<String> {
-    let may_select = |target: &Option<TargetRef>| target.iter().filter_map(|it| it.label(ZONE)).all(|it| it == zone);
+    let may_select = |target: &TargetRef| target.label(ZONE).is_none_or(|it| it == zone);
     let effect = if resource.key.kind == MESH_TRAFFIC_PERMISSION {
         "an allow with conditions allows nothing there, and a deny with conditions denies all calls of its callers"
     } else {
@@ -67,6 +72,17 @@ mod tests {
 
     use super::*;
     use crate::flow::{ZonePeer, from_global, to_zone};
+
+    #[test]
+    fn an_authorization_policy_is_reported_for_a_zone_that_would_drop_it() {
+        let kind = model::registry::MESH_EXTERNAL_AUTHORIZATION;
+        let spec = kind.codec.admit(json!({"rules": [{"default": {"protocol": "GRPC", "localPort": 1}}]})).unwrap();
+        let policy =
+            Resource { key: Key::new(kind, "m", "p"), meta: Meta::new(Timestamp::UNIX_EPOCH), spec, status: None };
+        assert!(to_zone(&policy, &ZonePeer::new("east")).is_some());
+        assert!(to_zone(&policy, &ZonePeer { checks_requests: false, ..ZonePeer::new("east") }).is_none());
+        assert!(explain_unsupported(&policy, "east").is_some());
+    }
 
     #[test]
     fn a_zone_that_drops_conditions_never_allows_more() {

@@ -44,7 +44,7 @@ pub struct ZonePeer {
     pub takes_producer_policies: bool,
     /// Whether it understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
-    /// Whether it understands MeshRequestAuthentication, and the conditions of permissions.
+    /// Whether it understands MeshRequestAuthentication, MeshExternalAuthorization, and the conditions of permissions.
     pub checks_requests: bool,
     /// Which keys of dataplane tokens it needs.
     pub signing_keys: SigningKeys,

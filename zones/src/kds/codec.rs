@@ -61,8 +61,13 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
 
 /// Whether resources of the kind can be exchanged at all. Kuma does not know the listed ones.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
-    ![model::registry::MESH_REQUEST_AUTHENTICATION, model::registry::MESH_ROLLOUT, model::registry::MESH_SCOPE]
-        .contains(&kind)
+    ![
+        model::registry::MESH_EXTERNAL_AUTHORIZATION,
+        model::registry::MESH_REQUEST_AUTHENTICATION,
+        model::registry::MESH_ROLLOUT,
+        model::registry::MESH_SCOPE,
+    ]
+    .contains(&kind)
         && (kind.form == Form::Spec || message(kind).is_some())
 }
 

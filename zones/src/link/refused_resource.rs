@@ -59,7 +59,12 @@ impl RefusedResource {
 
     /// The resources of the global control plane that a zone gets in part or not at all, because it cannot check requests.
     pub fn list_unsupported(state: &State, zone: &str) -> Vec<Self> {
-        let kinds = [registry::MESH_REQUEST_AUTHENTICATION, registry::MESH_ROLLOUT, registry::MESH_TRAFFIC_PERMISSION];
+        let kinds = [
+            registry::MESH_EXTERNAL_AUTHORIZATION,
+            registry::MESH_REQUEST_AUTHENTICATION,
+            registry::MESH_ROLLOUT,
+            registry::MESH_TRAFFIC_PERMISSION,
+        ];
         let own = kinds.into_iter().flat_map(|kind| state.list_kind(kind)).filter(|it| is_of_global(it));
         own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone)?))).collect()
     }

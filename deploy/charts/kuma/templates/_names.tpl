@@ -78,6 +78,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshaccesslogs
 - meshcircuitbreakers
 - meshes
+- meshexternalauthorizations
 - meshexternalservices
 - meshfaultinjections
 - meshhealthchecks

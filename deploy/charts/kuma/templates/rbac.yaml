@@ -34,6 +34,7 @@ rules:
     resources:
       - meshaccesslogs/status
       - meshcircuitbreakers/status
+      - meshexternalauthorizations/status
       - meshfaultinjections/status
       - meshhealthchecks/status
       - meshhttproutes/status

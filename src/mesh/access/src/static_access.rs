@@ -3,7 +3,7 @@
 use api_types::AccessGrant;
 use identity::User;
 use identity::user::{AUTHENTICATED, UNAUTHENTICATED};
-use model::kinds::access_role::{AccessRule, AccessVerb};
+use model::kinds::access_role::{AccessRule, AccessVerb, AnonymousAccess};
 use settings::{Setting, SettingsTree, Strings, keys};
 
 use crate::roles::{ADMIN_ROLE, build_role, build_rule};
@@ -61,7 +61,8 @@ impl StaticAccess {
         all.extend(verbs.map(|(verb, users, groups)| read(users, groups, "", build_rule(&[verb], &[]))));
         if tree.has_open_reads() {
             let mut rule = build_rule(&[AccessVerb::Read], &[]);
-            rule.access.extend(AccessVerb::WRITES.into_iter().filter(|_| tree.get(keys::ACCESS_ANONYMOUS) == "write"));
+            rule.access
+                .extend(AccessVerb::WRITES.into_iter().filter(|_| tree.anonymous_access() == AnonymousAccess::Write));
             let groups = vec![UNAUTHENTICATED.to_owned(), AUTHENTICATED.to_owned()];
             all.push(StaticGrant { users: Vec::new(), groups, grant: grant(keys::ACCESS_ANONYMOUS.path(), "", rule) });
         }

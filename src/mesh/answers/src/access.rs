@@ -10,7 +10,7 @@ use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
 use model::kinds::mesh_request_authentication::RequestAuthenticationConf;
 use model::kinds::mesh_traffic_permission::{PermissionEffect, PermissionEntry, TrafficPermissionConf};
-use model::registry::{MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
+use model::registry::{MESH_EXTERNAL_AUTHORIZATION, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
 use serde_json::Value;
 use xds::MeshView;
@@ -48,6 +48,8 @@ pub struct InboundAccess {
     tls: Option<Arc<InboundRules>>,
     permissions: Option<Arc<InboundRules>>,
     authentication: Option<Arc<InboundRules>>,
+    /// The rules of MeshExternalAuthorizations, each with whether it fails all requests.
+    authorizers: Vec<(PolicyField, bool)>,
     is_http: bool,
     /// Whether permissions with a `sectionName` are left out.
     skips_sections: bool,
@@ -59,8 +61,8 @@ type Deciding<'a> = Option<(&'a InboundRule, &'static str, Option<usize>)>;
 impl InboundAccess {
     /// That of each inbound and egress listener. A zone ingress checks nothing.
     pub fn all(view: &MeshView, entry: &DataplaneEntry) -> BTreeMap<InboundKey, Self> {
-        let [tls, permissions, authentication] =
-            [MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION].map(|kind| {
+        let [tls, permissions, authentication, authorization] =
+            [MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION].map(|kind| {
                 let rules = view.policies().rules_for(kind);
                 rules.map(|rules| rules.rules(&entry.subject, Shadow::Excluded).inbound).unwrap_or_default()
             });
@@ -80,6 +82,11 @@ impl InboundAccess {
             tls: tls.get(key).filter(|_| !is(ListenerType::ZoneEgress, key)).cloned(),
             permissions: permissions.get(key).cloned(),
             authentication: authentication.get(key).filter(|_| is_http(key)).cloned(),
+            authorizers: authorization
+                .get(key)
+                .filter(|_| is_http(key))
+                .map(|rules| list_authorizers(view, entry, key.port, rules))
+                .unwrap_or_default(),
             is_http: is_http(key),
             skips_sections: false,
         };
@@ -89,7 +96,7 @@ impl InboundAccess {
 
     /// Who may call the ports of the same Pod that have no inbound, with mTLS.
     pub(crate) fn for_other_ports(self) -> Self {
-        Self { skips_sections: true, is_http: false, authentication: None, ..self }
+        Self { skips_sections: true, is_http: false, authentication: None, authorizers: Vec::new(), ..self }
     }
 
     /// Who may call a service here. A zone egress has the protocol of each external service.
@@ -99,14 +106,24 @@ impl InboundAccess {
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
-    pub fn class(&self) -> (bool, bool, [usize; 3]) {
+    pub fn class(&self) -> (bool, bool, [usize; 3], Vec<(PolicyField, bool)>) {
         let address = |rules: &Option<Arc<InboundRules>>| rules.as_ref().map_or(0, |it| Arc::as_ptr(it).addr());
-        (self.has_identity, self.is_http, [&self.tls, &self.permissions, &self.authentication].map(address))
+        (
+            self.has_identity,
+            self.is_http,
+            [&self.tls, &self.permissions, &self.authentication].map(address),
+            self.authorizers.clone(),
+        )
     }
 
     /// Whether the caller is allowed, at least with some requests.
     pub fn allows(&self, caller: CallerIdentity<'_>) -> bool {
         self.evaluate(caller, None).0.allows()
+    }
+
+    /// The same, but not while an authorization service cannot be asked.
+    pub(crate) fn accepts(&self, caller: CallerIdentity<'_>) -> bool {
+        self.allows(caller) && self.find_failing_authorizer().is_none()
     }
 
     /// The same with the rule.
@@ -122,7 +139,20 @@ impl InboundAccess {
     ) -> AccessDecision {
         let (reason, rule) = self.evaluate(caller, request);
         let rule = rule.map(|(rule, field, at)| locate_field(rule, field, at));
-        AccessDecision { allowed: reason.allows(), reason, rule }
+        let failing = self.find_failing_authorizer().filter(|_| reason.allows());
+        let (reason, rule) =
+            failing.map_or((reason, rule), |it| (AccessReason::NoAuthorizationService, Some(it.clone())));
+        let authorizers = self.authorizers.iter().filter(|_| reason.allows()).map(|(rule, _)| rule.clone()).collect();
+        AccessDecision { allowed: reason.allows(), reason, rule, authorizers }
+    }
+
+    fn find_failing_authorizer(&self) -> Option<&PolicyField> {
+        self.authorizers.iter().find(|(_, fails)| *fails).map(|(rule, _)| rule)
+    }
+
+    /// The first rule of a MeshExternalAuthorization that `other` does not have.
+    pub(crate) fn find_additional_authorizer(&self, other: &Self) -> Option<&PolicyField> {
+        self.authorizers.iter().map(|(rule, _)| rule).find(|rule| other.authorizers.iter().all(|(it, _)| it != *rule))
     }
 
     /// The valid rules of MeshRequestAuthentications.
@@ -233,6 +263,19 @@ impl InboundAccess {
             rule.map(|rule| (rule, ".mode", None)),
         )
     }
+}
+
+fn list_authorizers(
+    view: &MeshView,
+    entry: &DataplaneEntry,
+    port: u32,
+    rules: &InboundRules,
+) -> Vec<(PolicyField, bool)> {
+    let checks = view.list_authorization_checks(entry, port, rules).into_iter().map(|check| {
+        let (rule, failure) = (&rules.rules[check.rule], view.find_authorization_failure(entry, &check));
+        (locate_field(rule, "", None), failure.is_some_and(|why| !why.lets_requests_pass(rule)))
+    });
+    checks.collect()
 }
 
 /// The arguments are those of [`Deciding`].

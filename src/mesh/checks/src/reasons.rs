@@ -68,6 +68,10 @@ reasons! {
         "an intermediate CA from Vault was not replaced in time, and calls fail when it expires",
         "fix the cause that `CaRenewalFailed` or `WaitingForTrust` names",
         "security/vault.md#when-renewal-fails";
+    NoAuthorizationService:
+        "proxies cannot ask the service of a MeshExternalAuthorization",
+        "fix `backendRef`, start the service, or let the selected workloads call it with a MeshTrafficPermission",
+        "tasks/external-authorization.md";
     NoIssuerKeys:
         "the keys of an issuer have never been fetched, so its tokens are refused",
         "fix `issuer`, `jwksUri` or `caCert`, or let the control plane reach the issuer",

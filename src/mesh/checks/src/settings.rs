@@ -1,5 +1,6 @@
 //! Checks of the body of `GET /config`. `kumactl` runs them itself for a control plane of Kuma.
 
+use model::kinds::access_role::AnonymousAccess;
 use serde_json::Value;
 
 use crate::{CheckCode, codes};
@@ -9,14 +10,18 @@ pub const UNAUTHENTICATED: &str = "mesh-system:unauthenticated";
 
 /// Whether everybody who can connect may write; `None` if the settings do not say.
 pub fn writes_are_open(config: &Value) -> Option<bool> {
-    // Kuma has no such setting and lets everybody write.
-    let is_open = config["access"]["anonymous"].as_str().is_none_or(|allowed| allowed == "write");
+    let is_open = read_anonymous_access(config) == AnonymousAccess::Write;
     Some(!config["apiServer"]["readOnly"].as_bool()? && is_open)
 }
 
 /// Whether everybody who can connect may read; `None` if the settings do not say.
 pub fn reads_are_open(config: &Value) -> Option<bool> {
-    config.get("access").map(|access| access["anonymous"] != "none")
+    config.get("access").map(|_| read_anonymous_access(config) != AnonymousAccess::None)
+}
+
+/// Kuma has no such setting and lets everybody write.
+fn read_anonymous_access(config: &Value) -> AnonymousAccess {
+    config["access"]["anonymous"].as_str().map_or(AnonymousAccess::Write, AnonymousAccess::from)
 }
 
 /// Whether requests from the machine of the control plane get the rights of an administrator.

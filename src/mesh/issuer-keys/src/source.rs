@@ -5,7 +5,6 @@ use std::time::Duration;
 use identity::client_tls::Trust;
 use model::kinds::mesh_request_authentication::JwtRule;
 use oidc::{ProviderClient, ProviderError};
-use serde_json::{Value, json};
 
 /// Policies with the same source share its requests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +23,7 @@ impl From<&JwtRule> for KeySource {
 }
 
 impl KeySource {
-    /// The JSON Web Key Set. It is sorted, because some issuers shuffle their keys, and each change is sent to proxies.
+    /// The JSON Web Key Set.
     pub(crate) async fn fetch(&self) -> Result<String, ProviderError> {
         let trust = self.ca_cert.clone().map_or(Trust::System, Trust::Pem);
         let client = ProviderClient::new(self.jwks_uri.as_ref().unwrap_or(&self.issuer), &trust)?;
@@ -32,10 +31,6 @@ impl KeySource {
             Some(url) => url.clone(),
             None => client.discover().await?.jwks_uri,
         };
-        let mut set = json!(client.fetch_keys(&url).await?);
-        if let Some(keys) = set["keys"].as_array_mut() {
-            keys.sort_by_cached_key(Value::to_string);
-        }
-        Ok(set.to_string())
+        Ok(client.fetch_keys(&url).await?.to_json())
     }
 }

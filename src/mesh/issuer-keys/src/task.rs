@@ -88,7 +88,7 @@ fn update_status(policy: &Resource, results: &Results) -> Option<Spec> {
             Some(Ok(jwks)) => (Some(jwks.clone()), None),
             Some(Err(error)) => (previous.and_then(|it| it.jwks), Some(shortened(error.to_string()))),
         };
-        Some(FetchedKeySet { issuer: rule.issuer.clone(), jwks, error })
+        Some(FetchedKeySet { issuer: rule.issuer.clone(), source: rule.hash_source(), jwks, error })
     });
     let status = RequestAuthenticationStatus { key_sets: key_sets.collect() };
     if status == stored { None } else { Spec::from_typed(status).ok() }

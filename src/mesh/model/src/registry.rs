@@ -126,6 +126,8 @@ kinds! {
     MESH_ACCESS_LOG = with_status(policy(600, "MeshAccessLog", "mal", ["meshaccesslog", "meshaccesslogs", "Mesh Access Log", "Mesh Access Logs"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_access_log::CODEC));
     /// `MeshCircuitBreaker`.
     MESH_CIRCUIT_BREAKER = policy(1300, "MeshCircuitBreaker", "mcb", ["meshcircuitbreaker", "meshcircuitbreakers", "Mesh Circuit Breaker", "Mesh Circuit Breakers"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_circuit_breaker::CODEC);
+    /// `MeshExternalAuthorization`: a service that decides about each request. Kuma does not have this kind.
+    MESH_EXTERNAL_AUTHORIZATION = policy(1150, "MeshExternalAuthorization", "mea", ["meshexternalauthorization", "meshexternalauthorizations", "Mesh External Authorization", "Mesh External Authorizations"], Traits { parts: Parts::Rules, may_deny: true, reaches_ingress: true }, kinds::mesh_external_authorization::CODEC);
     /// `MeshExternalService`: a destination outside the mesh.
     MESH_EXTERNAL_SERVICE = Descriptor { name: "MeshExternalService", path: "meshexternalservices", short: "extsvc", kumactl_arg: "meshexternalservice", kumactl_list_arg: "meshexternalservices", singular: "Mesh External Service", plural: "Mesh External Services", is_destination: true, has_status: true, system_namespace_only: true, codec: kinds::mesh_external_service::CODEC, ..BASE };
     /// `MeshFaultInjection`.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
 use model::kinds::target_ref::BackendRef;
 use model::labels::{DISPLAY_NAME, NAMESPACE, ZONE};
 use model::{Kind, Kri, Labels, registry};
@@ -11,6 +12,7 @@ use serde_json::Value;
 
 use crate::destinations::candidates::{Candidates, Scope};
 use crate::destinations::{PolicyTarget, PolicyTargets};
+use crate::policy::Policy;
 use crate::target_ref::{section_of, service_kind};
 
 /// The destination of a backend reference.
@@ -112,6 +114,18 @@ fn candidates(mut matching: Vec<Arc<PolicyTarget>>, labels: &Labels, is_scoped: 
 /// The oldest is the least.
 fn age(destination: &PolicyTarget) -> impl Ord {
     (destination.resource.meta.creation_time, &destination.kri)
+}
+
+/// The backends of a route or a MeshExternalAuthorization.
+pub fn list_in_policy(policy: &Policy) -> impl Iterator<Item = BackendRef> {
+    let of_routes = policy.spec.to.iter().flat_map(|item| list_in_route(&item.conf));
+    of_routes.chain(list_authorizers(policy).map(|(_, backend)| backend))
+}
+
+/// The backends of a MeshExternalAuthorization, each with the index of its rule.
+pub(crate) fn list_authorizers(policy: &Policy) -> impl Iterator<Item = (usize, BackendRef)> {
+    let rules = policy.resource.spec::<MeshExternalAuthorization>().into_iter().flat_map(|spec| &spec.rules);
+    rules.enumerate().filter_map(|(index, rule)| Some((index, rule.default.backend()?)))
 }
 
 /// The backends and mirrors in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.

@@ -110,8 +110,12 @@ impl Policy {
     /// Replaces an invalid policy that protects traffic. It still selects the same dataplanes, but its
     /// configuration is invalid, so that the policy fails closed. `None` for other kinds.
     pub(crate) fn unreadable(resource: &Arc<Resource>) -> Option<Self> {
-        let protects =
-            [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_REQUEST_AUTHENTICATION].contains(&resource.key.kind);
+        let protects = [
+            registry::MESH_TRAFFIC_PERMISSION,
+            registry::MESH_REQUEST_AUTHENTICATION,
+            registry::MESH_EXTERNAL_AUTHORIZATION,
+        ]
+        .contains(&resource.key.kind);
         protects.then(|| Self::with_spec(resource, PolicySpec::unreadable(resource.spec.json())))
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use model::kinds::mesh_identity::{MeshIdentity, best_match};
 use model::kinds::mesh_scope::MeshScope;
-use model::kinds::target_ref::{RefKind, TargetRef};
+use model::kinds::target_ref::{BackendRef, RefKind, TargetRef};
 use model::kri::display_name;
 use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
 use model::{Kind, Labels, Resource, VIOLATIONS_MAX, input, registry, shortened};
@@ -131,7 +131,7 @@ fn destinations<'a, I>(policy: &Policy, in_mesh: impl Fn(Kind) -> I) -> PolicyTa
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
-    let backends: Vec<_> = policy.spec.to.iter().flat_map(|item| backend::list_in_route(&item.conf)).collect();
+    let backends: Vec<_> = backend::list_in_policy(policy).collect();
     let targets = policy.spec.to.iter().map(|item| &item.target_ref).chain(backends.iter().map(|one| &one.target));
     let wanted: BTreeSet<_> = targets.map(|target| (target.kind.as_str(), target.label(DISPLAY_NAME))).collect();
     let kinds: BTreeSet<_> = wanted.iter().filter_map(|(kind, _)| registry::by_name(kind)).collect();
@@ -142,22 +142,24 @@ where
 
 fn missing_destinations(policy: &Policy, destinations: &PolicyTargets) -> impl Iterator<Item = String> {
     let referrer = Referrer { namespace: &policy.kri.namespace, called: None, anywhere: true };
-    policy.spec.to.iter().enumerate().flat_map(move |(i, item)| {
+    let check = move |backend: &BackendRef| {
+        let section = section_of(backend);
+        let problem = match referrer.resolve(backend, destinations) {
+            Ok(found) if section.is_empty() || found.destination.port_of_backend(&section).is_some() => return None,
+            Ok(_) => format!("has no port {section}"),
+            Err(_) => "selects no destination".to_owned(),
+        };
+        Some(format!("{problem}: {}", describe(&backend.target)))
+    };
+    let of_items = policy.spec.to.iter().enumerate().flat_map(move |(i, item)| {
         let target = selects_nothing(policy, &item.target_ref, destinations)
             .then(|| format!("spec.to[{i}].targetRef selects no destination: {}", describe(&item.target_ref)));
-        let backends = backend::list_in_route(&item.conf).filter_map(move |backend| {
-            let section = section_of(&backend);
-            let problem = match referrer.resolve(&backend, destinations) {
-                Ok(found) if section.is_empty() || found.destination.port_of_backend(&section).is_some() => {
-                    return None;
-                }
-                Ok(_) => format!("has no port {section}"),
-                Err(_) => "selects no destination".to_owned(),
-            };
-            Some(format!("a backend of spec.to[{i}] {problem}: {}", describe(&backend.target)))
-        });
-        target.into_iter().chain(backends)
-    })
+        let problems = backend::list_in_route(&item.conf).filter_map(move |backend| check(&backend));
+        target.into_iter().chain(problems.map(move |problem| format!("a backend of spec.to[{i}] {problem}")))
+    });
+    of_items.chain(backend::list_authorizers(policy).filter_map(move |(i, backend)| {
+        Some(format!("all requests fail, because spec.rules[{i}].default.backendRef {}", check(&backend)?))
+    }))
 }
 
 fn describe(target: &TargetRef) -> String {

@@ -21,7 +21,7 @@ pub enum FailureCause {
     ConnectionReset = 4,
     /// The TLS handshake failed.
     Tls = 5,
-    /// No MeshTrafficPermission allows the call, or it has no valid token.
+    /// No MeshTrafficPermission allows the call, it has no valid token, or an authorization service denies it.
     Denied = 6,
     /// The destination is outside the MeshScope of the caller, or no MeshPassthrough allows it.
     Blocked = 7,
@@ -43,6 +43,10 @@ pub enum FailureCause {
     InjectedFault = 15,
     /// A proxy was short of memory.
     ProxyOverloaded = 16,
+    /// The service of a MeshExternalAuthorization failed or did not answer.
+    AuthorizationUnavailable = 17,
+    /// The same with `failOpen`: the call passed unchecked. Only the server reports this.
+    AuthorizationSkipped = 18,
 }
 
 impl FailureCause {
@@ -66,6 +70,8 @@ impl FailureCause {
             Self::WrongProtocol => "wrong protocol",
             Self::InjectedFault => "injected fault",
             Self::ProxyOverloaded => "proxy overloaded",
+            Self::AuthorizationUnavailable => "authorization unavailable",
+            Self::AuthorizationSkipped => "authorization skipped",
         }
     }
 

@@ -6,6 +6,7 @@ use crate::claims::{ClaimRules, OidcUser};
 use crate::error::OidcTokenError;
 use crate::jwt::Jwt;
 use crate::key_cache::KeyCache;
+use crate::key_set;
 
 #[derive(Debug)]
 pub(crate) struct Issuer {
@@ -38,12 +39,12 @@ impl Issuer {
     }
 
     pub(crate) fn lacks_key_for(&self, token: &Jwt<'_>) -> bool {
-        !self.cache.published().is_ok_and(|published| published.keys.has_key_for(token))
+        !self.cache.published().is_ok_and(|published| key_set::has_key_for(&published.keys, token))
     }
 
     /// Checks the signature and the claims of a token for which [`Self::select`] has returned this issuer.
     pub(crate) fn verify(&self, token: &Jwt<'_>, now: Timestamp) -> Result<OidcUser, OidcTokenError> {
-        match (self.cache.published()?.keys.verify(token), self.cache.error()) {
+        match (key_set::verify(&self.cache.published()?.keys, token), self.cache.error()) {
             (Ok(()), _) => self.rules.identify(token, now),
             (Err(OidcTokenError::UnknownKey), Some(outage)) => Err(outage.into()),
             (Err(error), _) => Err(error),

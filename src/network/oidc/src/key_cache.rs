@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use model::kinds::key_set::JsonWebKeySet;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::ProviderError;
-use crate::key_set::JsonWebKeySet;
 use crate::provider::{ProviderClient, ProviderMetadata};
 
 /// A key that the provider has withdrawn is accepted for about this long.

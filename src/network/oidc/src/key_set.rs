@@ -1,46 +1,12 @@
-//! The public keys of a provider (RFC 7517), and the verification of signatures with them (RFC 7518).
+//! Verifies signatures with the public keys of a provider (RFC 7518).
 
 use aws_lc_rs::signature::{
     self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
 };
-use serde::{Deserialize, Serialize};
+use model::kinds::key_set::{JsonWebKey, JsonWebKeySet, KeyParameters};
 
 use crate::error::OidcTokenError;
 use crate::jwt::{Jwt, decode};
-
-/// The document at `jwks_uri`. Only the public parameters of its keys are kept.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JsonWebKeySet {
-    keys: Vec<Key>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Key {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    kid: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    alg: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    r#use: Option<String>,
-    #[serde(flatten)]
-    parameters: Parameters,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kty", rename_all = "UPPERCASE")]
-enum Parameters {
-    Rsa {
-        n: String,
-        e: String,
-    },
-    Ec {
-        crv: String,
-        x: String,
-        y: String,
-    },
-    #[serde(other)]
-    Unsupported,
-}
 
 /// The algorithms that Kubernetes accepts. All are asymmetric.
 #[derive(Clone, Copy)]
@@ -66,48 +32,42 @@ impl Algorithm {
     }
 }
 
-impl JsonWebKeySet {
-    /// The RSA and EC keys for signatures; `None` if there are none.
-    pub(crate) fn into_signing_keys(mut self) -> Option<Self> {
-        self.keys
-            .retain(|key| key.parameters != Parameters::Unsupported && key.r#use.as_ref().is_none_or(|it| it == "sig"));
-        (!self.keys.is_empty()).then_some(self)
-    }
-
-    pub(crate) fn has_key_for(&self, token: &Jwt<'_>) -> bool {
-        self.keys.iter().any(|key| key.is_named_by(token))
-    }
-
-    pub(crate) fn verify(&self, token: &Jwt<'_>) -> Result<(), OidcTokenError> {
-        let algorithm = Algorithm::parse(&token.header.alg)?;
-        if !self.has_key_for(token) {
-            return Err(OidcTokenError::UnknownKey);
-        }
-        let fits = |key: &&Key| key.is_named_by(token) && key.alg.as_ref().is_none_or(|alg| *alg == token.header.alg);
-        self.keys.iter().filter(fits).find_map(|key| key.verify(algorithm, token)).ok_or(OidcTokenError::Signature)
-    }
+pub(crate) fn has_key_for(set: &JsonWebKeySet, token: &Jwt<'_>) -> bool {
+    set.keys.iter().any(|key| is_named_by(key, token))
 }
 
-impl Key {
-    /// A token without a key ID may belong to any key.
-    fn is_named_by(&self, token: &Jwt<'_>) -> bool {
-        token.header.kid.is_none() || token.header.kid == self.kid
+pub(crate) fn verify(set: &JsonWebKeySet, token: &Jwt<'_>) -> Result<(), OidcTokenError> {
+    let algorithm = Algorithm::parse(&token.header.alg)?;
+    if !has_key_for(set, token) {
+        return Err(OidcTokenError::UnknownKey);
     }
+    let fits =
+        |key: &&JsonWebKey| is_named_by(key, token) && key.alg.as_ref().is_none_or(|alg| *alg == token.header.alg);
+    set.keys
+        .iter()
+        .filter(fits)
+        .find_map(|key| verify_signature(key, algorithm, token))
+        .ok_or(OidcTokenError::Signature)
+}
 
-    fn verify(&self, algorithm: Algorithm, Jwt { signed, signature, .. }: &Jwt<'_>) -> Option<()> {
-        /// The first byte of a point with both coordinates (SEC 1, section 2.3.3).
-        const UNCOMPRESSED: u8 = 4;
-        match (&self.parameters, algorithm) {
-            (Parameters::Rsa { n, e }, Algorithm::Rsa(padding)) => {
-                // Some providers put a zero byte before the modulus (RFC 7518, section 6.3.1.1).
-                let n = decode(n)?.into_iter().skip_while(|byte| *byte == 0).collect();
-                RsaPublicKeyComponents { n, e: decode(e)? }.verify(padding, signed.as_bytes(), signature).ok()
-            }
-            (Parameters::Ec { x, y, .. }, Algorithm::Ecdsa(curve)) => {
-                let point = [vec![UNCOMPRESSED], decode(x)?, decode(y)?].concat();
-                UnparsedPublicKey::new(curve, point).verify(signed.as_bytes(), signature).ok()
-            }
-            _ => None,
+/// A token without a key ID may belong to any key.
+fn is_named_by(key: &JsonWebKey, token: &Jwt<'_>) -> bool {
+    token.header.kid.is_none() || token.header.kid == key.kid
+}
+
+fn verify_signature(key: &JsonWebKey, algorithm: Algorithm, Jwt { signed, signature, .. }: &Jwt<'_>) -> Option<()> {
+    /// The first byte of a point with both coordinates (SEC 1, section 2.3.3).
+    const UNCOMPRESSED: u8 = 4;
+    match (&key.parameters, algorithm) {
+        (KeyParameters::Rsa { n, e }, Algorithm::Rsa(padding)) => {
+            // Some providers put a zero byte before the modulus (RFC 7518, section 6.3.1.1).
+            let n = decode(n)?.into_iter().skip_while(|byte| *byte == 0).collect();
+            RsaPublicKeyComponents { n, e: decode(e)? }.verify(padding, signed.as_bytes(), signature).ok()
         }
+        (KeyParameters::Ec { x, y, .. }, Algorithm::Ecdsa(curve)) => {
+            let point = [vec![UNCOMPRESSED], decode(x)?, decode(y)?].concat();
+            UnparsedPublicKey::new(curve, point).verify(signed.as_bytes(), signature).ok()
+        }
+        _ => None,
     }
 }

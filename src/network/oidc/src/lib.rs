@@ -29,6 +29,5 @@ mod tests;
 pub use authenticator::OidcAuthenticator;
 pub use claims::OidcUser;
 pub use error::{OidcTokenError, ProviderError, SignInError};
-pub use key_set::JsonWebKeySet;
 pub use provider::{ProviderClient, ProviderMetadata};
 pub use sign_in::SignIn;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use failover::ConnectFailure;
 use identity::client_tls::{Trust, client_config};
+use model::kinds::key_set::JsonWebKeySet;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{RequestBuilder, StatusCode, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::ProviderError;
-use crate::key_set::JsonWebKeySet;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::kinds::access_role::AnonymousAccess;
 use model::labels::Site;
 
 use crate::keys;
@@ -18,9 +19,14 @@ impl SettingsTree {
         self.get(keys::MODE) == "global"
     }
 
+    /// `access.anonymous`.
+    pub fn anonymous_access(&self) -> AnonymousAccess {
+        self.get(keys::ACCESS_ANONYMOUS).into()
+    }
+
     /// Whether `access.anonymous` lets everybody read.
     pub fn has_open_reads(&self) -> bool {
-        ["read", "write"].contains(&self.get(keys::ACCESS_ANONYMOUS))
+        matches!(self.anonymous_access(), AnonymousAccess::Read | AnonymousAccess::Write)
     }
 
     /// The name of the zone; empty on a global control plane.

@@ -26,6 +26,7 @@ export const STARTERS: Record<string, [string, object]> = {
       endpoints: [{ address: "example.com", port: 80 }],
     },
   ],
+  MeshExternalAuthorization: ["Ask an authorization service", inbound({ protocol: "GRPC", localPort: 9191 })],
   MeshFaultInjection: [
     "Test with errors and delays",
     inbound({ http: [{ abort: { httpStatus: 503, percentage: 10 } }] }),

@@ -89,7 +89,15 @@ async fn serve(
     stream.shutdown().await
 }
 
-async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<String> {
+/// Serves HTTP on a free port of loopback until the test ends, and returns the port.
+pub(crate) async fn start_router(router: axum::Router) -> Result<u16> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let port = listener.local_addr()?.port();
+    tokio::spawn(axum::serve(listener, router).into_future());
+    Ok(port)
+}
+
+pub(crate) async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<String> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(stream.read_u8().await?);

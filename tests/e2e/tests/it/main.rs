@@ -8,6 +8,7 @@ mod convert;
 mod credentials;
 mod explain;
 mod explain_random;
+mod external_authorization;
 mod group_settings;
 mod grpc_health;
 mod history;

@@ -6,9 +6,13 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPai
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
-use crate::application::Application;
+use crate::application::{Application, read_head, start_router};
+use crate::kumactl::Kumactl;
 use crate::services::Services;
+use crate::status;
 
 const PERMISSION: &str = "MeshTrafficPermission";
 
@@ -39,7 +43,7 @@ impl Issuer {
     }
 }
 
-fn rules(conf: Value) -> Value {
+pub(crate) fn rules(conf: Value) -> Value {
     json!({"rules": [{"default": conf}]})
 }
 
@@ -48,7 +52,7 @@ fn path(kind: &str, value: &str) -> Value {
 }
 
 /// `paths` are separated by spaces.
-async fn expect(mesh: &Services, status: u16, method: &str, paths: &str, headers: &str) -> Result<()> {
+pub(crate) async fn expect(mesh: &Services, status: u16, method: &str, paths: &str, headers: &str) -> Result<()> {
     for path in paths.split_whitespace() {
         let response = mesh.ask(method, path, headers).await?;
         ensure!(response.starts_with(&format!("HTTP/1.1 {status}")), "{method} {path} {headers}: {response}");
@@ -114,9 +118,6 @@ async fn only_verified_claims_count() -> Result<()> {
     let claims = json!({"scope": "write", "realm.roles": "admin", "verified": "true"});
     mesh.apply(PERMISSION, "allow", rules(json!({"allow": [{"jwt": {"issuer": "login", "claims": claims}}]}))).await?;
     let valid = json!({"sub": "ann", "scope": "read write", "realm": {"roles": ["admin"]}, "verified": true});
-    // The open connection has no JWT filter yet. Its last request must not pass either.
-    ensure!(mesh.ask("GET", "/", "").await?.starts_with("HTTP/1.1 40"));
-    mesh.client.call_until(crate::world::SOON, |status, _| status == 401).await?;
     expect(&mesh, 401, "GET", "/", &(Issuer::new()?.sign(valid.clone())? + "\r\n")).await?;
     for (name, value, status) in [
         ("exp", json!(1), 401),
@@ -132,5 +133,47 @@ async fn only_verified_claims_count() -> Result<()> {
     }
     let seen = application.last_request();
     ensure!(seen.contains("x-user: ann") && !seen.contains("root") && !seen.contains("Bearer"), "{seen}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_open_connection_verifies_its_next_request_with_the_current_keys() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    // A direct connection is certain to be the same one for all requests.
+    mesh.apply("MeshTLS", "open", rules(json!({"mode": "Permissive"}))).await?;
+    let mut connection = TcpStream::connect(("127.0.0.1", mesh.proxies[0].inbound_port())).await?;
+    let mut ask = async |header: &str| {
+        connection.write_all(format!("HEAD / HTTP/1.1\r\nhost: app\r\n{header}\r\n\r\n").as_bytes()).await?;
+        anyhow::Ok(read_head(&mut connection).await?[9..12].to_owned())
+    };
+    let mut previous = "x-user: root".to_owned();
+    assert_eq!(ask(&previous).await?, "200");
+    for issuer in [Issuer::new()?, Issuer::new()?] {
+        mesh.apply("MeshRequestAuthentication", "login", issuer.policy(false)).await?;
+        assert_eq!(ask(&previous).await?, "401");
+        previous = issuer.sign(json!({}))?;
+        assert_eq!(ask(&previous).await?, "200");
+    }
+    mesh.apply("MeshExternalAuthorization", "down", rules(json!({"protocol": "GRPC", "localPort": 1}))).await?;
+    assert_eq!(ask(&previous).await?, "503");
+    Ok(())
+}
+
+#[tokio::test]
+async fn wait_ends_when_proxies_have_the_keys_of_a_corrected_issuer() -> Result<()> {
+    let (application, issuer) = (Application::start("app", None).await?, Issuer::new()?);
+    let mesh = Services::start(&[("app", &application)]).await?;
+    let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
+    let keys =
+        issuer.policy(false)["rules"][0]["default"]["jwtRules"][0]["jwks"].as_str().context("no keys")?.to_owned();
+    let port = start_router(axum::Router::new().route("/keys", axum::routing::get(keys))).await?;
+    for (path, code, text, status) in [("typo", 1, "NoIssuerKeys", 401), ("keys", 0, "has reached", 200)] {
+        let rule =
+            json!({"issuer": "login", "audiences": ["app"], "jwksUri": format!("http://127.0.0.1:{port}/{path}")});
+        let policy = status::resource("MeshRequestAuthentication", "login", rules(json!({"jwtRules": [rule]})));
+        status::expect(&kumactl, &["apply", "-f", "-", "--wait"], &policy, code, text).await?;
+        expect(&mesh, status, "GET", "/", &(issuer.sign(json!({}))? + "\r\n")).await?;
+    }
     Ok(())
 }

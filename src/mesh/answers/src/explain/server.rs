@@ -182,7 +182,7 @@ impl<'a> Instance<'a> {
         let mut group = empty_group(view, RequestVerdict::Denied, access.to_string());
         if access.allowed {
             (group.verdict, group.values) = (RequestVerdict::Allowed, self.values_for(facts, caller));
-            if access.reason == AccessReason::AllowedInPart {
+            if access.depends_on_request() {
                 group.verdict = RequestVerdict::Unknown;
             }
             if checks_tokens && call.request.as_ref().is_some_and(|request| request.claims.is_some()) {

@@ -1,14 +1,15 @@
-//! Finds the calls for which MeshTrafficPermission, MeshRequestAuthentication and MeshTLS decide differently in two views.
+//! Finds the calls for which the policies of servers decide differently in two views.
 //!
 //! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{AccessDecision, CallChange, Excerpt};
+use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_traffic_permission::PermissionEntry;
 use model::registry::{
-    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION,
+    DATAPLANE, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION,
+    MESH_TLS, MESH_TRAFFIC_PERMISSION,
 };
 use model::{Change, Kri, sni};
 use xds::generators::dataplane::zone_listeners;
@@ -88,7 +89,11 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
     };
     let may_change_ids =
         has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !is_selected_alike(&it.key.name));
-    if !may_change_ids && ![MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION].into_iter().any(has) {
+    if !may_change_ids
+        && ![MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
+            .into_iter()
+            .any(has)
+    {
         return Default::default();
     }
     let callers = callers(views, may_change_ids);
@@ -109,7 +114,7 @@ impl Servers {
         for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
             let server_name = self.server_name.as_deref();
             let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
-            let decisions = match [self.access[0].allows(old), self.access[1].allows(new)] {
+            let decisions = match [self.access[0].accepts(old), self.access[1].accepts(new)] {
                 [true, false] | [false, true] => vec![(self.access[1].decide(new), Vec::new())],
                 [true, true] if reads_requests => {
                     // Callers that match the same entries get the same decisions.
@@ -117,7 +122,8 @@ impl Servers {
                     let known = compared.entry((matched, [old, new].map(|id| id.spiffe_id.is_some())));
                     known.or_insert_with(|| self.compare_requests([old, new], entries())).clone()
                 }
-                _ => continue,
+                [true, true] => self.compare_authorizers(new),
+                [false, false] => continue,
             };
             for decision in decisions {
                 found.entry(decision).or_default().insert((caller.is_foreign, caller.name.as_str()));
@@ -142,7 +148,21 @@ impl Servers {
                 examples.extend((examples.len() < EXAMPLES_MAX).then_some(text));
             }
         }
-        found.into_iter().collect()
+        found.into_iter().chain(self.compare_authorizers(caller[1])).collect()
+    }
+
+    /// A new authorization service may deny any request, and a removed one may have.
+    fn compare_authorizers(&self, caller: CallerIdentity<'_>) -> Vec<NewDecision> {
+        let [before, after] = &self.access;
+        let added = after.find_additional_authorizer(before).map(|rule| {
+            let (reason, rule) = (AccessReason::Denied, Some(rule.clone()));
+            let denial = AccessDecision { allowed: false, reason, rule, authorizers: Vec::new() };
+            (denial, vec!["those that the authorization service denies".to_owned()])
+        });
+        let removed = before
+            .find_additional_authorizer(after)
+            .map(|rule| (after.decide(caller), vec![format!("those that {} {} denies", rule.kind, rule.name)]));
+        added.into_iter().chain(removed).collect()
     }
 }
 

@@ -10,8 +10,9 @@ use checks::{CheckCode, codes};
 use model::Kind;
 use model::defaults::NO_LIMIT;
 use model::registry::{
-    MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE, MESH_PASSTHROUGH, MESH_RATE_LIMIT,
-    MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION,
+    MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE,
+    MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT,
+    MESH_TRAFFIC_PERMISSION,
 };
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
@@ -52,6 +53,8 @@ pub(super) const fn to_code(cause: FailureCause) -> CheckCode {
         WrongProtocol => codes::WRONG_PROTOCOL,
         InjectedFault => codes::FAULT_INJECTED,
         ProxyOverloaded => codes::PROXY_OVERLOADED,
+        AuthorizationUnavailable => codes::AUTHORIZATION_UNAVAILABLE,
+        AuthorizationSkipped => codes::AUTHORIZATION_SKIPPED,
     }
 }
 
@@ -148,6 +151,10 @@ impl TrafficFacts<'_> {
         };
         let of_groups = groups().filter(|it| fails(it.verdict) && !it.standby);
         let of_groups = of_groups.filter(|it| !it.access.iter().any(|it| may_pass(it.reason))).map(|it| &it.message);
+        let asking = groups().filter(|it| it.access.iter().any(|access| !access.authorizers.is_empty()));
+        let asking = asking
+            .filter(|_| matches!(symptom, Symptom::Failing(Denied | AuthorizationUnavailable | AuthorizationSkipped)));
+        let of_groups = of_groups.chain(asking.map(|it| &it.message));
         let of_scope = explanation.scope.address.is_none().then_some(&explanation.scope.message);
         let reasons =
             of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new("Configuration", message));
@@ -234,7 +241,8 @@ impl TrafficFacts<'_> {
                     return format!("{calls} hang: {why}");
                 }
                 let all = recent.calls().max(failed);
-                format!("{:.0}% of the {calls} fail ({failed} of the last {all}): {why}", 100.0 * failed / all)
+                let verb = if cause == AuthorizationSkipped { "are not checked" } else { "fail" };
+                format!("{:.0}% of the {calls} {verb} ({failed} of the last {all}): {why}", 100.0 * failed / all)
             }
             Symptom::Waiting => {
                 format!("{calls} have been waiting for a response for over {}s", traffic::PENDING_INTERVAL_S)
@@ -285,7 +293,10 @@ impl TrafficFacts<'_> {
 /// The policies that decide whether a call has the symptom, also by their absence.
 fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
     match symptom {
-        Symptom::Failing(Denied) => vec![MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION],
+        Symptom::Failing(Denied) => {
+            vec![MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
+        }
+        Symptom::Failing(AuthorizationUnavailable | AuthorizationSkipped) => vec![MESH_EXTERNAL_AUTHORIZATION],
         Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
         Symptom::Failing(NoRoute) => vec![MESH_HTTP_ROUTE, MESH_TCP_ROUTE],
         _ => Vec::new(),

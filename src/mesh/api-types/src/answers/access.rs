@@ -47,6 +47,8 @@ pub enum AccessReason {
     MissingToken,
     /// The token is malformed, or has another issuer or audience.
     InvalidToken,
+    /// The server cannot ask the service of a MeshExternalAuthorization.
+    NoAuthorizationService,
     /// An invalid permission denies all callers.
     InvalidPermission,
     /// The call is in plaintext and the inbound is strict.
@@ -73,6 +75,16 @@ pub struct AccessDecision {
     /// The rule that decides; absent if a default does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<PolicyField>,
+    /// The rules of MeshExternalAuthorizations whose services must also allow each request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub authorizers: Vec<PolicyField>,
+}
+
+impl AccessDecision {
+    /// Whether only some requests may be allowed.
+    pub fn depends_on_request(&self) -> bool {
+        self.reason == AccessReason::AllowedInPart || !self.authorizers.is_empty()
+    }
 }
 
 impl fmt::Display for AccessDecision {
@@ -90,6 +102,11 @@ impl fmt::Display for AccessDecision {
             AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),
             AccessReason::InvalidPermission => write!(f, "denied: {rule} is invalid and denies all callers"),
             AccessReason::MtlsRequired => write!(f, "denied: the call is in plaintext, and mTLS is required by {rule}"),
-        }
+            AccessReason::NoAuthorizationService => write!(
+                f,
+                "denied: the service of {rule} does not exist, has no instance, or does not permit the server"
+            ),
+        }?;
+        self.authorizers.iter().try_for_each(|rule| write!(f, "; the service of {rule} must allow each request"))
     }
 }

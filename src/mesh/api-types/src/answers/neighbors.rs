@@ -112,7 +112,7 @@ impl Neighbor {
             _ if decisions.is_empty() => CallAccess::Unknown,
             0 if decisions.iter().any(is_by_rule) => CallAccess::Denied,
             0 => CallAccess::NotPermitted,
-            _ if decisions.iter().any(|it| it.access.reason == AccessReason::AllowedInPart) => CallAccess::Mixed,
+            _ if decisions.iter().any(|it| it.access.depends_on_request()) => CallAccess::Mixed,
             all if all == decisions.len() => CallAccess::Allowed,
             _ => CallAccess::Mixed,
         };

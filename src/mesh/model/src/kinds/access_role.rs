@@ -17,6 +17,18 @@ use crate::{Kind, Scope, registry};
 pub const BUILT_IN_ROLES: [&str; 3] = ["viewer", "editor", "admin"];
 
 text_enum! {
+    /// The setting `access.anonymous`: what clients may do without a role.
+    pub enum AnonymousAccess {
+        /// Nothing.
+        None = "none",
+        /// Read all resources except secrets and roles.
+        Read = "read",
+        /// Also change them.
+        Write = "write",
+    }
+}
+
+text_enum! {
     /// Something that a user does.
     pub enum AccessVerb {
         /// Get, list and watch resources, and read their history.

@@ -8,8 +8,10 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use super::duration::GoDuration;
+use super::key_set::{JsonWebKeySet, decode_base64url};
 use super::registered::{SpecType, with_status};
 use super::rules::{self, MUST_NOT_BE_EMPTY};
 use super::target_ref::{self, TargetRef};
@@ -122,6 +124,9 @@ pub struct RequestAuthenticationStatus {
 pub struct FetchedKeySet {
     /// The issuer.
     pub issuer: String,
+    /// A hash of the `jwksUri` and `caCert` of the last attempt.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub source: String,
     /// The last JSON Web Key Set that was fetched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jwks: Option<String>,
@@ -134,6 +139,11 @@ impl RequestAuthenticationStatus {
     /// `None` before the first attempt.
     pub fn find(&self, issuer: &str) -> Option<&FetchedKeySet> {
         self.key_sets.iter().find(|keys| keys.issuer == issuer)
+    }
+
+    /// The same, but also `None` before the first attempt with the current address and CAs of the rule.
+    pub fn find_current(&self, rule: &JwtRule) -> Option<&FetchedKeySet> {
+        self.find(&rule.issuer).filter(|keys| keys.source == rule.hash_source())
     }
 }
 
@@ -160,6 +170,17 @@ impl MeshRequestAuthentication {
 }
 
 impl JwtRule {
+    /// The keys in `jwks`; none if it is absent or malformed.
+    pub fn parse_keys(&self) -> JsonWebKeySet {
+        self.jwks.as_ref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    /// See [`FetchedKeySet::source`]. It is empty without these fields.
+    pub fn hash_source(&self) -> String {
+        let fields = self.jwks_uri.iter().chain(&self.ca_cert);
+        fields.map(|text| BASE64_URL_SAFE_NO_PAD.encode(&Sha256::digest(text)[..6])).collect()
+    }
+
     /// `refreshInterval`, or its default.
     pub fn interval(&self) -> Duration {
         self.refresh_interval.map_or(REFRESH_INTERVAL, GoDuration::to_std).max(REFRESH_INTERVAL_MIN)
@@ -177,7 +198,7 @@ impl JwtRule {
             (Some(_), uri) if uri.is_some() || self.ca_cert.is_some() || self.refresh_interval.is_some() => {
                 violations.add("jwks", "cannot be combined with 'jwksUri', 'caCert' or 'refreshInterval'");
             }
-            (Some(jwks), _) if !is_public_key_set(jwks) => {
+            (Some(_), _) if !self.parse_keys().is_public() => {
                 violations.add("jwks", r#"must be JSON such as {"keys": [...]}, with only public RSA or EC keys"#);
             }
             (None, Some(uri)) if !is_secure_url(uri) => violations.add("jwksUri", "must be an HTTPS URL"),
@@ -215,24 +236,10 @@ fn is_secure_url(url: &str) -> bool {
     rules::is_url(url) && ["https://", "http://127.0.0.1:", "http://localhost:"].iter().any(|it| url.starts_with(it))
 }
 
-fn is_public_key_set(text: &str) -> bool {
-    let is_public = |key: &Value| {
-        let has = |name: &str| key[name].as_str().and_then(decode_base64url).is_some_and(|bytes| !bytes.is_empty());
-        key["d"].is_null()
-            && (key["kty"] == "RSA" && has("n") && has("e") || key["kty"] == "EC" && has("x") && has("y"))
-    };
-    let set: Value = serde_json::from_str(text).unwrap_or_default();
-    set["keys"].as_array().is_some_and(|keys| !keys.is_empty() && keys.iter().all(is_public))
-}
-
 /// The claims of a token, without verifying it; `None` if it is malformed.
 pub fn read_unverified_claims(token: &str) -> Option<Value> {
     let [_, claims, _] = Vec::from_iter(token.split('.'))[..] else { return None };
     serde_json::from_slice(&decode_base64url(claims)?).ok()
-}
-
-fn decode_base64url(text: &str) -> Option<Vec<u8>> {
-    BASE64_URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()
 }
 
 impl SpecType for MeshRequestAuthentication {

@@ -52,6 +52,8 @@ reasons! {
     CaAboutToExpire,
     /// The keys of a token issuer have never been fetched, so its tokens are refused.
     NoIssuerKeys,
+    /// Proxies cannot ask the service of a MeshExternalAuthorization.
+    NoAuthorizationService,
     /// A zone does not trust the CA of another one, so calls between them fail.
     MissingTrust,
     /// A proxy gets no configuration until it has a certificate.

@@ -7,7 +7,9 @@ use model::kinds::dataplane::{Dataplane, ListenerType};
 use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_REQUEST_AUTHENTICATION};
+use model::registry::{
+    DATAPLANE, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_TRAFFIC_PERMISSION,
+};
 use model::{Kind, Resource, input, shortened, sni};
 
 use super::selects;
@@ -19,15 +21,21 @@ pub fn find_tcp_port<'a, I>(policy: &Policy, in_mesh: impl Fn(Kind) -> I) -> Opt
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
-    let is_authentication = policy.resource.key.kind == MESH_REQUEST_AUTHENTICATION;
-    let effect = if is_authentication { "no token is checked" } else { describe_effect(policy.resource.spec()?)? };
+    let kind = policy.resource.key.kind;
+    let effect = if kind == MESH_REQUEST_AUTHENTICATION {
+        "no token is checked"
+    } else if kind == MESH_EXTERNAL_AUTHORIZATION {
+        "no authorization service is asked"
+    } else {
+        describe_effect(policy.resource.spec()?)?
+    };
     let port = in_mesh(DATAPLANE).filter(|dataplane| selects(policy, dataplane)).find_map(|dataplane| {
         let (spec, selection) = (dataplane.spec::<Dataplane>()?, select(policy, &ProxySubject::read(dataplane).ok()?));
         let mut selected = spec.inbounds().iter().filter(|inbound| selection.covers(&inbound.section_name()));
         if let Some(inbound) = selected.find(|inbound| !inbound.parsed_protocol().is_http()) {
             return Some(format!("port {} of {:?}", inbound.port, dataplane.key.name));
         }
-        if is_authentication || !spec.has_listener(ListenerType::ZoneEgress) {
+        if kind != MESH_TRAFFIC_PERMISSION || !spec.has_listener(ListenerType::ZoneEgress) {
             return None;
         }
         let is_tcp = |spec: &MeshExternalService| !spec.matched.parsed_protocol().is_http();

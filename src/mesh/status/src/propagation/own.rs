@@ -139,12 +139,15 @@ impl ReplicaPropagationQuestion {
         let keys: Vec<_> = self.resources.iter().filter_map(NamedResource::key).collect();
         let caught_up = timeout(wait.max(CATCH_UP_MIN), self.own_revision(&*status.store, &keys)).await;
         let revision = caught_up.as_ref().map_or(self.revision.map(Revision), |revision| *revision);
+        let state = status.store.snapshot();
+        let awaits_status = keys.iter().any(|key| written::awaits_status(&state, key));
+        let revision = revision.map(|revision| written::include_issuer_keys(&state, &keys, revision));
+        drop(state);
         if !wait.is_zero() {
             drop(timeout_at(deadline, running.settled(revision)).await);
         }
         let mut propagation = running.propagation(revision);
-        propagation.folded &=
-            caught_up.is_ok() && !keys.iter().any(|key| written::awaits_status(&status.store.snapshot(), key));
+        propagation.folded &= caught_up.is_ok() && !awaits_status;
         if !self.with_impact {
             propagation.acknowledged_by.clear();
         }

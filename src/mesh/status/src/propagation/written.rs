@@ -45,7 +45,13 @@ pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
     let keys = resource.status::<RequestAuthenticationStatus>();
     let mut issuers = resource.spec().into_iter().flat_map(MeshRequestAuthentication::remote_issuers);
     has_conditions && resource.status.is_none()
-        || issuers.any(|rule| keys.and_then(|it| it.find(&rule.issuer)).is_none())
+        || issuers.any(|rule| keys.and_then(|it| it.find_current(rule)).is_none())
+}
+
+/// The revision that proxies need for a write of these resources. The keys of an issuer are stored after its policy.
+pub(super) fn include_issuer_keys(state: &State, keys: &[Key], written: Revision) -> Revision {
+    let policies = keys.iter().filter(|key| key.kind == MESH_REQUEST_AUTHENTICATION);
+    policies.filter_map(|key| Some(last_change(state, key, state.revision())?.0)).fold(written, Revision::max)
 }
 
 fn is_same_for_proxies(a: &Resource, b: &Resource) -> bool {

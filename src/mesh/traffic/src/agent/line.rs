@@ -18,12 +18,16 @@ pub const PENDING_INTERVAL_S: u32 = 10;
 /// Marks a response that the proxy in front of a server has created. Its value is `unsent`, `reset`, or `proxy,` with Envoy's
 /// response flags, optionally followed by a space and the details.
 pub const PROXY_FAILURE_HEADER: &str = "x-kuma-failure";
+/// Envoy sets it on a request that it allows because the authorization service has failed.
+pub const FAIL_OPEN_HEADER: &str = "x-envoy-auth-failure-mode-allowed";
 
 /// What a logger records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// An HTTP request.
     Request,
+    /// The same at an inbound with `failOpen`. Its mark is [`FAIL_OPEN_HEADER`].
+    FailOpenRequest,
     /// An attempt of a request that could not connect.
     FailedConnect,
     /// A TCP connection, when it is opened and when it ends.
@@ -52,13 +56,16 @@ impl LogFormat {
         };
         const STATE: &str = "%ACCESS_LOG_TYPE%\t%UPSTREAM_CONNECTION_ID%\t%RESPONSE_FLAGS%";
         let rest = match self {
-            Self::Request => {
-                let (attempts, mark) =
-                    (of_callers("%UPSTREAM_REQUEST_ATTEMPT_COUNT%"), format!("%RESP({PROXY_FAILURE_HEADER})%"));
+            Self::Request | Self::FailOpenRequest => {
+                let attempts = of_callers("%UPSTREAM_REQUEST_ATTEMPT_COUNT%");
+                let mark = match (self, side) {
+                    (Self::FailOpenRequest, _) => format!("%REQ({FAIL_OPEN_HEADER}):4%"),
+                    (_, CallSide::Outbound) => format!("%RESP({PROXY_FAILURE_HEADER})%"),
+                    _ => String::new(),
+                };
                 format!(
                     "{STATE}\t%RESPONSE_CODE_DETAILS%\t%RESPONSE_CODE%\t%GRPC_STATUS_NUMBER%\t%RESPONSE_DURATION%\t{attempts}\t\
-                     %REQ(:METHOD):20%\t{}\t%PATH(NQ:PATH):{TEXT_LEN_MAX}%",
-                    if side == CallSide::Outbound { &mark } else { "" }
+                     %REQ(:METHOD):20%\t{mark}\t%PATH(NQ:PATH):{TEXT_LEN_MAX}%",
                 )
             }
             Self::Connection if matches!(side, CallSide::Inbound | CallSide::Egress) => format!(

@@ -26,6 +26,7 @@ pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
         || line.details.ends_with("remote_reset");
     // Envoy makes up a code for a stream that the client has cancelled.
     let grpc_status = line.grpc_status.filter(|_| !is_cancelled).unwrap_or_default();
+    let is_inbound = line.side == CallSide::Inbound;
     let is_error = status >= 400 || grpc_status != 0;
     let is_forbidden = status == 403 || grpc_status == GRPC_PERMISSION_DENIED;
     Outcome::Failure(match classify_flags(line.flags, line.details, line.side) {
@@ -36,8 +37,10 @@ pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
         Some(cause) => cause,
         None if status == 0 && !line.is_connected && !line.hosts.is_empty() => NoConnection,
         None if status == 0 => NoResponse,
+        // A request that an earlier filter refuses still has the mark that its caller may have forged.
+        None if is_inbound && !line.mark.is_empty() && line.is_connected => AuthorizationSkipped,
         None if !is_error => return Outcome::Success,
-        None if !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
+        None if !is_inbound && !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
         None if line.details.starts_with("rbac_access_denied") || line.details.starts_with(TOKEN_REFUSED) => Denied,
         None if line.details == "direct_response" && line.side == CallSide::Passthrough => Blocked,
         None if line.details == "direct_response" => NoRoute,
@@ -98,6 +101,7 @@ fn classify_flags(flags: &str, details: &str, side: CallSide) -> Option<FailureC
             "RL" => RateLimit,
             "UT" | "SI" | "DT" | "UMSDR" => Timeout,
             "FI" => InjectedFault,
+            "UAEX" if matches!(details, "ext_authz_error" | "ext_authz_invalid") => AuthorizationUnavailable,
             "UAEX" => Denied,
             "OM" | "DO" | "UDO" => ProxyOverloaded,
             "RLSE" | "IH" | "NFCF" => ProxyError,

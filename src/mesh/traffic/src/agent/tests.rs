@@ -56,6 +56,7 @@ fn each_end_of_a_request_has_its_cause() {
         (0, "7;-;via_upstream;429;-;3;1;GET;proxy,- local_rate_limited", Some(RateLimit)),
         (0, "7;-;via_upstream;418;-;3;1;GET;proxy,DI,FI", Some(InjectedFault)),
         (0, "0;DPE;http1.codec_error;400", Some(WrongProtocol)),
+        (0, "0;UAEX;ext_authz_error;503", Some(AuthorizationUnavailable)),
         (0, "0;OM;overload;503", Some(ProxyOverloaded)),
         (0, "0;-;lua_response;401", Some(ProxyError)),
     ] {

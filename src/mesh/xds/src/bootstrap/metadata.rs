@@ -279,6 +279,11 @@ impl ProxyMetadata {
         self.version.as_ref().is_none_or(|version| !version.envoy.is_before([1, 40, 0]))
     }
 
+    /// Whether Envoy can create a JWT filter from its routes. Before 1.40 it rejects them.
+    pub(crate) fn verifies_tokens_per_route(&self) -> bool {
+        self.version.as_ref().is_none_or(|version| !version.envoy.is_before([1, 40, 0]))
+    }
+
     /// Moves pairs named `version.dependencies.*` to the versions, if these list dependencies.
     fn move_dependencies(&mut self) {
         const PREFIX: &str = "version.dependencies.";

@@ -2,6 +2,7 @@
 //! inputs, so that results can be shared between proxies.
 
 pub mod admin;
+pub(crate) mod authorization;
 pub mod dataplane;
 pub mod direct_access;
 pub mod dns;

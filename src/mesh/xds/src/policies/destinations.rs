@@ -105,19 +105,23 @@ impl<'a> Clusters<'a> {
         Split { cluster: self.cluster(backend), weight: backend.weight, external: backend.port.is_external() }
     }
 
-    /// Adds the clusters, each with an empty endpoint set. A destination without a valid server name gets neither:
-    /// endpoints without a cluster would block all endpoints of the proxy.
     pub(super) fn finish(self, inputs: &OutboundInputs<'_>, set: &mut ResourceSet) {
         for (name, port) in self.ports {
-            let Ok(cluster) = outbound::cluster(&name, &port, inputs.identity) else { continue };
-            set.add_endpoints(EndpointsResource {
-                origin: Origin::Outbound,
-                destination: Some(port.kri.clone()),
-                endpoints: Arc::new(outbound::load_assignment(cluster.name(), &[])),
-            });
-            set.add_cluster(cluster);
+            add_cluster(&name, &port, inputs.identity, set);
         }
     }
+}
+
+/// Adds a cluster with an empty endpoint set. A destination without a valid server name gets neither:
+/// endpoints without a cluster would block all endpoints of the proxy.
+pub(crate) fn add_cluster(name: &Kri, port: &DestinationPort, identity: Option<&TlsIdentity>, set: &mut ResourceSet) {
+    let Ok(cluster) = outbound::cluster(name, port, identity) else { return };
+    set.add_endpoints(EndpointsResource {
+        origin: Origin::Outbound,
+        destination: Some(port.kri.clone()),
+        endpoints: Arc::new(outbound::load_assignment(cluster.name(), &[])),
+    });
+    set.add_cluster(cluster);
 }
 
 /// The identifiers in the MeshProxyPatches of a proxy: in matches, and in values such as the cluster that a filter calls.

@@ -21,6 +21,7 @@ use crate::generators::transparent_proxy;
 use crate::generators::zone_proxy::listener::ZoneListener;
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::{Origin, ResourceSet};
+use crate::view::AuthorizationCheck;
 
 /// Maximum length of a socket path without its suffix, in bytes. kuma-dp truncates longer ones in the same way.
 pub(super) const SOCKET_PATH_LEN_MAX: usize = 98;
@@ -40,6 +41,8 @@ pub struct ProxyTraits<'a> {
     /// Trust domains of accepted workloads.
     pub trust_domains: &'a BTreeSet<String>,
     pub inbounds: &'a [InboundListener],
+    /// For each of `inbounds`; empty without a MeshExternalAuthorization.
+    pub authorization_checks: &'a [Vec<AuthorizationCheck>],
     /// Listeners of a zone proxy.
     pub zone_listeners: &'a [ZoneListener],
     /// Whether it is a zone ingress, a zone egress, or both: [`Origin::Ingress`] and [`Origin::Egress`].

@@ -198,6 +198,7 @@ impl World {
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
             metadata: &shared.metadata,
+            authorization_checks: &[],
             otel_backends: &shared.otel_backends,
         };
         ProxyTraits { values: shared.values.get_or_init(|| traits.own_values()).texts(), ..traits }

@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
+use model::kinds::key_set::{JsonWebKey, JsonWebKeySet};
 use model::kinds::mesh_request_authentication::{
     BEARER, ClaimHeader, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS,
 };
 use model::registry;
-use serde_json::{Value, json};
 
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::core::{DataSource, data_source::Specifier};
@@ -26,8 +26,8 @@ use crate::resource_set::{FilterStage, Origin, add_http_filter, route_config_mut
 /// The key of the verified claims in the metadata of the filter.
 pub(super) const CLAIMS: &str = "claims";
 
-/// An Ed25519 key that verifies nothing, because no point of the curve has y = 2.
-const UNUSABLE_KEY: &str = "AgAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+/// Envoy uses it whatever the name of the filter.
+pub(super) const METADATA_NAMESPACE: &str = "envoy.filters.http.jwt_authn";
 
 pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
     kind: registry::MESH_REQUEST_AUTHENTICATION,
@@ -58,7 +58,10 @@ fn build_filter(confs: &[Arc<RequestAuthenticationConf>]) -> JwtAuthentication {
     let mut providers: Vec<_> = confs.iter().flat_map(|conf| &conf.jwt_rules).map(build_provider).collect();
     let allows_missing = !providers.is_empty() && confs.iter().all(|conf| conf.allow_missing == Some(true));
     if providers.is_empty() {
-        providers.push(JwtProvider { jwks_source_specifier: Some(build_keys(None)), ..Default::default() });
+        providers.push(JwtProvider {
+            jwks_source_specifier: Some(build_keys(JsonWebKeySet::default())),
+            ..Default::default()
+        });
     }
     let require = |what| JwtRequirement { requires_type: Some(what) };
     let by_name = (0..providers.len()).map(|at| RequiresType::ProviderName(at.to_string()));
@@ -85,7 +88,7 @@ fn build_provider(rule: &JwtRule) -> JwtProvider {
     JwtProvider {
         issuer: rule.issuer.clone(),
         audiences: rule.audiences.clone(),
-        jwks_source_specifier: Some(build_keys(rule.jwks.as_deref())),
+        jwks_source_specifier: Some(build_keys(rule.parse_keys())),
         // By default Envoy would also read a token in the query.
         from_headers: vec![JwtHeader { name: "authorization".to_owned(), value_prefix: BEARER.to_owned() }],
         forward: rule.forward_original_token == Some(true),
@@ -99,10 +102,8 @@ fn build_provider(rule: &JwtRule) -> JwtProvider {
 }
 
 /// Envoy rejects a filter without a readable key, and would then go on without checking tokens. So each set has one more.
-fn build_keys(jwks: Option<&str>) -> JwksSourceSpecifier {
-    let set: Value = jwks.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    let mut keys = set["keys"].as_array().cloned().unwrap_or_default();
-    keys.push(json!({"kty": "OKP", "crv": "Ed25519", "alg": "EdDSA", "kid": "unusable", "x": UNUSABLE_KEY}));
-    let specifier = Some(Specifier::InlineString(json!({"keys": keys}).to_string()));
+fn build_keys(mut set: JsonWebKeySet) -> JwksSourceSpecifier {
+    set.keys.push(JsonWebKey::unusable());
+    let specifier = Some(Specifier::InlineString(set.to_json()));
     JwksSourceSpecifier::LocalJwks(DataSource { specifier, ..Default::default() })
 }

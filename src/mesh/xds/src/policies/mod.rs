@@ -13,6 +13,7 @@ pub(crate) mod guards;
 pub(crate) mod inbound_passthrough;
 pub mod mesh_access_log;
 pub mod mesh_circuit_breaker;
+mod mesh_external_authorization;
 pub mod mesh_fault_injection;
 pub mod mesh_health_check;
 pub mod mesh_http_route;

@@ -31,6 +31,7 @@ pub const POLICIES: &[PolicyPlugin] = &[
     super::mesh_timeout::POLICY,
     super::mesh_request_authentication::POLICY,
     super::mesh_traffic_permission::POLICY,
+    super::mesh_external_authorization::POLICY,
     super::mesh_health_check::POLICY,
     super::mesh_circuit_breaker::POLICY,
     super::mesh_retry::POLICY,

@@ -120,10 +120,10 @@ impl ProxyTraits<'_> {
     /// What policies can read about the proxy to edit a part. For endpoints and documents, the caller has already reduced
     /// the labels and the metadata to those in the key.
     fn visible_in(&self, part: Part) -> Self {
-        let Self { inbounds, passthrough, trust_domains, labels, .. } = *self;
+        let Self { inbounds, authorization_checks, passthrough, trust_domains, labels, .. } = *self;
         match part {
             Part::Base | Part::ExtendedBase | Part::Whole => *self,
-            Part::Inbounds => Self { inbounds, trust_domains, ..self.anonymous() },
+            Part::Inbounds => Self { inbounds, authorization_checks, trust_domains, ..self.anonymous() },
             Part::Outbound => self.anonymous(),
             Part::Endpoints => Self { labels, ..self.anonymous() },
             Part::Passthrough => {
@@ -154,6 +154,7 @@ impl ProxyTraits<'_> {
             labels: &NO_LABELS,
             trust_domains: &NO_NAMES,
             inbounds: &[],
+            authorization_checks: &[],
             zone_listeners: &[],
             zone_origins: &NO_ORIGINS,
             passthrough: None,

@@ -169,7 +169,7 @@ impl ProxyContext<'_> {
                 matches!(listener.origin, Origin::Outbound | Origin::Ingress | Origin::MeshProxyPatch);
             let listener = match self.inputs.form {
                 ListenerForm::Whole => encode(ResourceType::Listener, &name, &listener.pack()),
-                ListenerForm::Split => split_listener(listener, callers.get(&name), &mut moved),
+                ListenerForm::Split => split_listener(listener, callers.get(&name), &self.inputs.metadata, &mut moved),
             };
             for resource in moved.encoded.drain(..).chain([listener]) {
                 if selects_endpoints {

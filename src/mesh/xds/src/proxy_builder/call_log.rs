@@ -9,14 +9,15 @@ use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};
 use crate::envoy::core::substitution_format_string::Format;
 use crate::envoy::core::{DataSource, SubstitutionFormatString, data_source};
-use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::hcm::http_filter::ConfigType;
+use crate::envoy::hcm::{HttpConnectionManager, HttpFilter};
+use crate::envoy::http::ext_authz::v3::ExtAuthz;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{pack, seconds, unpack};
 use crate::names::{PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
-use crate::resource_set::{Origin, ResourceSet};
+use crate::resource_set::{FilterStage, Origin, ResourceSet};
 
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
 pub(super) fn add_loggers(set: &mut ResourceSet) {
@@ -58,7 +59,8 @@ fn log_requests(hcm: &mut HttpConnectionManager, side: CallSide, port: &str, cal
             seconds(PENDING_INTERVAL_S.into())
         });
     }
-    hcm.access_log.push(build_logger(LogFormat::Request, side, port, caller));
+    let format = if hcm.http_filters.iter().any(fails_open) { LogFormat::FailOpenRequest } else { LogFormat::Request };
+    hcm.access_log.push(build_logger(format, side, port, caller));
     if matches!(side, CallSide::Outbound | CallSide::Egress)
         && let Some(ConfigType::TypedConfig(config)) =
             hcm.http_filters.last_mut().and_then(|it| it.config_type.as_mut())
@@ -79,6 +81,12 @@ fn log_connections(proxy: &mut TcpProxy, side: CallSide, port: &str, caller: Opt
     }
     options.flush_access_log_on_connected = true;
     proxy.access_log.push(build_logger(LogFormat::Connection, side, port, caller));
+}
+
+fn fails_open(filter: &HttpFilter) -> bool {
+    let Some(ConfigType::TypedConfig(config)) = &filter.config_type else { return false };
+    FilterStage::from_filter(filter) == Some(FilterStage::Authorization)
+        && unpack::<ExtAuthz>(config).is_some_and(|it| it.failure_mode_allow)
 }
 
 /// Envoy passes an event to all loggers. Those of users must not get one that was turned on for the reports.

@@ -23,7 +23,7 @@ use crate::policies::mesh_proxy_patch::Patches;
 use crate::policies::{ProxyTraits, UnappliedPolicies, mesh_tls};
 use crate::proxy_config::{ProxyValues, ProxyVariable};
 use crate::resource_set::Origin;
-use crate::view::{DataplaneEntry, MeshView, Outbounds};
+use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Outbounds};
 
 /// A proxy, as generators and policies see it.
 pub(super) struct ProxyContext<'a> {
@@ -41,6 +41,7 @@ pub(super) struct ProxyContext<'a> {
     pub(super) identity: Option<TlsIdentity>,
     pub(super) upstream_tls: Option<TlsParameters>,
     pub(super) inbounds: Vec<InboundListener>,
+    pub(super) authorization_checks: Vec<Vec<AuthorizationCheck>>,
     pub(super) zone_listeners: Vec<ZoneListener>,
     pub(super) passthrough: Option<transparent_proxy::TransparentProxyInputs>,
     pub(super) trust_domains: BTreeSet<String>,
@@ -103,6 +104,7 @@ impl<'a> ProxyContext<'a> {
             identity,
             upstream_tls,
             inbounds,
+            authorization_checks: rules.list_authorization_checks(view, entry),
             zone_listeners: listeners,
             passthrough: None,
             patches,
@@ -171,6 +173,7 @@ impl<'a> ProxyContext<'a> {
             upstream_tls: self.upstream_tls.as_ref(),
             trust_domains: &self.trust_domains,
             inbounds: &self.inbounds,
+            authorization_checks: &self.authorization_checks,
             zone_listeners: &self.zone_listeners,
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),

@@ -36,7 +36,8 @@ impl ProxyContext<'_> {
         });
         let tags = (self.labels().is_empty(), self.patches.as_ref().map(|patches| patches.tag_matches(self.labels())));
         let own = self.are_own_fields_patched().then(|| (self.labels(), self.entry.resource.spec.json()));
-        self.key(Part::Inbounds, (inbounds.collect::<Vec<_>>(), self.is_transparent, &self.trust_domains, tags, own))
+        let inbounds = (inbounds.collect::<Vec<_>>(), &self.authorization_checks);
+        self.key(Part::Inbounds, (inbounds, self.is_transparent, &self.trust_domains, tags, own))
     }
 
     pub(super) fn inbound_part(&self, key: InputsHash) -> Adapted<EncodedPart> {

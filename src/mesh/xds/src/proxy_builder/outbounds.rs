@@ -1,6 +1,7 @@
 //! The listeners and clusters of outbounds. Each outbound is shared by all proxies with the same rules for its destination,
 //! and the list of them by all proxies with the same destinations and rules.
 
+mod authorizers;
 mod route_inputs;
 
 use std::collections::BTreeSet;
@@ -51,7 +52,8 @@ struct Lookups {
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
         let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
-        digest((self.outbounds.hash, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
+        let destinations = (self.outbounds.hash, self.list_authorizers());
+        digest((destinations, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
     /// Hash of what all outbounds depend on, besides destinations and their rules.
@@ -97,6 +99,9 @@ impl ProxyContext<'_> {
                 count += resources.backends.len();
                 each.push(resources);
             }
+        }
+        for authorizer in self.list_authorizers() {
+            each.extend(self.share_authorizer(authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
         }
         problems.unapplied.sort();
         problems.unapplied.dedup();

@@ -12,9 +12,10 @@ use prost::Message;
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
+use crate::generators::dataplane::inbounds;
 use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
-use crate::view::{DataplaneEntry, MeshView, Policies};
+use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Policies};
 
 /// The rules of all policies for one Dataplane, by kind.
 #[derive(Debug, Default)]
@@ -64,6 +65,22 @@ impl ProxyRules {
             self.by_kind.insert(*kind, rules);
             *own = Arc::downgrade(version);
         }
+    }
+
+    /// See [`crate::policies::ProxyTraits::authorization_checks`].
+    pub(super) fn list_authorization_checks(
+        &self,
+        view: &MeshView,
+        entry: &DataplaneEntry,
+    ) -> Vec<Vec<AuthorizationCheck>> {
+        let Some(rules) = self.get(&registry::MESH_EXTERNAL_AUTHORIZATION).filter(|it| !it.inbound.is_empty()) else {
+            return Vec::new();
+        };
+        let checks = inbounds(&entry.spec).into_iter().map(|inbound| {
+            let own = rules.inbound(&inbound.address, inbound.port.into()).filter(|_| inbound.protocol.is_http());
+            own.map(|own| view.list_authorization_checks(entry, inbound.port.into(), own)).unwrap_or_default()
+        });
+        checks.collect()
     }
 
     /// The hashes of the wanted rules that policies read for a part.
@@ -136,7 +153,8 @@ impl ProxyContext<'_> {
         let tls = (&self.identity, self.upstream_tls.as_ref().map(Message::encode_to_vec));
         let has_values = self.values.placeholders().map(str::is_empty);
         let features = (self.inputs.metadata.has_old_envoy(), self.inputs.metadata.reports_calls(), self.inputs.form);
-        (tls, self.internal(), has_values, features).hash(&mut hasher);
+        (tls, self.internal(), has_values, features, self.inputs.metadata.verifies_tokens_per_route())
+            .hash(&mut hasher);
         let patches = self.rules.get(&registry::MESH_PROXY_PATCH).and_then(|rules| rules.proxy.as_ref());
         patches.map(|conf| hash_proxy_conf(conf)).hash(&mut hasher);
         for backend in &self.otel_backends {

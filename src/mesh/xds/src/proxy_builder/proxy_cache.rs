@@ -14,7 +14,7 @@ use super::policy_inputs::ProxyRules;
 use crate::generators::tls::TlsIdentity;
 use crate::policies::mesh_proxy_patch::Patches;
 use crate::proxy_config::{ProxyConfig, ProxyValues, ResourceType};
-use crate::view::{DataplaneEntry, MeshView, Outbounds, PortsVersion};
+use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Outbounds, PortsVersion};
 
 /// The last configuration of a proxy with its inputs, so that only changed parts are generated again. It
 /// can be dropped at any time.
@@ -49,6 +49,7 @@ pub(super) struct Last {
     otel_backends: Vec<Arc<Resource>>,
     identity: Option<TlsIdentity>,
     reachable: Outbounds,
+    authorization_checks: Vec<Vec<AuthorizationCheck>>,
     pub(super) rules: ProxyRules,
     _patches: Option<Arc<Patches>>,
     /// Whether the base part depends on more of the mesh than the inputs stored here.
@@ -69,6 +70,7 @@ impl Last {
             otel_backends: proxy.otel_backends,
             identity: proxy.identity,
             reachable: proxy.outbounds,
+            authorization_checks: proxy.authorization_checks,
             rules: proxy.rules,
             values: proxy.values,
             _patches: proxy.patches,
@@ -110,6 +112,7 @@ impl Last {
             && Arc::ptr_eq(&self.trusted_cas, view.trusted_cas())
             && otel_backends.eq(self.otel_backends.iter().map(Arc::as_ptr))
             && self.announcement.as_ref() == view.announcement()
+            && self.authorization_checks == self.rules.list_authorization_checks(view, entry)
             && !self.depends_on_others;
         if !is_unaffected {
             return None;

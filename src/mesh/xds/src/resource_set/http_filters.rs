@@ -12,7 +12,7 @@ macro_rules! stages {
         impl FilterStage {
             const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// The name of the filter. For [`Self::FaultInjection`] it is the start of the names.
+            /// The name of the filter. For a stage with several filters it is the start of the names.
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name),* }
             }
@@ -22,9 +22,11 @@ macro_rules! stages {
 
 stages! {
     /// MeshRequestAuthentication. Permissions read the claims that it has verified.
-    Jwt = "envoy.filters.http.jwt_authn",
+    Jwt = "kuma.filters.http.jwt",
     /// MeshTrafficPermission. No later filter sees a denied request.
     Rbac = "envoy.filters.http.rbac",
+    /// MeshExternalAuthorization: numbered filters.
+    Authorization = "kuma.filters.http.authorization",
     /// MeshAccessLog: records the route, before a later filter answers the request.
     RouteMetadata = "envoy.filters.http.lua",
     /// Counts gRPC calls.
@@ -51,8 +53,11 @@ impl FilterStage {
     }
 
     /// `None` for a filter that only a MeshProxyPatch can have added.
-    fn from_filter(filter: &HttpFilter) -> Option<Self> {
-        let name = Some(Self::FaultInjection.name()).filter(|prefix| filter.name.starts_with(prefix));
+    pub(crate) fn from_filter(filter: &HttpFilter) -> Option<Self> {
+        let name = [Self::Authorization, Self::FaultInjection]
+            .map(Self::name)
+            .into_iter()
+            .find(|prefix| filter.name.starts_with(prefix));
         Self::ALL.iter().copied().find(|stage| stage.name() == name.unwrap_or(&filter.name))
     }
 }

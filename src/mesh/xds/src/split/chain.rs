@@ -3,7 +3,8 @@
 use prost::{Message, Name};
 
 use super::identities::AcceptedIdentities;
-use super::{http, revocation};
+use super::{http, request_checks, revocation};
+use crate::bootstrap::ProxyMetadata;
 use crate::encode::encode;
 use crate::envoy::core::{ExtensionConfigSource, TypedExtensionConfig};
 use crate::envoy::hcm::HttpConnectionManager;
@@ -68,7 +69,7 @@ impl<'a> ChainSplit<'a> {
     }
 
     /// Returns what stays in the listener.
-    pub(super) fn split(&mut self, mut whole: Chain) -> FilterChain {
+    pub(super) fn split(&mut self, mut whole: Chain, proxy: &ProxyMetadata) -> FilterChain {
         let is_http = whole.hcm_mut().is_some();
         if !is_http && whole.tcp_proxy_mut().is_none() {
             return whole.pack();
@@ -90,8 +91,8 @@ impl<'a> ChainSplit<'a> {
                 chain.filters.extend(slots.by_ref().map(|slot| self.fill_slot(slot, pack(&SetFilterState::default()))));
             }
             chain.filters.push(match filter {
-                NetworkFilter::Hcm(hcm) => self.move_http(hcm, handshake),
-                NetworkFilter::TcpProxy(proxy) => self.move_filter("tcp", pack::<TcpProxy>(&proxy), None),
+                NetworkFilter::Hcm(hcm) => self.move_http(hcm, handshake, proxy),
+                NetworkFilter::TcpProxy(tcp) => self.move_filter("tcp", pack::<TcpProxy>(&tcp), None),
                 NetworkFilter::Other(filter) => match config_of(&filter) {
                     Some(config) if self.callers.is_some() && is_packed::<Rbac>(config) => {
                         self.move_filter("permissions", config.clone(), None)
@@ -123,10 +124,18 @@ impl<'a> ChainSplit<'a> {
     }
 
     /// `handshake` is a hash of what applies only when a connection is opened: accepted identities, and optional filters.
-    fn move_http(&mut self, mut hcm: Box<HttpConnectionManager>, handshake: ContentHash) -> Filter {
+    fn move_http(
+        &mut self,
+        mut hcm: Box<HttpConnectionManager>,
+        handshake: ContentHash,
+        proxy: &ProxyMetadata,
+    ) -> Filter {
         let Some(mut routes) = http::take_routes(&mut hcm, &self.name) else { return NetworkFilter::Hcm(hcm).pack() };
         if self.callers.is_some() {
             http::move_permissions(&mut hcm, &mut routes);
+        }
+        if self.origin == Origin::Inbound {
+            request_checks::move_to_routes(&mut hcm, &mut routes, proxy);
         }
         // The other listeners get a chain for each destination. See `MARK_LISTENER`: a new one would drain all others.
         self.has_moved_http = matches!(self.origin, Origin::Inbound | Origin::Outbound)

@@ -8,6 +8,7 @@ use crate::envoy::core::HttpProtocolOptions;
 use crate::envoy::hcm::http_connection_manager::RouteSpecifier;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, Rds};
+use crate::envoy::http::filter_chain::v3::FilterChainConfig;
 use crate::envoy::http::jwt_authn::v3::{JwtAuthentication, jwt_provider::JwksSourceSpecifier};
 use crate::envoy::http::rbac::v3::{Rbac, RbacPerRoute};
 use crate::envoy::route::{FilterConfig, RouteConfiguration};
@@ -74,6 +75,9 @@ fn is_self_contained(config: &Any) -> bool {
     if let Some(wrapper) = unpack::<ExtensionWithMatcher>(config) {
         return wrapper.extension_config.and_then(|inner| inner.typed_config).is_some_and(|it| is_self_contained(&it));
     }
+    if let Some(FilterChainConfig { default_filter_chain }) = unpack(config) {
+        return default_filter_chain.is_none();
+    }
     if let Some(JwtAuthentication { providers, .. }) = unpack(config) {
         return providers
             .values()
@@ -138,6 +142,6 @@ pub(super) fn is_rbac(filter: &HttpFilter) -> bool {
     config_of(filter).is_some_and(is_packed::<Rbac>)
 }
 
-fn config_of(filter: &HttpFilter) -> Option<&Any> {
+pub(super) fn config_of(filter: &HttpFilter) -> Option<&Any> {
     if let Some(ConfigType::TypedConfig(config)) = &filter.config_type { Some(config) } else { None }
 }

@@ -7,6 +7,7 @@ use prost::Message;
 
 use super::chain::{ChainSplit, MARK_LISTENER, mark};
 use super::identities::AcceptedIdentities;
+use crate::bootstrap::ProxyMetadata;
 use crate::encode::{canonical, encode};
 use crate::envoy::core::Metadata;
 use crate::envoy::listener::Listener;
@@ -29,6 +30,7 @@ pub(crate) struct SplitResources {
 pub(crate) fn split_listener(
     resource: ListenerResource,
     callers: Option<&CallerRules>,
+    proxy: &ProxyMetadata,
     moved: &mut SplitResources,
 ) -> EncodedResource {
     let name = resource.name().to_owned();
@@ -39,7 +41,7 @@ pub(crate) fn split_listener(
     let mut with_http = Vec::new();
     for chain in chains {
         let mut split = ChainSplit::new(&name, origin, &chain, callers);
-        listener.filter_chains.push(split.split(chain));
+        listener.filter_chains.push(split.split(chain, proxy));
         with_http.push(split.has_moved_http);
         moved.encoded.append(&mut split.encoded);
         moved.identities.extend(split.identities);

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use model::{Key, Kind, Labels, Resource, registry};
-use policy::backend::list_in_route;
+use policy::backend::list_in_policy;
 use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 use policy::{MeshRules, Policy, PolicySet, PolicyTargets};
@@ -16,7 +16,7 @@ pub(super) const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
 
-/// A route with the labels of each of its backends.
+/// A route or a MeshExternalAuthorization, with the labels of each of its backends.
 type Route = (Arc<Policy>, Arc<[Labels]>);
 
 /// All policies of a mesh and everything that they can refer to. It is immutable: while two views share
@@ -63,7 +63,7 @@ impl Policies {
         for (route, backends) in changes.keys().filter_map(|key| next.routes.remove(key)) {
             backends.iter().for_each(|labels| next.by_backend.remove(&route.resource.key, labels));
         }
-        for route in after.iter().filter(|_| ROUTES.contains(&kind)) {
+        for route in after.iter().filter(|_| ROUTES.contains(&kind) || kind == registry::MESH_EXTERNAL_AUTHORIZATION) {
             let backends = backends_of(route);
             backends.iter().for_each(|labels| next.by_backend.insert(&route.resource.key, labels));
             next.routes.insert(route.resource.key.clone(), (Arc::clone(route), backends));
@@ -135,6 +135,5 @@ impl Policies {
 
 /// The labels of all backends of a route.
 fn backends_of(route: &Policy) -> Arc<[Labels]> {
-    let backends = route.spec.to.iter().flat_map(|item| list_in_route(&item.conf));
-    backends.map(|backend| backend.target.labels.unwrap_or_default()).collect()
+    list_in_policy(route).map(|backend| backend.target.labels.unwrap_or_default()).collect()
 }

@@ -1,6 +1,7 @@
 //! Properties of the fold: whatever changes come, in whatever order, the view is the one that would
 //! be built from what there is, and who is not touched runs what it ran before.
 
+mod authorizers;
 mod cost;
 mod listed;
 mod reasons;

@@ -1,6 +1,7 @@
 //! Compares the settings of this control plane with those of Kuma, or with what its resources show of them.
 
 use model::Key;
+use model::kinds::access_role::AnonymousAccess;
 use model::kinds::secret::ENVOY_ADMIN_CA;
 use model::kri::display_name;
 use model::labels::{ORIGIN, ORIGIN_GLOBAL, ORIGIN_ZONE};
@@ -54,7 +55,7 @@ pub(super) fn check(report: &mut ImportReport, data: &KumaData, state: &State, s
         Some(config) => compare(report, settings, "", config, &tree.masked()),
         None => report.difference("--from-api", "The settings of Kuma were not compared. Only this source has them"),
     }
-    if tree.get(keys::ACCESS_ANONYMOUS) != "write" {
+    if tree.anonymous_access() != AnonymousAccess::Write {
         report.difference(keys::ACCESS_ANONYMOUS.path(), CLOSED_API);
     }
     // `transparentProxying` in a Dataplane, or `transparentProxy` in the metadata of its proxy.

@@ -372,7 +372,7 @@ fn access(tree: &SettingsTree) -> Messages {
     let anonymous = tree.get(keys::ACCESS_ANONYMOUS);
     check(
         &mut errors,
-        anonymous == "none" || tree.has_open_reads(),
+        tree.anonymous_access().is_known(),
         format!("access.anonymous: expected none, read or write, got {anonymous:?}"),
     );
     match tree.get(keys::ACCESS_TYPE) {

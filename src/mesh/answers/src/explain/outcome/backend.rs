@@ -103,7 +103,7 @@ impl Backend {
         }
         let caller = self.identify(spiffe_id);
         let refusing = self.receivers.iter().filter(|(it, _)| {
-            self.check_handshake(it, caller).is_some() || it.access.as_ref().is_some_and(|it| !it.allows(caller))
+            self.check_handshake(it, caller).is_some() || it.access.as_ref().is_some_and(|it| !it.accepts(caller))
         });
         refusing.map(|(_, count)| count).sum::<usize>() as f64 / self.endpoint_count.max(1) as f64
     }

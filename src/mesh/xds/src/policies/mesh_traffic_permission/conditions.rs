@@ -17,8 +17,7 @@ use crate::envoy::matcher::{
 use crate::generators::envoy_builders::predicate::{
     all_of, any_of, custom, everyone, extension, from_match, not, regex_pattern, single,
 };
-use crate::policies::mesh_request_authentication::CLAIMS;
-use crate::resource_set::FilterStage;
+use crate::policies::mesh_request_authentication::{CLAIMS, METADATA_NAMESPACE};
 
 /// Matches the callers and their requests; `None` if the entry is empty, or its callers have an unknown type.
 pub(super) fn from_entry(entry: &PermissionEntry, effect: PermissionEffect) -> Option<Predicate> {
@@ -61,6 +60,6 @@ fn has_claim(path: &[&str], value: &str) -> Predicate {
     let value = Some(matcher(MatchPattern::OrMatch(OrMatcher { value_matchers })));
 
     let path = [CLAIMS].iter().chain(path).map(|key| PathSegment { segment: Some(Segment::Key((*key).to_owned())) });
-    let input = DynamicMetadataInput { filter: FilterStage::Jwt.name().to_owned(), path: path.collect() };
+    let input = DynamicMetadataInput { filter: METADATA_NAMESPACE.to_owned(), path: path.collect() };
     custom(extension("claim", &input), extension("value", &Metadata { value, invert: false }))
 }

@@ -52,6 +52,7 @@ fn for_all(kind: Kind) -> Value {
     match kind.name {
         "MeshAccessLog" => json!({"backends": [{"type": "File", "file": {"path": "/tmp/log"}}]}),
         "MeshCircuitBreaker" => json!({"connectionLimits": {"maxConnections": 7}}),
+        "MeshExternalAuthorization" => json!({"protocol": "HTTP", "backendRef": reference("db")}),
         "MeshFaultInjection" => json!({"http": [{"abort": {"httpStatus": 500, "percentage": 7}}]}),
         "MeshMetric" => {
             json!({"backends": [{"type": "Prometheus", "prometheus": {"port": 5670, "path": "/metrics"}}]})

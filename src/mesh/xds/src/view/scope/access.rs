@@ -147,40 +147,49 @@ impl AccessTable {
 
     /// The rules of the listeners behind a port, ready or not; `None` where they are unknown or not enforced.
     fn listeners_of(&self, view: &MeshView, service: &Destination, port: &Port) -> Vec<Option<&ListenerRules>> {
-        let rules = |entry: &DataplaneEntry, address: &str, port: u32| {
-            let address = if address.is_empty() { entry.spec.address() } else { address };
-            self.listeners.get(entry.name())?.get(&InboundKey { address: address.into(), port })
-        };
-        let mut found = Vec::new();
-        match (&service.details, &port.target) {
-            (Details::Service { selector, tls_ready: true, .. }, Some(target)) if service.is_local => {
-                for entry in view.selected_dataplanes(selector) {
-                    let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
-                    found.extend(inbounds.map(|inbound| rules(entry, &inbound.address, inbound.port)));
-                }
-                for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.list_for_port(&port.section))
-                {
-                    found.extend(view.listed_instance(pod, port).map(|(entry, _)| rules(entry, "", port.into())));
-                    // Nothing enforces permissions there.
-                    found.extend(pod.without_sidecar.then_some(None));
-                }
+        let listeners = list_listeners(view, service, port).into_iter();
+        listeners.map(|it| it.and_then(|(entry, key)| self.listeners.get(entry.name())?.get(&key))).collect()
+    }
+}
+
+/// The listeners behind a port, ready or not; `None` for endpoints that are unknown or enforce no permissions.
+pub(super) fn list_listeners<'a>(
+    view: &'a MeshView,
+    service: &Destination,
+    port: &Port,
+) -> Vec<Option<(&'a DataplaneEntry, InboundKey)>> {
+    let locate = |entry: &'a DataplaneEntry, address: &str, port: u32| {
+        let address = if address.is_empty() { entry.spec.address() } else { address };
+        Some((entry, InboundKey { address: address.into(), port }))
+    };
+    let mut found = Vec::new();
+    match (&service.details, &port.target) {
+        (Details::Service { selector, tls_ready: true, .. }, Some(target)) if service.is_local => {
+            for entry in view.selected_dataplanes(selector) {
+                let inbounds = entry.spec.inbounds().iter().filter(|inbound| inbound.is_target_port(target));
+                found.extend(inbounds.map(|inbound| locate(entry, &inbound.address, inbound.port)));
             }
-            (Details::Service { .. }, _) => found.push(None),
-            (Details::External(_), _) => {
-                for entry in view.zone_proxies() {
-                    let egresses =
-                        entry.spec.listeners().iter().filter(|listener| listener.kind == ListenerType::ZoneEgress);
-                    found.extend(egresses.map(|listener| rules(entry, &listener.address, listener.port)));
-                }
-            }
-            (Details::MultiZone(members), _) => {
-                for member in members.iter().filter_map(|member| view.destination(member)) {
-                    found.extend(member.ports.iter().flat_map(|port| self.listeners_of(view, member, port)));
-                }
+            for (pod, port) in view.listed_endpoints(service).iter().flat_map(|it| it.list_for_port(&port.section)) {
+                found.extend(view.listed_instance(pod, port).map(|(entry, _)| locate(entry, "", port.into())));
+                // Nothing enforces permissions there.
+                found.extend(pod.without_sidecar.then_some(None));
             }
         }
-        found
+        (Details::Service { .. }, _) => found.push(None),
+        (Details::External(_), _) => {
+            for entry in view.zone_proxies() {
+                let egresses =
+                    entry.spec.listeners().iter().filter(|listener| listener.kind == ListenerType::ZoneEgress);
+                found.extend(egresses.map(|listener| locate(entry, &listener.address, listener.port)));
+            }
+        }
+        (Details::MultiZone(members), _) => {
+            for member in members.iter().filter_map(|member| view.destination(member)) {
+                found.extend(member.ports.iter().flat_map(|port| list_listeners(view, member, port)));
+            }
+        }
     }
+    found
 }
 
 /// The backends of each destination with a route, whichever proxies the route selects.

@@ -2,6 +2,7 @@
 
 mod access;
 mod addresses;
+mod authorizers;
 mod callers;
 mod groups;
 mod pods;
@@ -9,6 +10,7 @@ mod update;
 
 pub(super) use access::AccessTable;
 pub(crate) use addresses::ServiceAddresses;
+pub use authorizers::{AuthorizationCheck, Authorizer, AuthorizerError};
 pub use callers::matches_caller;
 pub(super) use groups::ScopeGroups;
 pub(super) use pods::MeshedPods;

@@ -27,6 +27,7 @@ use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let all = view.policies();
     found.extend(all.invalid().map(|invalid| Unapplied::new(&invalid.key, InvalidResource, &invalid.message)));
+    super::authorizers::check(view, found);
     let lacks_identity = |entry: &&Arc<DataplaneEntry>| {
         !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
     };
@@ -103,7 +104,7 @@ fn check_requests(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) 
     }
     let (spec, status) = (policy.resource.spec(), policy.resource.status::<RequestAuthenticationStatus>());
     let issuers = spec.into_iter().flat_map(MeshRequestAuthentication::remote_issuers);
-    for FetchedKeySet { issuer, jwks, error } in issuers.filter_map(|rule| status?.find(&rule.issuer)) {
+    for FetchedKeySet { issuer, jwks, error, .. } in issuers.filter_map(|rule| status?.find_current(rule)) {
         match (error, jwks) {
             (Some(why), None) => add(NoIssuerKeys, format!("all tokens of {issuer} are refused: {why}")),
             (Some(why), Some(_)) => add(IssuerKeysNotRefreshed, format!("the stored keys of {issuer} are used: {why}")),

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn neighbors_are_listed_with_their_decisions() {
-        let access = AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None };
+        let access =
+            AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None, authorizers: Vec::new() };
         let (zone, message) = (ZONE.to_owned(), access.to_string());
         let decision = PortDecision { kri: String::new(), port: 8080, zone, access, message, missing: None };
         let party = CallParty { name: SERVICE.to_owned(), zone: ZONE.to_owned(), ..CallParty::default() };

@@ -206,7 +206,8 @@ mod tests {
             before: Some("1s".to_owned()),
             after: Some("2s".to_owned()),
         };
-        let decision = AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None };
+        let decision =
+            AccessDecision { allowed: false, reason: AccessReason::NoPermission, rule: None, authorizers: Vec::new() };
         let difference =
             ConfigDifference { setting: "request timeout".to_owned(), subjects: names(1), change: change.clone() };
         let effect = MeshEffect {

@@ -1,0 +1,155 @@
+//! The filters and clusters with which a proxy asks authorization services.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3 as mutation;
+use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
+use model::kinds::mesh_external_authorization::{AuthorizationProtocol, ExternalAuthorizationConf};
+
+use super::envoy_builders::{static_cluster, workload_http_options};
+use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
+use crate::envoy::core::http_uri::HttpUpstreamType;
+use crate::envoy::core::retry_policy::{RetryHostPredicate, retry_host_predicate};
+use crate::envoy::core::{ApiVersion, BackoffStrategy, GrpcService, HeaderValue, HttpUri, RetryPolicy};
+use crate::envoy::http::ext_authz::v3::ext_authz::Services;
+use crate::envoy::http::ext_authz::v3::{
+    AuthorizationRequest, AuthorizationResponse, BufferSettings, ExtAuthz, HttpService,
+};
+use crate::envoy::http::header_mutation::v3::{HeaderMutation, Mutations};
+use crate::envoy::matcher::string_matcher::MatchPattern;
+use crate::envoy::matcher::{ListStringMatcher, RegexMatcher, StringMatcher};
+use crate::envoy::types::{HttpStatus, StatusCode};
+use crate::envoy::{Any, UInt32Value, duration, pack, socket_address};
+use crate::protocol::Protocol;
+use crate::resource_set::{ClusterResource, Origin};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT_S: i64 = 5;
+const RETRIES: u32 = 2;
+const RETRY_BACKOFF: Duration = Duration::from_millis(10);
+/// How often Envoy picks again to find an instance that it has not tried.
+const HOST_PICKS: i64 = 5;
+/// No cluster has this name.
+const MISSING_CLUSTER: &str = "system_authorization_missing";
+/// An HTTP service cannot use `x-forwarded-client-cert`, which its own proxy replaces. Envoy leaves out an empty value.
+const CALLER_HEADER: (&str, &str) = ("x-kuma-caller-id", "%DOWNSTREAM_PEER_URI_SAN%");
+
+/// The HTTP filters, in order, that ask the service in each of these clusters.
+pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)]) -> Vec<Any> {
+    let protected = services.iter().flat_map(|(conf, _)| conf.list_protected_headers()).map(String::as_str);
+    let fails_open = services.iter().any(|(conf, _)| conf.fail_open == Some(true));
+    let removals = protected.chain(fails_open.then_some(traffic::FAIL_OPEN_HEADER)).map(remove_spellings);
+    let mutations = Mutations { request_mutations: removals.collect(), ..Default::default() };
+    let removal = (!mutations.request_mutations.is_empty())
+        .then(|| pack(&HeaderMutation { mutations: Some(mutations), ..Default::default() }));
+    removal.into_iter().chain(services.iter().map(|(conf, cluster)| pack(&build_check(conf, cluster)))).collect()
+}
+
+/// The filter for a service that does not exist. All requests fail as in an outage.
+pub(crate) fn build_failing_filter() -> Any {
+    pack(&fail_closed(build_grpc_service(MISSING_CLUSTER, DEFAULT_TIMEOUT)))
+}
+
+pub(crate) fn name_local_cluster(port: u16, protocol: &AuthorizationProtocol) -> String {
+    format!("system_authorization_{}_{port}", protocol.as_str().to_ascii_lowercase())
+}
+
+pub(crate) fn build_local_cluster(port: u16, protocol: &AuthorizationProtocol) -> ClusterResource {
+    let cluster =
+        static_cluster(&name_local_cluster(port, protocol), CONNECT_TIMEOUT_S, socket_address("127.0.0.1", port));
+    let protocol = if *protocol == AuthorizationProtocol::Grpc { Protocol::Grpc } else { Protocol::Http };
+    let http_options = workload_http_options(protocol);
+    ClusterResource { origin: Origin::Outbound, destination: None, protocol, cluster, http_options }
+}
+
+fn build_check(conf: &ExternalAuthorizationConf, cluster: &str) -> ExtAuthz {
+    let timeout = conf.timeout.map_or(DEFAULT_TIMEOUT, |it| it.to_std());
+    let service = if conf.protocol == AuthorizationProtocol::Http {
+        build_http_service(conf, cluster, timeout)
+    } else {
+        build_grpc_service(cluster, timeout)
+    };
+    ExtAuthz {
+        allowed_headers: match_names(conf.list_sent_headers()),
+        with_request_body: conf.forward_body.as_ref().map(|body| BufferSettings {
+            max_request_bytes: body.max_size,
+            allow_partial_message: true,
+            pack_as_bytes: true,
+        }),
+        failure_mode_allow: conf.fail_open == Some(true),
+        failure_mode_allow_header_add: conf.fail_open == Some(true),
+        ..fail_closed(service)
+    }
+}
+
+/// By default Envoy would answer 403, so that an outage would look like a denial.
+fn fail_closed(service: Services) -> ExtAuthz {
+    ExtAuthz {
+        services: Some(service),
+        transport_api_version: ApiVersion::V3.into(),
+        status_on_error: Some(HttpStatus { code: StatusCode::ServiceUnavailable.into() }),
+        ..Default::default()
+    }
+}
+
+fn build_grpc_service(cluster: &str, timeout: Duration) -> Services {
+    let target = EnvoyGrpc { cluster_name: cluster.to_owned(), ..Default::default() };
+    Services::GrpcService(GrpcService {
+        target_specifier: Some(TargetSpecifier::EnvoyGrpc(target)),
+        timeout: Some(duration(timeout)),
+        retry_policy: Some(build_retries()),
+        ..Default::default()
+    })
+}
+
+fn build_http_service(conf: &ExternalAuthorizationConf, cluster: &str, timeout: Duration) -> Services {
+    let (http, (key, value)) = (conf.http.clone().unwrap_or_default(), CALLER_HEADER);
+    let caller = HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() };
+    Services::HttpService(HttpService {
+        server_uri: Some(HttpUri {
+            uri: cluster.to_owned(),
+            timeout: Some(duration(timeout)),
+            http_upstream_type: Some(HttpUpstreamType::Cluster(cluster.to_owned())),
+        }),
+        path_prefix: http.path.unwrap_or_default(),
+        authorization_request: Some(AuthorizationRequest { headers_to_add: vec![caller], ..Default::default() }),
+        authorization_response: Some(AuthorizationResponse {
+            allowed_upstream_headers: match_names(http.allowed_response_headers.iter()),
+            ..Default::default()
+        }),
+        retry_policy: Some(build_retries()),
+        ..Default::default()
+    })
+}
+
+/// A check changes nothing, so it is repeated at another instance. The timeout covers all attempts.
+fn build_retries() -> RetryPolicy {
+    let other_hosts = RetryHostPredicate {
+        name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
+        config_type: Some(retry_host_predicate::ConfigType::TypedConfig(pack(&PreviousHostsPredicate {}))),
+    };
+    RetryPolicy {
+        retry_on: "gateway-error,reset,connect-failure,refused-stream,unavailable".to_owned(),
+        num_retries: Some(UInt32Value { value: RETRIES }),
+        retry_back_off: Some(BackoffStrategy { base_interval: Some(duration(RETRY_BACKOFF)), max_interval: None }),
+        retry_host_predicate: vec![other_hosts],
+        host_selection_retry_max_attempts: HOST_PICKS,
+        ..Default::default()
+    }
+}
+
+fn match_names<'a>(names: impl Iterator<Item = &'a String>) -> Option<ListStringMatcher> {
+    let exact =
+        |name: &String| StringMatcher { match_pattern: Some(MatchPattern::Exact(name.clone())), ignore_case: true };
+    Some(ListStringMatcher { patterns: names.map(exact).collect() }).filter(|list| !list.patterns.is_empty())
+}
+
+/// CGI, WSGI and PHP servers take `x_user` or `x.user` for `x-user`.
+fn remove_spellings(name: &str) -> mutation::HeaderMutation {
+    use mutation::header_mutation::{Action, RemoveOnMatch};
+
+    let regex = RegexMatcher { regex: name.to_ascii_lowercase().replace(['-', '_'], "[-_.]"), ..Default::default() };
+    let key_matcher = Some(StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ..Default::default() });
+    mutation::HeaderMutation { action: Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher })) }
+}
