@@ -161,6 +161,11 @@ impl Grants {
         if let Proof::Token(token) = &self.proof { Some(token).filter(|_| !self.as_kuma) } else { None }
     }
 
+    /// Whether its token is valid for any workload.
+    pub(crate) fn leaves_workload_open(&self) -> bool {
+        self.token().is_some_and(|token| token.claims.workload.is_empty() && !token.claims.tags.contains_key(WORKLOAD))
+    }
+
     /// Whether the credential is a dataplane token, and the proxy is trusted no further than that.
     pub(crate) fn is_limited_by_token(&self) -> bool {
         self.token().is_some()

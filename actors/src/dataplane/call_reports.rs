@@ -5,12 +5,13 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use model::kinds::dataplane::ListenerType;
+use model::labels::WORKLOAD;
 use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
 use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
 use traffic::{
     CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, OTHER_PORTS, PASSTHROUGH, PortSection, ReportEnvelope,
-    ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TrafficGap, TrafficTable,
+    ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TrafficGap, TrafficTable, has_identity,
 };
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
@@ -52,6 +53,8 @@ pub(super) struct CallReports {
     /// During a reload both Envoys report, but they are one proxy.
     is_standby: bool,
     is_supported: bool,
+    /// Whether its token is valid for any workload.
+    is_unbound: bool,
     requested: Option<ReportRequest>,
     /// When it last reported, if its loss would not show otherwise.
     last_report: Option<u32>,
@@ -59,7 +62,11 @@ pub(super) struct CallReports {
 }
 
 impl CallReports {
-    pub(super) fn open(shared: &SharedContext, Admitted { slot, metadata, .. }: &Admitted, is_resumed: bool) -> Self {
+    pub(super) fn open(
+        shared: &SharedContext,
+        Admitted { slot, metadata, grants, .. }: &Admitted,
+        is_resumed: bool,
+    ) -> Self {
         let (table, id) = (Arc::clone(&shared.traffic), slot.id.clone());
         if !slot.is_standby {
             table.connect(&id.mesh, &id.name, metadata.reports_calls(), !is_resumed);
@@ -72,6 +79,7 @@ impl CallReports {
             id,
             is_standby: slot.is_standby,
             is_supported: metadata.reports_calls(),
+            is_unbound: grants.leaves_workload_open(),
             requested: None,
             last_report: None,
             is_end_announced: false,
@@ -112,8 +120,11 @@ impl CallReports {
         };
         for ReportedCaller { port, caller, age_s } in &report.callers {
             if (SpiffeId::parse(caller).is_ok() || caller.parse::<IpAddr>().is_ok())
-                && let Some(port) = find_section(port).map(|section| own.identify_port(section))
+                && let Some(mut port) = find_section(port).map(|section| own.identify_port(section))
             {
+                let is_claimed = self.is_unbound && port.labels.contains_key(WORKLOAD) && has_identity(caller);
+                port.claimed_by = is_claimed
+                    .then(|| view.spiffe_id_of(own).filter(|_| view.gets_certificate(own)).unwrap_or_default());
                 self.table.lock_callers().add(port, caller.clone(), now.saturating_sub(*age_s));
             }
         }
@@ -209,7 +220,8 @@ mod tests {
     #[test]
     fn a_proxy_reports_only_its_own_calls() {
         let stored = |kind: Kind, name: &str, spec: Value| {
-            let (meta, spec) = (Meta::new(Timestamp::UNIX_EPOCH), kind.codec.admit(spec).unwrap());
+            let labels = [(WORKLOAD.to_owned(), name.to_owned())].into();
+            let (meta, spec) = (Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, kind.codec.admit(spec).unwrap());
             Arc::new(Resource { key: Key::new(kind, "m", name), meta, spec, status: None })
         };
         let service = |name| {
@@ -233,13 +245,17 @@ mod tests {
                 id,
                 is_standby: false,
                 is_supported: true,
+                is_unbound: true,
                 requested: None,
                 last_report: None,
                 is_end_announced: false,
             };
             let calls = [("10.0.0.2:80".parse().ok(), CallTally::default())];
             let targets = vec![TargetCalls::new(side, port.to_owned(), calls, &[])];
-            reports.record(&view, view.dataplane("web").unwrap(), CallReport { targets, ..CallReport::default() });
+            let callers = vec![ReportedCaller { port: "80".into(), caller: "spiffe://a/b".into(), age_s: 0 }];
+            let report = CallReport { targets, callers, ..CallReport::default() };
+            reports.record(&view, view.dataplane("web").unwrap(), report);
+            assert!(reports.table.lock_callers().ports.keys().next().unwrap().claimed_by.is_some());
             let (now, series) = (read_traffic_clock(), SeriesFilter::Details { with_outgoing: false });
             let all = TrafficSnapshot::merge(vec![
                 reports.table.query(now, &TrafficQuery { mesh: None, services: None, series, now }),

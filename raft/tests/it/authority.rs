@@ -16,10 +16,12 @@ use crate::fixture::{Group, TIMEOUT, applied, electing, listening, surely, until
 use crate::members::{free_addresses, peer, soon};
 use crate::stolen_ca_key::Thief;
 
-/// Retries a rotation until its outcome is known, because the leader may change.
+/// Retries a rotation until its outcome is known, because the leader may change, or be busy with another one for over a second.
 async fn rotate(store: &RaftStore) -> Result<(), ChangeError> {
-    let is_final = |result: &Result<(), ChangeError>| {
-        !matches!(result, Err(ChangeError::NoLeader { .. } | ChangeError::Unknown(_)))
+    let is_final = |result: &Result<(), ChangeError>| match result {
+        Ok(()) => true,
+        Err(ChangeError::Refused(why)) => !why.contains("another change of the group"),
+        Err(ChangeError::NoLeader { .. } | ChangeError::Unknown(_)) => false,
     };
     poll("the outcome of a rotation", TIMEOUT, async || Ok(store.rotate_ca().await), is_final)
         .await

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use history::{RecordedCommitError, WriteOrigin};
-use model::Key;
-use store::{CommitError, Committed, Revision, Txn};
+use model::{Key, Unapplied};
+use store::{CommitError, Committed, Op, Revision, Txn};
 
 use crate::request::call::Call;
 use crate::response::errors::Problem;
@@ -23,7 +23,14 @@ impl Call {
     ) -> Result<Result<Committed, CommitError>, Problem> {
         let origin = self.write_origin();
         let origin = WriteOrigin { via: origin.via.filter(|_| subjects.is_empty()), ..origin };
-        match history::commit(&*self.api.store, self.authorize(txn)?, subjects, origin).await {
+        let txn = self.authorize(txn)?;
+        let puts = Vec::from_iter(
+            txn.ops.iter().filter_map(|op| if let Op::Put(put) = op { Some((&put.key, &put.spec)) } else { None }),
+        );
+        if let Some(Unapplied { key, message, .. }) = self.api.status.find_unsupported(&puts).await {
+            return Err(Problem::invalid_because("Not all replicas are upgraded", format!("{key}: {message}")));
+        }
+        match history::commit(&*self.api.store, txn, subjects, origin).await {
             Ok(committed) => Ok(Ok(committed)),
             Err(RecordedCommitError::Commit(error)) => Ok(Err(error)),
             Err(RecordedCommitError::Encode(error)) => Err(Problem::internal("Could not record the write", error)),

@@ -37,7 +37,20 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
         check_unused(state, stored)?;
     }
     sources::check_zone_egress(call, &key.mesh, &stored.spec)?;
-    Ok(Checked { txn: Txn::new().delete(key.clone()), title: TITLE, warnings: Vec::new(), existed: true })
+    Ok(Checked {
+        txn: Txn::new().delete(key.clone()),
+        title: TITLE,
+        warnings: list_warnings(call, state, stored),
+        existed: true,
+    })
+}
+
+/// The warnings name other resources, so only their readers get them.
+pub(crate) fn list_warnings(call: &Call, state: &State, deleted: &Resource) -> Vec<String> {
+    if !call.readable_meshes().contains(&deleted.key.mesh) {
+        return Vec::new();
+    }
+    policy::warnings::for_delete(deleted, |kind| state.in_mesh(kind, &deleted.key.mesh))
 }
 
 /// Refuses to delete a mesh with dataplanes or a zone that is connected.

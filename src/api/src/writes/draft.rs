@@ -224,9 +224,10 @@ impl<'a> DraftWrites<'a> {
         let existed = state.get(key).is_some();
         if verb == Verb::Delete {
             self.call.check_write(state, key, None)?;
-            state.get(key).ok_or_else(|| Problem::not_found(title))?;
+            let warnings =
+                delete::list_warnings(self.call, state, state.get(key).ok_or_else(|| Problem::not_found(title))?);
             objects.delete(state, key).map_err(|why| refused(&why))?;
-            return Ok(Checked { txn: Txn::new().delete(key.clone()), title, warnings: Vec::new(), existed });
+            return Ok(Checked { txn: Txn::new().delete(key.clone()), title, warnings, existed });
         }
         let (Resource { meta, spec, .. }, mut warnings) =
             objects.put(state, key, object).map_err(|why| refused(&why))?;

@@ -68,6 +68,9 @@ async fn preview(call: Call) -> Answer {
             unknown,
         });
     }
+    let changes = draft.changes();
+    let puts = Vec::from_iter(changes.iter().flat_map(|it| &it.after).map(|it| (&it.key, &it.spec)));
+    let unsupported = call.api.status.find_unsupported(&puts).await;
     let own = call.clone();
     let computed = call.compute(move || report(&own, draft, resources)).await?;
     let (mut report, queries) = computed.map_err(|error| Problem::internal("Could not compute the preview", error))?;
@@ -79,6 +82,7 @@ async fn preview(call: Call) -> Answer {
             Err(why) => report.unknown.push(why.for_zone(zone)),
         }
     }
+    report.effects.unapplied.extend(unsupported.iter().map(Into::into));
     hide_forbidden(&call, &mut report.effects);
     report.complete = report.unknown.is_empty() && report.effects.not_covered.is_empty();
     json::bounded_response(&report)

@@ -14,6 +14,7 @@ mod races;
 mod raft_routes;
 mod reading;
 mod reference;
+mod request_rules;
 mod revoked_tokens;
 mod server;
 mod streams;

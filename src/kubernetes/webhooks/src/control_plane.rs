@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::certificate::{CertificateKeeper, CertificateSettings, KeeperError};
 use crate::endpoints::router;
 use crate::server::{BindError, WebhookServer};
-use crate::webhook::{ReviewObserver, Webhook, WebhookSettings, Webhooks};
+use crate::webhook::{ReplicaSupportSlot, ReviewObserver, Webhook, WebhookSettings, Webhooks};
 
 /// Why a control plane cannot serve webhooks.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +40,8 @@ pub struct ControlPlaneWebhooks {
     server: WebhookServer,
     certificate: TlsFiles,
     keeper: Option<CertificateKeeper>,
+    /// Refuses the writes that another replica does not support.
+    pub replicas: ReplicaSupportSlot,
 }
 
 impl ControlPlaneWebhooks {
@@ -73,7 +75,7 @@ impl ControlPlaneWebhooks {
         webhooks.observer = observer;
         let webhooks = Arc::new(webhooks);
         let server = WebhookServer::bind(address, certificate.clone(), router(&webhooks, &Webhook::ALL)).await?;
-        Ok(Self { server, certificate, keeper })
+        Ok(Self { server, certificate, keeper, replicas: Arc::clone(&webhooks.replicas) })
     }
 
     /// The address that it listens on.

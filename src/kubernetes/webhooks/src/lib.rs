@@ -21,4 +21,4 @@ pub use cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, ObjectType, 
 pub use control_plane::{ControlPlaneWebhooks, WebhookStartError, server_address};
 pub use endpoints::router;
 pub use server::{BindError, WebhookServer};
-pub use webhook::{ReviewObserver, Webhook, WebhookSettings, Webhooks};
+pub use webhook::{ReplicaSupport, ReplicaSupportSlot, ReviewObserver, Webhook, WebhookSettings, Webhooks};

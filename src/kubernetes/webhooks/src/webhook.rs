@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kubernetes_convert::admission::{self, AdmissionRequest, AdmissionSettings, Allowance, Refusal};
 use kubernetes_convert::injector::{InjectorSettings, ProxyDefaults};
+use model::Resource;
 use store::{QuotaTracker, Store, Txn};
 
 use crate::author_rights;
@@ -75,11 +76,22 @@ pub trait ReviewObserver: Send + Sync {
     fn reviewed(&self, webhook: Webhook, sender: IpAddr, request: &AdmissionRequest, refusal: Option<&Refusal>);
 }
 
+/// Asks the other replicas whether they support a resource.
+#[async_trait::async_trait]
+pub trait ReplicaSupport: Send + Sync + std::fmt::Debug {
+    /// Why it cannot be written yet; `None` if it can.
+    async fn explain_unsupported(&self, resource: &Resource) -> Option<String>;
+}
+
+/// It is set after the port is bound and before it is served, because the replicas are connected in between.
+pub type ReplicaSupportSlot = Arc<OnceLock<Box<dyn ReplicaSupport>>>;
+
 /// Answers the requests of all webhooks.
 pub struct Webhooks {
     pub(crate) settings: WebhookSettings,
     pub(crate) cluster: Arc<dyn ClusterReader>,
     pub(crate) observer: Option<Arc<dyn ReviewObserver>>,
+    pub(crate) replicas: ReplicaSupportSlot,
     lists: SharedLists,
     quotas: Option<(QuotaTracker, Arc<dyn Store>)>,
 }
@@ -93,7 +105,7 @@ impl std::fmt::Debug for Webhooks {
 impl Webhooks {
     /// Webhooks of a cluster.
     pub fn new(settings: WebhookSettings, cluster: Arc<dyn ClusterReader>) -> Self {
-        Self { settings, cluster, observer: None, lists: SharedLists::new(), quotas: None }
+        Self { settings, cluster, observer: None, replicas: Arc::default(), lists: SharedLists::new(), quotas: None }
     }
 
     /// Enforces the quotas of namespaces for the resources in this store, and warns of policies that select none of them.
@@ -124,7 +136,10 @@ impl Webhooks {
                 let mut allowance = admission::check_resource(request, settings, &facts.state())?;
                 self.check_quota(request)?;
                 author_rights::check(cluster, request, settings).await?;
-                allowance.warnings.extend(self.policy_warnings(request));
+                if let Some(resource) = admission::written_resource(request) {
+                    self.check_replicas(request, &resource).await?;
+                    allowance.warnings.extend(self.policy_warnings(resource));
+                }
                 Ok(allowance)
             }
             Webhook::SecretValidator => admission::check_secret(request),
@@ -147,8 +162,14 @@ impl Webhooks {
             .map_err(|error| Refusal::Denied(error.to_string()))
     }
 
-    fn policy_warnings(&self, request: &AdmissionRequest) -> Vec<String> {
-        let (Some((_, store)), Some(policy)) = (&self.quotas, admission::written_policy(request)) else {
+    async fn check_replicas(&self, request: &AdmissionRequest, resource: &Resource) -> Result<(), Refusal> {
+        let is_of_user = !self.settings.admission.is_privileged(&request.user_info.username);
+        let Some(replicas) = self.replicas.get().filter(|_| is_of_user) else { return Ok(()) };
+        replicas.explain_unsupported(resource).await.map_or(Ok(()), |why| Err(Refusal::Denied(why)))
+    }
+
+    fn policy_warnings(&self, policy: Resource) -> Vec<String> {
+        let Some((_, store)) = self.quotas.as_ref().filter(|_| policy.key.kind.is_policy) else {
             return Vec::new();
         };
         let (state, mesh) = (store.snapshot(), Arc::clone(&policy.key.mesh));

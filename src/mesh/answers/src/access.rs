@@ -146,7 +146,7 @@ impl InboundAccess {
         let permission = match caller.spiffe_id {
             _ if !self.has_identity => (AccessReason::NotEnforced, None),
             None => self.evaluate_plaintext(),
-            Some(_) => self.evaluate_permissions(caller, |entry, effect| match request {
+            Some(_) => self.evaluate_permissions(caller, request, |entry, effect| match request {
                 _ if !entry.is_conditional() => Some(true),
                 _ if !self.is_http => Some(effect == PermissionEffect::Deny),
                 _ => Some(request?.meets(&entry.request, effect, claims.as_ref())),
@@ -186,11 +186,14 @@ impl InboundAccess {
     fn evaluate_permissions(
         &self,
         caller: CallerIdentity<'_>,
+        request: Option<&ArrivingRequest>,
         meets: impl Fn(&PermissionEntry, PermissionEffect) -> Option<bool>,
     ) -> (AccessReason, Deciding<'_>) {
         use AccessReason::{Allowed, AllowedInPart, AllowedWithShadowDeny, Denied, RequestNotPermitted};
         // The first entry for each result. `Denied` stands for a deny of some requests.
         let mut first = BTreeMap::new();
+        // Of the allows that a request misses, the closest is named instead.
+        let mut closest = None;
         for rule in self.list_applicable_rules() {
             let Ok(conf) = rule.conf.typed::<TrafficPermissionConf>() else {
                 return (AccessReason::InvalidPermission, Some((rule, "", None)));
@@ -206,7 +209,14 @@ impl InboundAccess {
                         (PermissionEffect::Deny, Some(true)) => return (Denied, Some((rule, field, Some(at)))),
                         (PermissionEffect::Deny, Some(false)) => continue,
                         (PermissionEffect::Deny, None) | (PermissionEffect::Allow, Some(true)) => reason,
-                        (PermissionEffect::Allow, Some(false)) => RequestNotPermitted,
+                        (PermissionEffect::Allow, Some(false)) => {
+                            let similarity = request.map(|it| it.measure_similarity(&entry.request));
+                            if similarity > closest {
+                                closest = similarity;
+                                first.remove(&RequestNotPermitted);
+                            }
+                            RequestNotPermitted
+                        }
                         (PermissionEffect::Allow, None) => AllowedInPart,
                     };
                     first.entry(result).or_insert((rule, field, Some(at)));

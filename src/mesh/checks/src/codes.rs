@@ -181,6 +181,10 @@ codes! {
         "proxies have no identity, so their traffic is plaintext",
         "create a MeshIdentity that selects them",
         "tasks/mtls.md";
+    AUDIT_MODE = Warning "AuditMode":
+        "a permission is in audit mode, so it still allows its callers",
+        "when `kumactl top services` lists no caller that would be denied, remove `allowWithShadowDeny`",
+        "tasks/least-privilege.md";
     CLOCK_SKEW = Warning "ClockSkew":
         "the clocks of control planes differ, so certificates and tokens may be refused",
         "synchronize the clocks of both machines with NTP";

@@ -116,6 +116,14 @@ reasons! {
     ConfinedToNamespace:
         "a service owner's policy does not apply to clients in other namespaces",
         "write it in their namespaces, or in that of the control plane";
+    OutdatedReplica:
+        "a replica of an earlier release ignores a policy or its conditions, so its proxies may allow too much",
+        "upgrade that replica, or delete the policy",
+        "operate/upgrade.md";
+    OutdatedCrd:
+        "Kubernetes removes the conditions of permissions, so an allow for some requests allows all",
+        "run `kumactl install crds | kubectl apply -f -`, and then apply your permissions again",
+        "operate/upgrade.md";
     DatabaseUnavailable:
         "a replica cannot use PostgreSQL, or Kuma runs on its database",
         "bring the database back, and keep the replicas running; if the message names an instance of Kuma, stop that one",

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use answers::observed::list_newly_denied;
-use answers::preview::{MeshComparison, compare, rank_by_rate};
+use answers::preview::{MeshComparison, compare, omit_active_callers, rank_by_rate};
 use api_types::{MeshPreview, NamedResource, UnappliedStatus, ZoneEffects};
 use model::registry::{DATAPLANE, MESH, MESH_TRUST};
 use model::{Change, KdsFlags, Key, Resource, Timestamp, UnappliedReason};
@@ -89,6 +89,7 @@ impl Inspector {
             let rates = tokio::time::timeout_at(deadline, self.collect_call_rates(mesh, services)).await;
             rank_by_rate(&mut effect.broken_calls, rates.ok().flatten().as_ref());
         }
+        effects.meshes.iter_mut().for_each(|preview| omit_active_callers(&mut preview.effect));
     }
 
     fn add_mesh(
@@ -101,9 +102,10 @@ impl Inspector {
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
         let view = self.mesh_view(state, mesh);
-        let MeshComparison { mut effect, unapplied, distrusted } = compare(&view, changes, metadata, is_connected)?;
+        let MeshComparison { mut effect, unapplied, distrusted, after } =
+            compare(&view, changes, metadata, is_connected)?;
         if effect.denied_calls.total > 0 {
-            effect.denied_callers = list_newly_denied([&view, &view.fold(changes).0], &self.status.read_callers(mesh));
+            effect.denied_callers = list_newly_denied([&view, &after], self.status.read_callers(mesh));
         }
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);

@@ -20,7 +20,7 @@ use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
-pub use requests::{find_tcp_port, find_unknown_issuer};
+pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
 
@@ -37,6 +37,8 @@ where
     }
     warnings.extend(find_tcp_port(&policy, &in_mesh));
     warnings.extend(find_unknown_issuer(&policy, in_mesh(registry::MESH_REQUEST_AUTHENTICATION)));
+    warnings.extend(requests::find_missing_package(&policy));
+    warnings.extend(requests::find_redundant_conditions(&policy, &in_mesh));
     // A global control plane does not know the trust domains of all zones.
     let is_global = policy.resource.label(ORIGIN) == Some(ORIGIN_GLOBAL);
     if !is_global {

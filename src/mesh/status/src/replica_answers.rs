@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::ask::ForwardToZone;
 use crate::faults::collect::ReplicaFaultsQuestion;
+use crate::faults::features::{FeaturesQuestion, name_features};
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
 use crate::questions::wire::ZoneReply;
@@ -22,6 +23,7 @@ impl StatusService {
         let (running, zones) = (self.running.as_deref(), self.zones.as_deref());
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
+            .on(|_: FeaturesQuestion| ready(Some(name_features())))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh)))
             .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::components::group::Group;
 use crate::components::running::RunningControlPlane;
+use crate::components::stored_callers::StoredCallers;
 use crate::questions::peers::{ReplicaPeers, ZoneConnections};
 
 /// Returns what a component of this process cannot apply now.
@@ -42,6 +43,8 @@ pub struct StatusService {
     pub refused_joins: Arc<joining::RefusedJoins>,
     /// Who new CAs wait for. It is current only on the leader.
     pub(crate) trust_waits: watch::Sender<Vec<Unapplied>>,
+    /// The parsed records of callers.
+    pub(crate) stored_callers: StoredCallers,
 }
 
 impl StatusService {
@@ -60,6 +63,7 @@ impl StatusService {
             expiry_sources: Vec::new(),
             refused_joins: Arc::default(),
             trust_waits: watch::Sender::default(),
+            stored_callers: StoredCallers::default(),
         }
     }
 }

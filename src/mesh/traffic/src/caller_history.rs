@@ -13,7 +13,7 @@ pub const CALLER_RETENTION_S: u32 = 45 * 24 * 3600;
 /// A stored time may lag by this much, which saves writes.
 const STORED_LAG_S: u32 = 3600;
 /// Of the callers without an identity, a port keeps the most recent.
-const ADDRESSES_MAX: usize = 5;
+pub const ANONYMOUS_CALLERS_MAX: usize = 5;
 const SHARDS: u64 = 32;
 /// About the JSON around a caller or label, and around a port.
 const ITEM_BYTES: usize = 16;
@@ -31,6 +31,10 @@ pub struct WorkloadPort {
     /// The labels that select the Dataplanes of the workload in their zone.
     pub labels: BTreeMap<String, String>,
     pub section: PortSection,
+    /// The SPIFFE ID of the reporting proxy if its token names no workload, so that it may have made up `labels`. It is empty for a
+    /// proxy without one.
+    #[serde(default, rename = "claimedBy", skip_serializing_if = "Option::is_none")]
+    pub claimed_by: Option<String>,
 }
 
 /// Where a proxy accepts calls.
@@ -108,7 +112,7 @@ impl CallerHistory {
         let addresses = own.last_calls.iter().take_while(|(caller, _)| !has_identity(caller));
         let mut addresses: Vec<_> = addresses.map(|(caller, time)| (Reverse(*time), caller.clone())).collect();
         addresses.sort();
-        for (_, caller) in addresses.iter().skip(ADDRESSES_MAX) {
+        for (_, caller) in addresses.iter().skip(ANONYMOUS_CALLERS_MAX) {
             own.last_calls.remove(caller);
         }
     }
@@ -171,7 +175,12 @@ mod tests {
     use super::*;
 
     fn record(calls: impl IntoIterator<Item = (impl Into<String>, u32)>) -> CallerHistory {
-        let port = WorkloadPort { mesh: "m".into(), labels: [].into(), section: PortSection::Inbound("80".into()) };
+        let port = WorkloadPort {
+            mesh: "m".into(),
+            labels: [].into(),
+            section: PortSection::Inbound("80".into()),
+            claimed_by: None,
+        };
         let mut history = CallerHistory::default();
         calls.into_iter().for_each(|(caller, time)| history.add(port.clone(), caller.into(), time));
         history
@@ -192,7 +201,7 @@ mod tests {
         history.shrink_to(2000);
         let json = serde_json::to_string(&history).unwrap();
         assert!(json.len() < 2000 && json.contains("spiffe://a/249") && history.lost_until.is_some(), "{json}");
-        assert_eq!(json.matches("10.0.0.").count(), ADDRESSES_MAX);
+        assert_eq!(json.matches("10.0.0.").count(), ANONYMOUS_CALLERS_MAX);
         assert!(history.expire(250) && history == CallerHistory::default());
     }
 }

@@ -28,9 +28,11 @@ mod timeline;
 pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
 pub use agent::line::{
-    CallerField, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
+    CallLine, CallerField, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
 };
-pub use caller_history::{CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity};
+pub use caller_history::{
+    ANONYMOUS_CALLERS_MAX, CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity,
+};
 pub use cause::FailureCause;
 pub use report::{
     CallReport, CallSide, FailureSample, REPORT_INTERVAL_MAX_S, ReportEnvelope, ReportRequest, ReportedCaller,

@@ -14,6 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use zones::zone::GlobalStatus;
 
+use crate::kubernetes::OtherReplicas;
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
 use crate::replica::store::OpenStore;
@@ -53,9 +54,10 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let settings = Arc::clone(&open.settings);
     log_settings(&settings);
     let mut context = ServerContext::new(instance_id(), limits, open.replica());
-    let mut admitted_writes = None;
+    let (mut admitted_writes, mut replica_support) = (None, Arc::default());
     if let Some(cluster) = &open.cluster {
         let (webhooks, writes) = signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?;
+        replica_support = Arc::clone(&webhooks.replicas);
         context.add_webhooks(webhooks, &settings)?;
         admitted_writes = Some(writes);
     }
@@ -69,6 +71,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let (vault_health, vault) = watch::channel(vault_ca::VaultHealth::default());
     let (local_token, token_text) = api::LocalToken::generate(find_localhost_port(&settings));
     let api = Arc::new(services::connect(&open, proxies.as_ref(), &mut context, global, vault, local_token)?);
+    replica_support.get_or_init(|| Box::new(OtherReplicas(Arc::clone(&api.status))));
     signals.interrupt(Box::pin(context.issue_group_certificate(&api.status, &settings))).await?;
     server::bind::all(&settings, &api, proxies.as_ref(), &mut context).await?;
     write_local_token(&settings, &token_text)?;
@@ -77,7 +80,6 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     if let Some(replica) = open.replica() {
         replica_admin::respond(&replica, Arc::clone(&api.status));
     }
-    let drain = context.drain.clone();
     let inputs = TaskInputs {
         status: Arc::clone(&api.status),
         inspector: Arc::new(api.inspector.clone()),
@@ -91,7 +93,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         vault_health,
         admitted_writes,
     };
-    let tasks = tasks::start(&open, context, inputs)?;
+    let (drain, tasks) = (context.drain.clone(), tasks::start(&open, context, inputs)?);
     let outcome = wait_for_shutdown(&open, &mut signals).await;
     if let (Ok(Next::Exit), Some(replica)) = (&outcome, open.replica()) {
         replica_admin::transfer_leadership(&replica).await;

@@ -14,8 +14,9 @@ export function someOf({ items, total }: { items: string[]; total: number }, lim
   );
 }
 
-export function callSentence({ callers, servers, decision }: Schema<"CallChange">, limit: number): string {
-  return `${someOf(callers, limit)} may ${decision.allowed ? "now" : "no longer"} call ${someOf(servers, limit)}`;
+export function callSentence({ callers, servers, decision, partial }: Schema<"CallChange">, limit: number): string {
+  const action = partial ? "send some requests to" : "call";
+  return `${someOf(callers, limit)} may ${decision.allowed ? "now" : "no longer"} ${action} ${someOf(servers, limit)}`;
 }
 
 /** Denied calls come first. */

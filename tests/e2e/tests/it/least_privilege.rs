@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use model::labels::{ENABLED, LISTENER_ZONE_EGRESS};
 use sandbox::resources::service;
 use sandbox::{Calls, ControlPlaneProcess, JoinRole, Proxy, ProxySettings, Sandbox, TwoZones, call, global_settings};
 use serde_json::{Value, json};
@@ -82,6 +83,7 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     wait_for_audit(global, "", &["backend@east", "orders@west", "bank@external", "db@west"]).await?;
     wait_for_audit(global, "/db", &["db@west"]).await?;
     expect(kumactl, &["top", "services"], &Value::Null, 0, EAST_CLIENT).await?;
+    ensure!(kumactl.run(&["check"], "").await?.1.contains("AuditMode"));
     let mut block = model::yaml::read(&audit.replace("allowWithShadowDeny", "deny"))?;
     block["name"] = json!("block");
     expect(kumactl, &["diff", "-f", "-"], &block, 1, &format!("{EAST_CLIENT} last called db:")).await?;
@@ -89,23 +91,12 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     let generate = async || kumactl.ok(&GENERATE, "").await;
     let policies =
         until("the caller without an identity", generate, |it| it.contains("127.0.0.1 last called db")).await?;
+    ensure!(policies.contains("at most the last 5 of each port"), "{policies}");
     kumactl.ok(&APPLY, &policies).await?;
     wait_for_audit(global, "", &[]).await?;
     let objects = kumactl.ok(&["generate", "permissions", "--format=kubernetes"], "").await?;
     kumactl.ok(&["diff", "-f", "-"], &objects).await?;
-    echo(&mut connection, "still open").await?;
-    // Only connections that are newer than their permission outlast the wide one.
-    connection = upgrade(pool_port, "/", "echo").await?;
-    let (code, _, warnings) = kumactl.run(&["delete", "meshtrafficpermission", "allow-all"], "").await?;
-    ensure!(code == Some(0) && !warnings.contains("callers that were seen"), "{warnings}");
-    let revision = global.get("/history").await?["items"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(|it| it["zone"].is_null())
-        .context("no history")?["revision"]
-        .to_string();
-    kumactl.ok(&["wait", "--revision", &revision], "").await?;
+    delete_allow_all(kumactl, global).await?;
 
     for outbound in outbounds {
         ensure!(call(port(&zones.clients[1], outbound)?, "/").await?.0 == 403, "outbound {outbound} is open");
@@ -118,6 +109,11 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
         let failed = Vec::from_iter(calls.finish().into_iter().filter(|call| call.answer.is_err()));
         ensure!(failed.is_empty(), "{failed:?}");
     }
+
+    check_conditions_at_egress(kumactl, port(&zones.clients[0], TwoZones::BANK)?).await?;
+    kumactl.ok(&APPLY, &policies.replace("/workload/client", "/workload/other")).await?;
+    ensure!(echo(&mut connection, "denied").await.is_err(), "the connection outlasts its permission");
+    kumactl.ok(&APPLY, &policies).await?;
 
     // The backend in west had no calls, but must accept them after a failover.
     zones.backends[0].process().stop().await?;
@@ -138,4 +134,43 @@ async fn check_restart(kumactl: &Kumactl, west: &mut ControlPlaneProcess) -> Res
         until("the stored callers", generate, |it| it.contains(&format!("{EAST_CLIENT} last called db@west"))).await?;
     ensure!(!policies.contains("west.mesh.local"), "a denied caller was recorded: {policies}");
     Ok(())
+}
+
+async fn delete_allow_all(kumactl: &Kumactl, global: &ControlPlaneProcess) -> Result<()> {
+    let (code, _, warnings) = kumactl.run(&["delete", "meshtrafficpermission", "allow-all"], "").await?;
+    ensure!(code == Some(0) && !warnings.contains("were seen") && !warnings.contains("older"), "{warnings}");
+    let revision = global.get("/history").await?["items"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["zone"].is_null())
+        .context("no history")?["revision"]
+        .to_string();
+    kumactl.ok(&["wait", "--revision", &revision], "").await?;
+    Ok(())
+}
+
+async fn check_conditions_at_egress(kumactl: &Kumactl, bank_port: u16) -> Result<()> {
+    let target = json!({"kind": "Dataplane", "labels": {LISTENER_ZONE_EGRESS: ENABLED}});
+    let deny = json!([{"method": "GET", "path": {"type": "Prefix", "value": "/admin"}}]);
+    let spec = json!({"targetRef": target, "rules": [{"default": {"deny": deny}}]});
+    kumactl.ok(&APPLY, &resource("MeshTrafficPermission", "no-admin", spec).to_string()).await?;
+    for (path, status) in [("/admin/a", 403), ("/Admin", 403), ("/accounts", 200)] {
+        ensure!(call(bank_port, path).await?.0 == status, "{path}");
+    }
+    Ok(())
+}
+
+/// `kumactl` asks another replica than that of the server: while that one runs, and when only the store knows the caller.
+pub(crate) async fn check_shared_callers(
+    kumactl: &Kumactl,
+    server: &mut Proxy,
+    replica: &mut ControlPlaneProcess,
+    expected: &str,
+) -> Result<()> {
+    let generate = async || Ok(kumactl.run(&["generate", "permissions", "--allow-incomplete"], "").await?.1);
+    until("the caller at another replica", generate, |it| it.contains(expected)).await?;
+    server.process().kill().await?;
+    replica.process().stop().await?;
+    until("the stored caller", generate, |it| it.contains(expected)).await.map(drop)
 }

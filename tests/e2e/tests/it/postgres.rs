@@ -9,6 +9,7 @@ use sandbox::{
 use serde_json::Value;
 
 use crate::kumactl::Kumactl;
+use crate::least_privilege::check_shared_callers;
 use crate::status::{WAIT, expect};
 use crate::world::{SOON, allow_all, identity};
 
@@ -31,13 +32,13 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
         return Ok(());
     }
     let (sandbox, database) = (Sandbox::new().await?, Postgres::start().await?);
-    let (mut one, other) = two_replicas(&sandbox, &database, "zone").await?;
+    let (mut one, mut other) = two_replicas(&sandbox, &database, "zone").await?;
     let kumactl = Kumactl::for_control_plane(&sandbox, &one).await?;
     one.apply(&identity("24h")).await?;
     other.apply(&allow_all()).await?;
     let (workload, port) = (RunningWorkload::start("backend").await?, free_port()?);
     let role = JoinRole::Service { workload: "backend", address: "127.0.0.1", port, service_port: workload.port() };
-    let _backend = Proxy::join(&sandbox, &other, "backend-1", role).await?;
+    let mut backend = Proxy::join(&sandbox, &other, "backend-1", role).await?;
     let client = Proxy::join(&sandbox, &one, "client-1", JoinRole::Client(&[format!("backend:{port}")])).await?;
     client.call_until(SOON, |status, body| status == 200 && body.contains("spiffe://")).await?;
     expect(&kumactl, WAIT, &allow_all(), 0, "has reached").await?;
@@ -64,7 +65,7 @@ async fn a_crash_of_the_database_fails_the_check_but_no_call() -> Result<()> {
     }
     let shown = format!("{}{}", one.get("/config").await?, one.process().log());
     assert!(!shown.contains(Postgres::PASSWORD));
-    Ok(())
+    check_shared_callers(&kumactl, &mut backend, &mut other, "/client last called backend").await
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use test_cluster::TestCluster;
 use test_support::{eventually, until};
 
 use crate::kumactl::Kumactl;
+use crate::least_privilege::check_shared_callers;
 use crate::nack::patch;
 use crate::rotation::ROTATE;
 use crate::status::{WAIT, expect, resource, route};
@@ -181,4 +182,33 @@ async fn a_ca_in_kubernetes_is_rotated_for_the_proxy_of_another_replica() -> Res
     let trust = cluster.request(Method::GET, &format!("{OBJECTS}/meshtrusts/id"), &Value::Null).await?;
     assert_eq!(trust["spec"]["caBundles"].as_array().map(Vec::len), Some(1));
     Ok(())
+}
+
+#[tokio::test]
+async fn replicas_on_kubernetes_share_callers_and_report_a_crd_that_drops_conditions() -> Result<()> {
+    let Some(cluster) = TestCluster::start_or_skip().await else { return Ok(()) };
+    let sandbox = Sandbox::new().await?;
+    cluster.create_namespace("kuma-system", json!({})).await?;
+    cluster.install_definitions().await?;
+    let first = start(&sandbox, &cluster, "first", &[]).await?;
+    let mut second = start(&sandbox, &cluster, "second", &[]).await?;
+    eventually("tokens are issued", async || second.dataplane_token("default", "web", "web").await.is_ok()).await?;
+    let mut web =
+        Proxy::start(&sandbox, &second, &ProxySettings::service("default", "web.kuma-system", "web", 9)).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &first).await?;
+
+    let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/meshtrafficpermissions.kuma.io";
+    let current = cluster.request(Method::GET, path, &Value::Null).await?["spec"]["versions"].take();
+    let mut outdated = current.clone();
+    let allow =
+        "/0/schema/openAPIV3Schema/properties/spec/properties/rules/items/properties/default/properties/allow/items";
+    *outdated.pointer_mut(allow).context("no allow")? = json!({"type": "object"});
+    for (versions, code, text) in [(outdated, 1, "spec.rules.default.allow."), (current, 0, "")] {
+        cluster.request(Method::PATCH, path, &json!({"spec": {"versions": versions}})).await?;
+        first.until("/faults", SOON, |list| list.to_string().contains("OutdatedCrd") == (code == 1)).await?;
+        expect(&kumactl, &["check"], &Value::Null, code, text).await?;
+    }
+
+    until("an answer", async || sandbox::call(web.inbound_port(), "/").await, |_| true).await?;
+    check_shared_callers(&kumactl, &mut web, &mut second, "127.0.0.1 last called web").await
 }

@@ -19,7 +19,7 @@ pub use defaulter::{add_defaults, with_defaults};
 pub use owner_reference::add_owner;
 pub use patch::difference;
 pub use pod::check_pod;
-pub use resource_object::written_policy;
+pub use resource_object::written_resource;
 pub use review::{AdmissionRequest, Allowance, Refusal, RequestedKind, UserInfo, WriteOperation, answer, request};
 pub use secret::check_secret;
 pub use settings::{AdmissionSettings, ClusterState, ResourceValidator};

@@ -74,10 +74,9 @@ impl ResourceObject {
     }
 }
 
-/// The policy that a request creates or updates, as it will be stored.
-pub fn written_policy(request: &AdmissionRequest) -> Option<Resource> {
-    registry::by_name(&request.kind.kind)
-        .filter(|kind| kind.is_policy && request.operation != WriteOperation::Delete)?;
+/// The resource that a request creates or updates, as it will be stored.
+pub fn written_resource(request: &AdmissionRequest) -> Option<Resource> {
+    registry::by_name(&request.kind.kind).filter(|_| request.operation != WriteOperation::Delete)?;
     let ResourceObject { kind, meta, mesh, labels, spec } = ResourceObject::read(request).ok()??;
     let key = Key::new(kind, &mesh, &format!("{}.{}", meta.name, request.namespace));
     Some(Resource { key, meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) }, spec, status: None })

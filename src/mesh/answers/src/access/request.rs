@@ -29,6 +29,16 @@ impl ArrivingRequest {
         Some(claims)
     }
 
+    /// How close it comes to the conditions of an allow. The path counts most, then the method.
+    pub(super) fn measure_similarity(&self, wanted: &RequestConditions) -> (bool, usize, bool) {
+        let count_common = |path: &str| path.bytes().zip(self.path.bytes()).take_while(|(a, b)| a == b).count();
+        (
+            wanted.list_paths().all(|path| path.matches(PermissionEffect::Allow, &self.path)),
+            wanted.list_paths().map(|path| count_common(&path.value)).sum(),
+            wanted.method.iter().all(|method| *method == self.method),
+        )
+    }
+
     /// `verified` has the claims, if the proxy checks tokens.
     pub(super) fn meets(&self, wanted: &RequestConditions, effect: PermissionEffect, verified: Option<&Value>) -> bool {
         let find = |path: &Vec<&str>| path.iter().try_fold(verified?, |claims, name| claims.get(name));

@@ -1,7 +1,7 @@
 //! The callers that were seen, and would be denied.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{Excerpt, SeenCall};
 use model::Resource;
@@ -9,7 +9,9 @@ use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use traffic::{CallerHistory, WorkloadPort};
 use xds::MeshView;
 
-use super::ports::{describe_call, index_ports};
+use super::ports::{accept_claims, describe_call, index_ports};
+use crate::access::identity_of;
+use crate::callers::workload;
 
 /// Whether a resource is a permission with `allowWithShadowDeny`.
 pub fn has_audit_rules(resource: &Resource) -> bool {
@@ -21,7 +23,7 @@ pub fn has_audit_rules(resource: &Resource) -> bool {
 /// service. `zone` is added to the names of servers.
 pub fn list_audited(
     view: &MeshView,
-    history: &CallerHistory,
+    history: CallerHistory,
     services: Option<&BTreeSet<String>>,
     zone: Option<&str>,
 ) -> Excerpt<SeenCall> {
@@ -29,34 +31,46 @@ pub fn list_audited(
     if let Some(services) = services {
         ports.retain(|_, port| port.services.keys().any(|kri| services.contains(&kri.with_section("").to_string())));
     }
-    select_calls(history, zone, |port, caller| {
-        ports
-            .get(port)
-            .is_some_and(|it| it.list_reach(caller, |grant| !grant.is_audit) != it.list_reach(caller, |_| true))
-    })
+    let mut calls = select_calls(history, |port, caller, time| {
+        let instances = ports.get(port)?;
+        let is_audited =
+            instances.list_reach(caller, |grant| !grant.is_audit) != instances.list_reach(caller, |_| true);
+        is_audited.then(|| describe_call(port, zone, caller, time))
+    });
+    calls.shorten();
+    calls
 }
 
-/// The callers that are allowed in the first view, and denied in the second.
-pub fn list_newly_denied(views: [&MeshView; 2], history: &CallerHistory) -> Excerpt<SeenCall> {
+/// All callers that are allowed in the first view, and denied in the second. [`crate::preview::omit_active_callers`] shortens the list.
+pub fn list_newly_denied(views: [&MeshView; 2], history: CallerHistory) -> Excerpt<SeenCall> {
     let [before, after] = views.map(index_ports);
-    select_calls(history, None, |port, caller| {
-        let [old, new] = [&before, &after]
-            .map(|ports| ports.get(port).map(|it| it.list_reach(caller, |_| true)).unwrap_or_default());
-        !new.is_empty() && (new.iter().min() < old.iter().min() || new.iter().max() < old.iter().max())
+    let mut workloads = BTreeMap::<_, BTreeSet<_>>::new();
+    for entry in views[0].dataplanes() {
+        workloads.entry(identity_of(views[0], entry).unwrap_or_default()).or_default().insert(workload(entry));
+    }
+    select_calls(history, |port, caller, time| {
+        let instances = before.get(port)?;
+        let [old, new] = [instances, after.get(port)?].map(|it| it.list_reach(caller, |_| true));
+        let is_denied = !new.is_empty() && (new.iter().min() < old.iter().min() || new.iter().max() < old.iter().max());
+        let edges = workloads.get(caller).into_iter().flatten().flat_map(|name| {
+            instances.services.keys().map(move |kri| (name.clone(), kri.with_section("").to_string()))
+        });
+        is_denied.then(|| SeenCall { edges: edges.collect(), ..describe_call(port, None, caller, time) })
     })
 }
 
+/// The most recent first. A warning opens nothing, so it includes the callers that are only claimed.
 fn select_calls(
-    history: &CallerHistory,
-    zone: Option<&str>,
-    is_wanted: impl Fn(&WorkloadPort, &str) -> bool,
+    mut history: CallerHistory,
+    select: impl Fn(&WorkloadPort, &str, u32) -> Option<SeenCall>,
 ) -> Excerpt<SeenCall> {
+    accept_claims(&mut history, |_, _| true);
     let mut calls = Vec::new();
     for (port, callers) in &history.ports {
-        let wanted = callers.last_calls.iter().filter(|(caller, _)| is_wanted(port, caller));
-        calls.extend(wanted.map(|(caller, time)| describe_call(port, zone, caller, *time)));
+        calls.extend(callers.last_calls.iter().filter_map(|(caller, time)| select(port, caller, *time)));
     }
-    sort_recent_first([Excerpt::whole(calls)])
+    calls.sort_by_key(|call| Reverse(call.last_call));
+    Excerpt::whole(calls)
 }
 
 /// The most recent calls of several lists.

@@ -7,7 +7,7 @@ use model::kinds::dataplane::ListenerType;
 use model::labels::DISPLAY_NAME;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Kri, Timestamp, sni};
-use traffic::{OTHER_PORTS, PortSection, WorkloadPort, has_identity};
+use traffic::{CallerHistory, OTHER_PORTS, PortSection, WorkloadPort, has_identity};
 use xds::MeshView;
 use xds::generators::dataplane::zone_listeners;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
@@ -90,6 +90,15 @@ pub(super) fn index_ports(view: &MeshView) -> BTreeMap<WorkloadPort, PortInstanc
     ports
 }
 
+/// Moves the callers that a proxy has only claimed to the port of its workload, if `accepts` that port and the ID of the proxy.
+pub(super) fn accept_claims(history: &mut CallerHistory, accepts: impl Fn(&WorkloadPort, &str) -> bool) {
+    let claims = history.ports.extract_if(.., |port, _| port.claimed_by.as_ref().is_some_and(|id| accepts(port, id)));
+    for (port, callers) in Vec::from_iter(claims) {
+        let ports = [(WorkloadPort { claimed_by: None, ..port }, callers)].into();
+        history.merge(CallerHistory { ports, lost_until: None });
+    }
+}
+
 /// See [`SeenCall::server`].
 pub(super) fn name_port(WorkloadPort { labels, section, .. }: &WorkloadPort, zone: Option<&str>) -> String {
     let section = match section {
@@ -106,7 +115,12 @@ pub(super) fn name_port(WorkloadPort { labels, section, .. }: &WorkloadPort, zon
 }
 
 pub(super) fn describe_call(port: &WorkloadPort, zone: Option<&str>, caller: &str, time: u32) -> SeenCall {
-    SeenCall { caller: caller.to_owned(), server: name_port(port, zone), last_call: to_timestamp(time) }
+    SeenCall {
+        caller: caller.to_owned(),
+        server: name_port(port, zone),
+        last_call: to_timestamp(time),
+        edges: Vec::new(),
+    }
 }
 
 pub(super) fn to_timestamp(time: u32) -> Timestamp {

@@ -3,7 +3,7 @@
 use api_types::ObservedPermissions;
 use model::labels::Site;
 use serde_json::{Value, json};
-use traffic::{CallerHistory, PortSection};
+use traffic::{CallerHistory, PortSection, WorkloadPort};
 use xds::MeshView;
 
 use super::*;
@@ -57,7 +57,7 @@ fn generated_permissions_leave_no_caller_of_a_pod_in_audit_mode() {
         let mut stored =
             vec![with(proxy("api", 2), "labels", labels.clone()), permission("all", "allowWithShadowDeny", "")];
         let audit =
-            |stored: &[Value]| ask(stored, |facts| list_audited(facts.view, &record(facts.view, &section), None, None));
+            |stored: &[Value]| ask(stored, |facts| list_audited(facts.view, record(facts.view, &section), None, None));
         assert_eq!(Vec::from_iter(audit(&stored).items.iter().map(|it| &it.server)), [server; 2]);
         let policies = generate(&stored, &section, CallerReporting::Active).policies;
         stored.extend(policies.into_iter().map(|it| named("MeshTrafficPermission", &it.name, it.spec)));
@@ -94,4 +94,18 @@ fn a_zone_gets_only_those_callers_of_another_that_it_allows() {
     let report = generate_permissions(&Site::Global, &[("east".to_owned(), east), ("west".to_owned(), west)].into());
     assert_eq!(Vec::from_iter(report.policies.iter().map(|it| it.calls.len())), [2, 1]);
     assert_eq!(report.restricted[0].server, "api@east:8080 (which fails over to zone west)");
+}
+
+#[test]
+fn a_proxy_cannot_claim_callers_for_another_identity() {
+    for (id, policies) in [(format!("{DOMAIN}/workload/api"), 1), (format!("{DOMAIN}/team/b"), 0), (String::new(), 0)] {
+        let zone = ask(&[], |facts| {
+            let (mut history, port) =
+                (CallerHistory::default(), facts.view.dataplane("api-2").unwrap().identify_port(inbound_port()));
+            history.add(WorkloadPort { claimed_by: Some(id.clone()), ..port }, format!("{DOMAIN}/team/b"), 60);
+            review_callers(facts.view, history, &FailoverCallers::default(), |_| CallerReporting::Active)
+        });
+        let report = generate_permissions(&Site::Global, &[("east".to_owned(), zone)].into());
+        assert_eq!((report.policies.len(), report.restricted.len()), (policies, 1 - policies), "{id}");
+    }
 }

@@ -8,7 +8,8 @@ use traffic::{CallerHistory, PortSection, WorkloadPort, has_identity};
 use xds::MeshView;
 use xds::view::Details;
 
-use super::ports::{PortInstances, Reach, index_ports, to_timestamp};
+use super::ports::{PortInstances, Reach, accept_claims, index_ports, to_timestamp};
+use crate::access::identity_of;
 
 const EXAMPLES_MAX: usize = 5;
 
@@ -59,6 +60,12 @@ impl FailoverCallers {
         let all = Vec::from_iter(ports.map(|it| (it.port.clone(), it.callers.keys().cloned().collect())));
         (!all.is_empty()).then_some(Self(all))
     }
+
+    fn group_by_port(&self) -> BTreeMap<&WorkloadPort, Vec<&String>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        self.0.iter().for_each(|(port, callers)| groups.entry(port).or_default().extend(callers));
+        groups
+    }
 }
 
 /// Compares the callers in a mesh with its permissions. `reporting` takes the name of a Dataplane.
@@ -68,7 +75,13 @@ pub fn review_callers(
     failover: &FailoverCallers,
     reporting: impl Fn(&str) -> CallerReporting,
 ) -> ZoneCallers {
-    let mut ports = index_ports(view);
+    let ports = index_ports(view);
+    let by_label = PortsByLabel::new(&ports);
+    // A proxy speaks only for its own identity. Its other claims remain ports without an instance, which get no permission.
+    accept_claims(&mut history, |port, id| {
+        let mut instances = by_label.list_opened(port).into_iter().flat_map(|it| &it.dataplanes);
+        instances.all(|name| view.dataplane(name).and_then(|it| identity_of(view, it)).is_some_and(|own| own == id))
+    });
     let since = history.ports.values().map(|callers| callers.since).min();
     let mut zone = ZoneCallers { gaps: describe_silent(&ports, reporting), since, ..ZoneCallers::default() };
     zone.gaps.extend(history.lost_until.map(|time| {
@@ -82,10 +95,10 @@ pub fn review_callers(
         .flat_map(|it| if let Details::MultiZone(members) = &it.details { &members[..] } else { &[] });
     let members: BTreeSet<_> = members.collect();
     // A workload may be scaled to zero.
-    for port in history.ports.keys() {
-        ports.entry(port.clone()).or_default();
-    }
-    for (port, instances) in &ports {
+    let all: BTreeSet<_> = ports.keys().chain(history.ports.keys()).cloned().collect();
+    let (no_instances, failover) = (PortInstances::default(), failover.group_by_port());
+    for port in &all {
+        let instances = ports.get(port).unwrap_or(&no_instances);
         let calls = history.ports.remove(port).map(|it| it.last_calls).unwrap_or_default();
         if calls.is_empty() && port.section == PortSection::OtherPorts {
             continue;
@@ -95,18 +108,39 @@ pub fn review_callers(
             let is_used = identities.iter().any(|caller| caller.matches(&grant.callers) == Some(true));
             if is_used { &mut zone.used } else { &mut zone.unused }.insert(grant.field.clone());
         }
-        let opened = Vec::from_iter(ports.iter().filter(|(other, _)| opens(port, other)).map(|(_, it)| it));
+        let opened = by_label.list_opened(port);
         // Without an instance, the current permissions of the port are unknown.
         let is_allowed = |caller: &str| {
             !instances.list_reach(caller, |_| true).is_empty() && opened.iter().all(|it| is_open_to(it, caller))
         };
-        let elsewhere = failover.0.iter().filter(|(of, _)| of == port).flat_map(|(_, callers)| callers);
+        let elsewhere = failover.get(port).into_iter().flatten().copied();
         let accepted = elsewhere.filter(|it| is_allowed(it)).cloned().collect();
         let (callers, restricted) = calls.into_iter().partition(|(it, _)| !has_identity(it) || is_allowed(it));
         let is_multizone = instances.services.keys().any(|kri| members.contains(&kri.with_section("")));
         zone.ports.push(ReviewedPort { port: port.clone(), is_multizone, callers, restricted, accepted });
     }
     zone
+}
+
+/// The ports by each of their labels.
+struct PortsByLabel<'a>(BTreeMap<(&'a String, &'a String), Vec<IndexedPort<'a>>>);
+
+type IndexedPort<'a> = (&'a WorkloadPort, &'a PortInstances<'a>);
+
+impl<'a> PortsByLabel<'a> {
+    fn new(ports: &'a BTreeMap<WorkloadPort, PortInstances<'a>>) -> Self {
+        let mut index = BTreeMap::<_, Vec<_>>::new();
+        for entry @ (port, _) in ports {
+            port.labels.iter().for_each(|label| index.entry(label).or_default().push(entry));
+        }
+        Self(index)
+    }
+
+    /// The ports to which the permission for this one applies.
+    fn list_opened(&self, port: &'a WorkloadPort) -> Vec<&'a PortInstances<'a>> {
+        let candidates = port.labels.iter().map(|label| self.0.get(&label)).min_by_key(|it| it.map(Vec::len)).flatten();
+        candidates.into_iter().flatten().filter(|(other, _)| opens(port, other)).map(|(_, it)| *it).collect()
+    }
 }
 
 /// Whether the permission for `port` also applies to `other`.

@@ -56,7 +56,7 @@ fn describe(cause: ClosureCause, form: ListenerForm) -> [&'static str; 2] {
         ClosureCause::Narrowed => [
             "at once those of callers that lose their permission, and TCP connections and streams that are older than the permission \
              that still allows them",
-            "; to avoid that, add the new permission first, and remove the previous one after callers have reconnected",
+            "; to avoid that, let these callers reconnect before this change, while they already have the permission that stays",
         ],
         ClosureCause::PartialDenial => [
             DRAINED,

@@ -95,9 +95,8 @@ pub(super) fn shortened_value(text: String) -> String {
 
 /// The items by their short names, if they are distinct filters of Envoy.
 fn filters(items: &[Value]) -> Option<BTreeMap<&str, &Value>> {
-    let named = items
-        .iter()
-        .map(|item| Some((item["name"].as_str()?.strip_prefix("envoy.filters.")?.rsplit('.').next()?, item)));
+    let is_filter = |name: &&str| name.contains(".filters.") || name.starts_with("kri_mfi_");
+    let named = items.iter().map(|item| Some((item["name"].as_str().filter(is_filter)?.rsplit('.').next()?, item)));
     named.collect::<Option<BTreeMap<_, _>>>().filter(|named| named.len() == items.len())
 }
 

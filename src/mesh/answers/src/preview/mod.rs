@@ -19,4 +19,4 @@ mod wording;
 pub use fields::field_changes;
 pub use permissions::denies_calls;
 pub use proxies::{MeshComparison, compare};
-pub use rates::{CallRates, rank_by_rate};
+pub use rates::{CallRates, omit_active_callers, rank_by_rate};

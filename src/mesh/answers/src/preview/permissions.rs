@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{AccessDecision, CallChange, Excerpt};
+use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::mesh_traffic_permission::PermissionEntry;
 use model::registry::{
@@ -60,6 +60,7 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
         Excerpt::new(list.into_iter().map(|((callers, (decision, requests)), servers)| CallChange {
             callers: Excerpt::new(callers.into_iter().map(|(_, name)| name.to_owned())),
             servers: Excerpt::new(servers),
+            partial: !requests.is_empty() || decision.reason == AccessReason::AllowedInPart,
             message: if requests.is_empty() {
                 decision.to_string()
             } else {

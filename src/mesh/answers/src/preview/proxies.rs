@@ -27,6 +27,8 @@ pub struct MeshComparison {
     pub unapplied: Vec<(Unapplied, Option<String>)>,
     /// The trust domains that lose a CA.
     pub distrusted: Vec<String>,
+    /// The mesh with the changes.
+    pub after: MeshView,
 }
 
 /// One proxy, with each pair in the order before and after.
@@ -152,6 +154,7 @@ pub fn compare(
         },
         unapplied,
         distrusted: distrusted.map(|(domain, _)| domain.clone()).collect(),
+        after,
     })
 }
 

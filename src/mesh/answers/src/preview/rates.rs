@@ -1,8 +1,8 @@
 //! Orders broken calls by their current rates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use api_types::{BrokenCalls, Excerpt};
+use api_types::{BrokenCalls, Excerpt, MeshEffect};
 
 /// Calls per second, by the workload of the caller and the identifier of the service without a port.
 pub type CallRates = BTreeMap<(String, String), f64>;
@@ -32,4 +32,16 @@ pub fn rank_by_rate(broken: &mut Excerpt<BrokenCalls>, rates: Option<&CallRates>
             .then_with(|| (&a.service, &a.message).cmp(&(&b.service, &b.message)))
     });
     broken.shorten();
+}
+
+/// Shortens the denied callers that were seen, and leaves out those that the broken calls already show with a current rate.
+pub fn omit_active_callers(MeshEffect { broken_calls, denied_callers, .. }: &mut MeshEffect) {
+    let mut active = BTreeSet::new();
+    for calls in &broken_calls.items {
+        let callers = calls.callers.items.iter().filter(|it| it.calls_per_second > Some(0.0));
+        active.extend(callers.map(|caller| (&caller.name, &calls.service_kri)));
+    }
+    denied_callers.items.retain(|call| !call.edges.iter().any(|(caller, service)| active.contains(&(caller, service))));
+    denied_callers.total = denied_callers.items.len();
+    denied_callers.shorten();
 }

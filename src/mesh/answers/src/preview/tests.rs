@@ -3,11 +3,14 @@
 use api_types::MeshEffect;
 use model::Change;
 use serde_json::{Value, json};
+use traffic::{CallerHistory, PortSection};
 
-use super::{CallRates, compare, rank_by_rate};
+use super::{CallRates, compare, omit_active_callers, rank_by_rate};
 use crate::explain::tests::{
-    ask, identity, inbound, named, permission, proxy, resource, route, select, service, split, trust, with, zone_proxy,
+    DOMAIN, ask, identity, inbound, named, permission, proxy, resource, route, select, service, split, trust, with,
+    zone_proxy,
 };
+use crate::observed::list_newly_denied;
 
 /// The mesh also has a service `canary`. A written document with the field `deleted` is deleted.
 fn preview(stored: &[Value], written: &[Value]) -> MeshEffect {
@@ -209,7 +212,39 @@ fn a_preview_names_the_requests_that_become_denied() {
     ] {
         let effect = preview(&[], &[inbound(kind, "new", conf)]);
         let denied = effect.denied_calls.items;
-        assert!(denied.iter().any(|it| it.message.starts_with(expected)), "{denied:?}");
+        assert!(denied.iter().any(|it| it.partial && it.message.starts_with(expected)), "{denied:?}");
         assert!(effect.allowed_calls.items.is_empty());
+    }
+}
+
+#[test]
+fn a_preview_shows_no_matchers_of_envoy() {
+    let jwt_rule = json!({"issuer": "https://login.example", "audiences": ["a"], "outputClaimToHeaders": [{"header": "x-user", "claim": "sub"}]});
+    let tokens = |name| inbound("MeshRequestAuthentication", name, json!({"jwtRules": [jwt_rule]}));
+    let deny = inbound("MeshTrafficPermission", "new", json!({"deny": [{"path": {"type": "Prefix", "value": "/a"}}]}));
+    for stored in [vec![], vec![tokens("a")], vec![tokens("a"), tokens("b")]] {
+        for written in [deny.clone(), tokens("new"), deleted(permission("all", "allow", ""))] {
+            for difference in preview(&stored, &[written]).groups.items.iter().flat_map(|it| &it.differences.items) {
+                let text = json!(difference).to_string();
+                assert!(!text.contains("malformed-spiffe-id") && !text.contains("matcher"), "{text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn only_an_idle_caller_is_also_named_with_its_last_call() {
+    for (rate, seen) in [(0.0, 1), (2.0, 0)] {
+        let mut effect = preview(&[], &[lock("api-2")]);
+        effect.denied_callers = ask(&[], |before| {
+            let port = before.view.dataplane("api-2").unwrap().identify_port(PortSection::Inbound("8080".to_owned()));
+            let mut history = CallerHistory::default();
+            history.add(port, format!("{DOMAIN}/workload/web"), 60);
+            ask(&[lock("api-2")], |after| list_newly_denied([before.view, after.view], history))
+        });
+        let rates = CallRates::from([(("web".to_owned(), "kri_msvc_m_east__api_".to_owned()), rate)]);
+        rank_by_rate(&mut effect.broken_calls, Some(&rates));
+        omit_active_callers(&mut effect);
+        assert_eq!(effect.denied_callers.total, seen);
     }
 }

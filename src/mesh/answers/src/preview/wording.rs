@@ -9,6 +9,7 @@ const WITHOUT_VALUES: &[(&str, &str)] = &[
     ("rbac", "permissions"),
     ("httpFilters.matcher", "permissions"),
     ("httpFilters.shadowMatcher", "permissions"),
+    ("jwt_authn", "token checks"),
     ("directResponse.body", "content"),
 ];
 
@@ -33,6 +34,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("hashPolicy", "hash for load balancing"),
     ("local_ratelimit", "rate limit"),
     ("[fault", "fault injection"),
+    ("[kri_mfi_", "fault injection"),
     ("accessLog", "access log"),
     ("tracing", "tracing"),
     ("matchTypedSubjectAltNames", "accepted identities"),

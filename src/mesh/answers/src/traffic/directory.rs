@@ -8,8 +8,11 @@ use model::kinds::dataplane::{Dataplane, Inbound, ListenerType};
 use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ENV, NAMESPACE, ZONE};
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE, MESH_ZONE_ADDRESS};
-use model::{Kind, Kri, Resource};
+use model::registry::{
+    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_SERVICE,
+    MESH_TRAFFIC_PERMISSION, MESH_ZONE_ADDRESS,
+};
+use model::{Key, Kind, Kri, Resource};
 use traffic::{PASSTHROUGH, SeriesSubject};
 use xds::generators::dataplane::{inbounds, zone_listeners};
 use xds::view::{Destination, Details};
@@ -47,6 +50,8 @@ pub struct MeshDirectory {
     /// The MeshServices of each multizone service, and the other way round.
     members: BTreeMap<String, Vec<String>>,
     parents: BTreeMap<String, Vec<String>>,
+    /// The policies by which servers deny calls.
+    pub(super) access_policies: BTreeMap<Key, Arc<Resource>>,
     others: Vec<Arc<Resource>>,
     index: OnceLock<ProxyIndex>,
 }
@@ -63,13 +68,22 @@ struct ProxyIndex {
 
 impl MeshDirectory {
     /// The kinds that it reads.
-    pub const KINDS: [Kind; 5] =
-        [MESH_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_EXTERNAL_SERVICE, DATAPLANE, MESH_ZONE_ADDRESS];
+    pub const KINDS: [Kind; 7] = [
+        MESH_SERVICE,
+        MESH_MULTI_ZONE_SERVICE,
+        MESH_EXTERNAL_SERVICE,
+        DATAPLANE,
+        MESH_ZONE_ADDRESS,
+        MESH_TRAFFIC_PERMISSION,
+        MESH_REQUEST_AUTHENTICATION,
+    ];
 
     /// `zone` is that of this control plane.
     pub fn new<'a>(zone: Option<&str>, resources: impl Iterator<Item = &'a Arc<Resource>>) -> Self {
-        let (others, services): (Vec<_>, Vec<_>) =
+        let (others, mut services): (Vec<_>, Vec<_>) =
             resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
+        let access_policies =
+            services.extract_if(.., |it| it.key.kind.is_policy).map(|it| (it.key.clone(), it)).collect();
         let parsed = services.iter().filter_map(|it| Destination::read(it).ok());
         let by_id: BTreeMap<_, _> = parsed.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
         let [mut members, mut parents]: [BTreeMap<_, Vec<_>>; 2] = Default::default();
@@ -82,7 +96,15 @@ impl MeshDirectory {
                 parents.entry(id.clone()).or_default().push(parent.clone());
             }
         }
-        Self { zone: zone.map(str::to_owned), services: by_id, members, parents, others, index: OnceLock::new() }
+        Self {
+            zone: zone.map(str::to_owned),
+            services: by_id,
+            members,
+            parents,
+            access_policies,
+            others,
+            index: OnceLock::new(),
+        }
     }
 
     /// The identifiers of the services that match. The passthrough is one of them, and has neither zone nor namespace.

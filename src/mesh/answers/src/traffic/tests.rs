@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api_types::RecentChange;
 use model::{Resource, Timestamp};
 use serde_json::json;
 use traffic::FailureCause::{self, *};
 use traffic::*;
 
 use super::*;
-use crate::explain::tests::resource;
+use crate::explain::tests::{self as meshes, inbound, permission, resource, with};
+use crate::explain::{SampleRequest, request};
 
 const NOW: u32 = 1_800_000_059;
 
@@ -83,9 +85,19 @@ fn selecting(app: &str) -> Arc<Resource> {
     resource(&json!({"type": "MeshService", "name": app, "labels": {"kuma.io/zone": "east"}, "spec": spec}))
 }
 
+fn deny_at(app: &str) -> Arc<Resource> {
+    resource(&with(permission(app, "deny", ""), "spec.targetRef", json!({"kind": "Dataplane", "labels": {"app": app}})))
+}
+
 /// Asks a global control plane.
 fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
-    let resources = [instance("orders-1", "10.0.0.1"), instance("orders-2", "10.0.0.2"), selecting("polls")];
+    let resources = [
+        instance("orders-1", "10.0.0.1"),
+        instance("orders-2", "10.0.0.2"),
+        selecting("polls"),
+        deny_at("orders"),
+        deny_at("polls"),
+    ];
     let directory = MeshDirectory::new(None, resources.iter());
     let clock = TrafficClock { now: NOW, system: Timestamp::from_second(NOW.into()).unwrap() };
     question(&TrafficFacts::new(&directory, TrafficThresholds::default(), clock, report(flows)))
@@ -251,4 +263,33 @@ fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
     let flows = [stays("orders-1", CallTally { retries: 20, ..good() })];
     let rows = ask(&flows, |facts| facts.list_instances(&[service("orders", "east")].into(), 30));
     assert!(rows[0].traffic.calls() > 0.0 && rows[0].traffic.retries == 0.0, "{rows:?}");
+}
+
+#[test]
+fn denials_are_not_blamed_on_the_permission_of_another_workload() {
+    for (app, keeps_target, is_blamed) in [("orders", true, true), ("polls", true, false), ("polls", false, true)] {
+        let (time, resource) = (Timestamp::from_second((NOW - 60).into()).unwrap(), (&deny_at(app).key).into());
+        let changes =
+            [RecentChange { time, description: String::new(), resource, keeps_target, revision: None, zone: None }];
+        let flows = [breaks("web-1>orders", Denied), breaks("orders-1", Denied)];
+        let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems()[0], &changes));
+        assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_blamed, "{app}");
+    }
+}
+
+#[test]
+fn the_denials_of_one_method_are_not_cited_for_another() {
+    let stored = [inbound("MeshTrafficPermission", "p", json!({"deny": [{"method": "PUT"}]}))];
+    let [get, put] = ["GET", "PUT"].map(|method| {
+        let side = meshes::ask(&stored, |facts| request(facts, "web-1", "api", &SampleRequest::new(method, "/", [])?));
+        side.unwrap().complete([Err("no other zone")])
+    });
+    for (failed, asked, is_omitted) in [(&put, &get, true), (&put, &put, false), (&get, &get, false)] {
+        let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
+            let mut problem = facts.find_problems().remove(0);
+            facts.add_explanation(&mut problem, failed);
+            facts.describe_problem(&problem, &[])
+        });
+        assert_eq!(is_about_other_requests(&problem, asked), is_omitted);
+    }
 }

@@ -19,6 +19,7 @@ use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
 use super::directory::CalledEndpoint;
 use super::facts::{TrafficFacts, ZoneSeries};
 use super::problems::{CallProblem, is_denial};
+use super::relevance::CONFIGURATION;
 use crate::explain::SampleRequest;
 
 /// A list in a message has at most this many items.
@@ -150,7 +151,7 @@ impl TrafficFacts<'_> {
         let of_groups = of_groups.filter(|it| !it.access.iter().any(|it| may_pass(it.reason))).map(|it| &it.message);
         let of_scope = explanation.scope.address.is_none().then_some(&explanation.scope.message);
         let reasons =
-            of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new("Configuration", message));
+            of_routes.chain(of_groups).chain(of_scope).map(|message| ProblemDetail::new(CONFIGURATION, message));
         problem.policy_kinds.extend(limits.iter().filter(|it| it.policy.is_some()).map(|it| it.kind.clone()));
         let lines: BTreeSet<_> =
             limits.into_iter().filter_map(describe_limit).chain(reasons).chain(problem.policies.drain(..)).collect();
@@ -172,7 +173,9 @@ impl TrafficFacts<'_> {
         let instances = self.list_new_instances(&problem.port.service);
         let changes = changes
             .iter()
-            .filter(|it| can_cause(&it.resource.kind, problem.episode.symptom))
+            .filter(|it| {
+                can_cause(&it.resource.kind, problem.episode.symptom) && !self.is_for_other_servers(problem, it)
+            })
             .chain(&instances)
             .map(|it| (since.as_second() - it.time.as_second(), it));
         let mut changes: Vec<_> =

@@ -79,7 +79,8 @@ impl fmt::Display for AccessDecision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rule = self.rule.as_ref().map_or_else(|| "default".to_owned(), PolicyField::to_string);
         match self.reason {
-            AccessReason::Allowed | AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}"),
+            AccessReason::Allowed => write!(f, "allowed by {rule}"),
+            AccessReason::AllowedWithShadowDeny => write!(f, "allowed by {rule}, only in audit mode"),
             AccessReason::AllowedInPart => write!(f, "allowed only for some requests, because of {rule}"),
             AccessReason::RequestNotPermitted => write!(f, "denied: the call does not meet the conditions of {rule}"),
             AccessReason::MissingToken => write!(f, "denied: {rule} requires a token"),

@@ -108,6 +108,9 @@ pub struct CallChange {
     pub callers: Excerpt<String>,
     /// Each as `WORKLOAD:PORT`, or `SERVICE through WORKLOAD:PORT` if the decision depends on the called service.
     pub servers: Excerpt<String>,
+    /// Whether the decision changes only for some requests. The message has examples.
+    #[serde(default)]
+    pub partial: bool,
     /// The new decision.
     pub decision: AccessDecision,
     /// The same in words.

@@ -63,6 +63,9 @@ pub struct SeenCall {
     /// It can be up to an hour too early. An open connection counts as a call.
     #[schemars(with = "String")]
     pub last_call: Timestamp,
+    /// In a preview, the same call as rates identify it: pairs of a calling workload and the identifier of a service.
+    #[serde(skip)]
+    pub edges: Vec<(String, String)>,
 }
 
 impl fmt::Display for SeenCall {

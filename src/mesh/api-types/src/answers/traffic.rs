@@ -270,6 +270,9 @@ pub struct RecentChange {
     /// Such as `MeshTimeout orders was updated`.
     pub description: String,
     pub resource: NamedResource,
+    /// Whether a policy is known to still select all proxies that it selected before.
+    #[serde(skip)]
+    pub keeps_target: bool,
     /// Its entry in `/history`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,

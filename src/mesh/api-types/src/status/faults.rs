@@ -77,6 +77,9 @@ pub struct ReplicaHealth {
     pub problem: Option<String>,
     /// `None` with stores other than Raft.
     pub disk: Option<DiskSpace>,
+    /// Its features that earlier releases lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub features: Vec<String>,
 }
 
 impl ReplicaHealth {

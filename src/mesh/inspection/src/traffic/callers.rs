@@ -120,7 +120,7 @@ impl Inspector {
     pub(crate) async fn audit_own_callers(&self, AuditQuestion { mesh, services }: AuditQuestion) -> AuditAnswer {
         let zone = self.status.site.zone().filter(|_| self.status.site.is_federated_zone()).map(str::to_owned);
         self.examine_callers(mesh, move |_, view, history| {
-            list_audited(view, &history, services.as_ref(), zone.as_deref())
+            list_audited(view, history, services.as_ref(), zone.as_deref())
         })
         .await
     }

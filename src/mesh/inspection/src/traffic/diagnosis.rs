@@ -83,6 +83,7 @@ impl Inspector {
                 model::kri::display_name(copy)
             ),
             resource: (&copy.key).into(),
+            keeps_target: copy.meta.creation_time == copy.meta.modification_time,
             revision: None,
             zone: None,
         }));
@@ -93,7 +94,10 @@ impl Inspector {
     }
 }
 
-fn to_change(HistoryEntry { time, action, resource, revision, .. }: HistoryEntry, zone: Option<&str>) -> RecentChange {
+fn to_change(
+    HistoryEntry { time, action, resource, revision, fields, .. }: HistoryEntry,
+    zone: Option<&str>,
+) -> RecentChange {
     let verb = match action {
         HistoryAction::Created => "created",
         HistoryAction::Updated | HistoryAction::Unknown => "updated",
@@ -101,5 +105,8 @@ fn to_change(HistoryEntry { time, action, resource, revision, .. }: HistoryEntry
     };
     let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
     let description = format!("{} {} was {verb}{place}", resource.kind, resource.name);
-    RecentChange { time, description, resource, revision: Some(revision), zone: zone.map(str::to_owned) }
+    // An entry lists only the first fields of a larger change.
+    let changes_only_rules = (1..5).contains(&fields.len()) && fields.iter().all(|it| it.starts_with("spec.rules"));
+    let keeps_target = zone.is_none() && (action == HistoryAction::Created || changes_only_rules);
+    RecentChange { time, description, resource, keeps_target, revision: Some(revision), zone: zone.map(str::to_owned) }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use answers::explain::{ExplainError, find_dataplane};
 use answers::preview::CallRates;
-use answers::traffic::TrafficFilter;
+use answers::traffic::{TrafficFilter, is_about_other_requests};
 use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
 use model::Kri;
 use model::registry::DATAPLANE;
@@ -162,6 +162,7 @@ impl Inspector {
                 .await
                 .into_iter()
                 .map(|(_, problem)| problem)
+                .filter(|problem| !is_about_other_requests(problem, explanation))
                 .collect(),
             notes: collector.describe_gaps(CURRENT_S, collector.count_proxies(state, Some(mesh))),
         })

@@ -60,6 +60,17 @@ pub struct Match {
 }
 
 impl Match {
+    /// Whether it matches every client that `inner` matches.
+    pub fn subsumes(&self, inner: &Self) -> bool {
+        let (Some(outer_id), Some(inner_id)) = (&self.spiffe_id, &inner.spiffe_id) else { return false };
+        let id = match outer_id.kind {
+            SpiffeMatchType::Exact => inner_id == outer_id,
+            SpiffeMatchType::Prefix => inner_id.value.starts_with(&outer_id.value),
+            SpiffeMatchType::Unknown(_) => false,
+        };
+        id && (self.sni.is_none() || self.sni == inner.sni)
+    }
+
     /// Whether it says nothing.
     pub fn is_empty(&self) -> bool {
         self.spiffe_id.is_none() && self.sni.is_none()

@@ -92,7 +92,16 @@ impl Schema {
             (Some(format), Value::Bool(_) | Value::Object(_)) => (format, ""),
             _ => (kind.name(), type_name(value)),
         };
-        violations.add(format!("{path} in body must be of type {expected}: {found:?}"));
+        let hint = self.describe_match().unwrap_or_default();
+        violations.add(format!("{path} in body must be of type {expected}: {found:?}{hint}"));
+    }
+
+    /// The shape of an object with only a `type` and a `value`, which people often write as a plain string.
+    fn describe_match(&self) -> Option<String> {
+        let find = |wanted| self.properties.iter().find(|(name, _)| name == wanted);
+        let (_, types) = find("value").and(find("type")).filter(|_| self.properties.len() == 2)?;
+        let types = Vec::from_iter(types.choices.iter().filter_map(Value::as_str)).join("|");
+        (!types.is_empty()).then(|| format!(" (expected {{type: {types}, value: ...}})"))
     }
 
     fn check_text(&self, path: &str, text: &str, violations: &mut SchemaViolations) {

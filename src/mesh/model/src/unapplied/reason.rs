@@ -80,6 +80,10 @@ reasons! {
     ZoneDisconnected,
     /// A replica cannot read changes from the Kubernetes API server, or no replica holds the Lease.
     KubernetesUnavailable,
+    /// A replica of an earlier release ignores the resource, or some of its fields.
+    OutdatedReplica,
+    /// Kubernetes removes fields of policies, because their CustomResourceDefinition lacks them.
+    OutdatedCrd,
     /// A replica cannot use its PostgreSQL database.
     DatabaseUnavailable,
     /// A proxy or zone is refused, although this control plane has signed its token.

@@ -1,12 +1,13 @@
 //! Checks of proxies and services.
 
 use access::MeshFilter;
+use answers::observed::has_audit_rules;
 use api_types::{CheckItem, Impact, PendingProxyStatus};
 use checks::{CheckCode, codes};
 use model::kinds::dataplane::{Dataplane, Inbound, InboundState};
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::kinds::mesh_identity;
-use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE};
+use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH, MESH_IDENTITY, MESH_SERVICE, MESH_TRAFFIC_PERMISSION};
 use model::{Kind, Resource};
 use store::State;
 
@@ -52,6 +53,10 @@ pub(super) fn check_stored(report: &mut Report, state: &State, meshes: &MeshFilt
             let message =
                 format!("{} ({}, such as {:?})", codes::NO_MTLS.meaning, plaintext.count() + 1, first.key.name);
             report.add(codes::NO_MTLS, CheckItem::new("", message).about(MESH, "", mesh));
+        }
+        for policy in state.in_mesh(MESH_TRAFFIC_PERMISSION, mesh).filter(|it| has_audit_rules(it)) {
+            let item = CheckItem::new("", "it is in audit mode: the callers in allowWithShadowDeny are still allowed");
+            report.add(codes::AUDIT_MODE, item.about(MESH_TRAFFIC_PERMISSION, mesh, &policy.key.name));
         }
     }
     for insight in state.list_kind(DATAPLANE_INSIGHT).filter(|insight| meshes.contains(&insight.key.mesh)) {

@@ -3,3 +3,4 @@
 pub(crate) mod group;
 pub(crate) mod reports;
 pub(crate) mod running;
+pub(crate) mod stored_callers;

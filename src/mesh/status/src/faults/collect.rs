@@ -11,6 +11,7 @@ use policy::{Policy, ProxySubject};
 use serde::{Deserialize, Serialize};
 use store::State;
 
+use super::features::list_ignored;
 use crate::questions::question::{Gathered, Question};
 use crate::questions::zone_questions::ZoneFaultsQuestion;
 use crate::service::{StatusError, StatusService};
@@ -34,6 +35,7 @@ impl StatusService {
             other.replicas.iter_mut().for_each(|replica| replica.peer = Some(peer.clone()));
             list.append(other);
         }
+        list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
         // Every replica reports the stored resources.
         for items in [&mut list.items, &mut list.warnings] {
             items.sort();

@@ -2,5 +2,6 @@
 
 pub(crate) mod collect;
 pub(crate) mod credentials;
+pub(crate) mod features;
 mod own;
 mod zone_ingresses;

@@ -8,7 +8,7 @@ use model::labels::ZONE;
 use model::{Expiry, Key, Resource, Scope, Unapplied, UnappliedReason, registry};
 use store::{ReconnectPeriod, State};
 
-use super::{credentials, zone_ingresses};
+use super::{credentials, features, zone_ingresses};
 use crate::components::reports;
 use crate::service::StatusService;
 
@@ -68,6 +68,7 @@ impl StatusService {
             problem: group.and_then(|group| group.problem),
             disk: self.group.as_ref().and_then(|group| group.disk_space()),
             peer: None,
+            features: features::name_features(),
             credentials: Some(credentials::merge(expiries.iter().map(|expiry| credentials::describe(expiry, now)))),
         }
     }

@@ -9,16 +9,16 @@ use actors::read_traffic_clock;
 use api_types::UnreachablePeer;
 use model::kinds::config::Config;
 use model::registry::CONFIG;
-use model::{Key, Labels, Resource, Spec};
+use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
 use store::{CommitError, Store, Txn};
 use tokio::time::{Instant, timeout};
 use traffic::{CALLER_RETENTION_S, CallerHistory, TrafficTable};
 
+use crate::components::stored_callers::{NAME_PREFIX, copy_mesh, decode};
 use crate::questions::question::Question;
 use crate::service::StatusService;
 
-const NAME_PREFIX: &str = "kuma-callers-";
 const SAVE_INTERVAL: Duration = Duration::from_mins(1);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Half of what a ConfigMap holds.
@@ -48,11 +48,10 @@ enum SaveError {
 }
 
 impl StatusService {
-    /// The callers in a mesh of this zone, except those of the last minute at other replicas. It parses all that are stored.
+    /// The callers in a mesh of this zone, except those of the last minute at other replicas. It may have to parse all that are stored.
     pub fn read_callers(&self, mesh: &str) -> CallerHistory {
-        let (mut all, state) = (self.read_recent_callers(mesh), self.store.snapshot());
-        state.list_kind(CONFIG).filter(|it| it.key.name.starts_with(NAME_PREFIX)).for_each(|it| all.merge(decode(it)));
-        all.ports.retain(|port, _| port.mesh == mesh);
+        let mut all = self.read_recent_callers(mesh);
+        all.merge(self.stored_callers.read(&self.store.snapshot(), mesh));
         all
     }
 
@@ -65,9 +64,7 @@ impl StatusService {
     }
 
     pub(crate) fn read_recent_callers(&self, mesh: &str) -> CallerHistory {
-        let mut recent = self.running.as_ref().map(|it| it.traffic().lock_callers().clone()).unwrap_or_default();
-        recent.ports.retain(|port, _| port.mesh == mesh);
-        recent
+        self.running.as_ref().map(|it| copy_mesh(&it.traffic().lock_callers(), mesh)).unwrap_or_default()
     }
 
     /// Stores the callers of this replica every minute, and a last time when `shutdown` completes.
@@ -86,12 +83,6 @@ impl StatusService {
         // If it fails, the proxies repeat their callers to the next replica.
         drop(timeout(SHUTDOWN_TIMEOUT, save_now()).await);
     }
-}
-
-/// The callers in an unreadable Config count as lost.
-fn decode(resource: &Resource) -> CallerHistory {
-    let decoded = resource.spec::<Config>().and_then(|spec| serde_json::from_str(&spec.config).ok());
-    decoded.unwrap_or_else(|| CallerHistory { lost_until: Some(read_traffic_clock()), ..CallerHistory::default() })
 }
 
 async fn save(store: &dyn Store, table: &TrafficTable, now: u32, may_expire: bool) -> Result<(), SaveError> {
@@ -132,11 +123,13 @@ mod tests {
     use traffic::{PortSection, WorkloadPort};
 
     use super::*;
+    use crate::components::stored_callers::StoredCallers;
 
     #[tokio::test]
     async fn replicas_add_to_the_stored_callers_with_few_writes() {
-        let store = MemoryStore::new();
-        let port = WorkloadPort { mesh: "m".into(), labels: [].into(), section: PortSection::OtherPorts };
+        let (store, cache) = (MemoryStore::new(), StoredCallers::default());
+        let port =
+            WorkloadPort { mesh: "m".into(), labels: [].into(), section: PortSection::OtherPorts, claimed_by: None };
         let late = 2 * CALLER_RETENTION_S;
         for (caller, now, may_expire, writes, kept) in [
             ("job", 10, true, 1, 1),
@@ -150,7 +143,8 @@ mod tests {
             table.lock_callers().add(port.clone(), format!("spiffe://a/{caller}"), now);
             save(&store, &table, now, may_expire).await.unwrap();
             let state = store.snapshot();
-            let stored = decode(state.list_kind(CONFIG).next().unwrap());
+            let stored = cache.read(&state, "m");
+            assert!(cache.read(&state, "other").ports.is_empty());
             assert_eq!((state.revision().0, stored.ports[&port].last_calls.len()), (writes, kept), "{caller} at {now}");
         }
     }

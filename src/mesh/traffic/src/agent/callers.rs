@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::line::{Event, Line};
+use super::line::{CallLine, Event};
 use crate::caller_history::has_identity;
 use crate::report::{CallSide, ReportedCaller};
 
@@ -42,13 +42,11 @@ impl Activity {
 
 impl CallerLog {
     /// Notes the caller in a line of Envoy, if its call got past the permissions.
-    pub fn add_line(&mut self, now: u32, text: &str) {
-        let Some((fields, caller)) = text.rsplit_once('\t') else { return };
-        let is_identity = has_identity(caller);
-        if !is_identity && caller.parse::<IpAddr>().is_err() {
+    pub fn add_line(&mut self, now: u32, line: &CallLine<'_>) {
+        let (caller, is_identity) = (line.caller, has_identity(line.caller));
+        if !is_accepted(line) || !is_identity && caller.parse::<IpAddr>().is_err() {
             return;
         }
-        let Some(line) = Line::parse(fields).filter(is_accepted) else { return };
         let port = line.target.split(' ').nth(1).unwrap_or_default();
         let callers = &mut self.ports.entry(port.to_owned()).or_default()[usize::from(is_identity)];
         if callers.len() >= if is_identity { IDENTITIES_MAX } else { ADDRESSES_MAX } && !callers.contains_key(caller) {
@@ -94,7 +92,7 @@ impl CallerLog {
 }
 
 /// It reads only fields that precede those which a peer can influence.
-fn is_accepted(line: &Line<'_>) -> bool {
+fn is_accepted(line: &CallLine<'_>) -> bool {
     let is_application_down = line.event == Event::RequestEnded && line.flags.contains("UF");
     matches!(line.side, CallSide::Inbound | CallSide::Egress) && (line.is_connected || is_application_down)
 }
@@ -117,7 +115,7 @@ mod tests {
             ("0 a a;;DownstreamEnd;7;-;via_upstream;200;-;3;1;GET;;/;spiffe://a/forged", ""),
         ] {
             let mut log = CallerLog::default();
-            log.add_line(0, &line.replace(';', "\t"));
+            log.add_line(0, &CallLine::parse(&line.replace(';', "\t")).unwrap());
             assert_eq!(take(&mut log, 0).concat(), expected, "{line}");
         }
     }
@@ -125,10 +123,10 @@ mod tests {
     #[test]
     fn a_connection_counts_while_it_is_open_and_a_new_stream_gets_it_again() {
         let mut log = CallerLog::default();
-        log.add_line(0, "1 80 \t\tTcpUpstreamConnected\t7\t-\t-\tspiffe://a/web");
+        log.add_line(0, &CallLine::parse("1 80 \t\tTcpUpstreamConnected\t7\t-\t-\tspiffe://a/web").unwrap());
         assert_eq!((take(&mut log, 0).len(), take(&mut log, 1).len(), log.find_due_time()), (1, 0, Some(REFRESH_S)));
         assert_eq!(take(&mut log, 9_000_000), ["spiffe://a/web 0"]);
-        log.add_line(9_000_010, "1 80 \t\tTcpConnectionEnd\t7\t-\t-\tspiffe://a/web");
+        log.add_line(9_000_010, &CallLine::parse("1 80 \t\tTcpConnectionEnd\t7\t-\t-\tspiffe://a/web").unwrap());
         assert_eq!(take(&mut log, 9_000_060), ["spiffe://a/web 50"]);
         assert_eq!(log.find_due_time(), None);
         log.repeat_all();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::line::{Event, Line};
+use super::line::{CallLine, Event};
 use super::outcome::{Outcome, classify_connection, classify_request, describe};
 use crate::cause::FailureCause;
 use crate::report::{CallSide, FailureSample, TargetCalls};
@@ -28,30 +28,29 @@ struct Target {
 }
 
 impl CallCollector {
-    /// Counts a line of Envoy, without its line break.
-    pub fn add_line(&mut self, text: &str) {
-        let Some(line) = Line::parse(text) else { return };
+    /// Counts a line of Envoy.
+    pub fn add_line(&mut self, line: &CallLine<'_>) {
         let (earlier, host) = line.hosts.rsplit_once(',').unwrap_or(("", line.hosts));
         match line.event {
-            Event::RequestEnded => self.add_request(&line, host),
-            Event::RequestPending if line.result > Some(0) => self.count(&line, host, |it| it.streaming += 1),
-            Event::RequestPending => self.count(&line, host, |it| it.waiting += 1),
-            Event::ConnectFailed => self.count(&line, host, |it| it.failed_connects += 1),
-            Event::ConnectionOpened => self.add_connection(&line, earlier, host),
-            Event::ConnectionEnded => match classify_connection(&line) {
+            Event::RequestEnded => self.add_request(line, host),
+            Event::RequestPending if line.result > Some(0) => self.count(line, host, |it| it.streaming += 1),
+            Event::RequestPending => self.count(line, host, |it| it.waiting += 1),
+            Event::ConnectFailed => self.count(line, host, |it| it.failed_connects += 1),
+            Event::ConnectionOpened => self.add_connection(line, earlier, host),
+            Event::ConnectionEnded => match classify_connection(line) {
                 Some(cause) => {
                     if !line.is_connected {
-                        self.add_connection(&line, earlier, host);
+                        self.add_connection(line, earlier, host);
                     }
-                    self.add_failure(&line, host, cause);
+                    self.add_failure(line, host, cause);
                 }
-                None if line.is_connected && line.result == Some(0) => self.count(&line, host, |it| it.unanswered += 1),
+                None if line.is_connected && line.result == Some(0) => self.count(line, host, |it| it.unanswered += 1),
                 None => {}
             },
         }
     }
 
-    fn add_request(&mut self, line: &Line<'_>, host: &str) {
+    fn add_request(&mut self, line: &CallLine<'_>, host: &str) {
         let outcome = classify_request(line);
         self.count(line, host, |tally| {
             tally.requests += 1;
@@ -66,7 +65,7 @@ impl CallCollector {
         }
     }
 
-    fn add_connection(&mut self, line: &Line<'_>, earlier_hosts: &str, host: &str) {
+    fn add_connection(&mut self, line: &CallLine<'_>, earlier_hosts: &str, host: &str) {
         self.count(line, host, |tally| tally.connections += 1);
         for host in earlier_hosts.split_terminator(',') {
             self.count(line, host, |tally| {
@@ -75,7 +74,7 @@ impl CallCollector {
         }
     }
 
-    fn add_failure(&mut self, line: &Line<'_>, host: &str, cause: FailureCause) {
+    fn add_failure(&mut self, line: &CallLine<'_>, host: &str, cause: FailureCause) {
         self.count(line, host, |tally| tally.add_failures(cause, 1));
         if let Some(Target { samples, .. }) = self.targets.get_mut(line.target)
             && samples.iter().filter(|sample| sample.cause() == cause).count() < SAMPLES_MAX
@@ -90,7 +89,7 @@ impl CallCollector {
         }
     }
 
-    fn count(&mut self, line: &Line<'_>, host: &str, change: impl FnOnce(&mut CallTally)) {
+    fn count(&mut self, line: &CallLine<'_>, host: &str, change: impl FnOnce(&mut CallTally)) {
         // The passthrough reaches any number of addresses. Its samples name those that fail.
         let host = if line.side == CallSide::Passthrough { "" } else { host };
         if let Some(tally) = self.targets.get_mut(line.target).and_then(|target| target.peers.get_mut(host)) {

@@ -90,7 +90,7 @@ pub(super) enum Event {
 
 /// A parsed line. A missing text is empty.
 #[derive(Debug)]
-pub(super) struct Line<'a> {
+pub struct CallLine<'a> {
     /// The side, the port and the cluster, with spaces between them.
     pub(super) target: &'a str,
     pub(super) side: CallSide,
@@ -108,11 +108,13 @@ pub(super) struct Line<'a> {
     pub(super) method: &'a str,
     pub(super) mark: &'a str,
     pub(super) path: &'a str,
+    /// The last field, in which a server names the caller.
+    pub(super) caller: &'a str,
 }
 
-impl<'a> Line<'a> {
-    /// `None` for other events, which a MeshProxyPatch can turn on.
-    pub(super) fn parse(text: &'a str) -> Option<Self> {
+impl<'a> CallLine<'a> {
+    /// Reads a line without its key and line break. `None` for other events, which a MeshProxyPatch can turn on.
+    pub fn parse(text: &'a str) -> Option<Self> {
         // A peer can put a tab into the mark, the path, and the details of a failed handshake.
         let mut fields = text.split('\t');
         let mut next = || fields.next().filter(|field| *field != "-").unwrap_or_default();
@@ -139,6 +141,7 @@ impl<'a> Line<'a> {
             method: next(),
             mark: next(),
             path: next(),
+            caller: text.rsplit('\t').next().unwrap_or_default(),
         })
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The flags are listed under `%RESPONSE_FLAGS%` in Envoy's "Substitution Formatter", the details in "Response Code Details".
 
-use super::line::Line;
+use super::line::CallLine;
 use crate::cause::FailureCause::{self, *};
 use crate::report::CallSide;
 
@@ -19,7 +19,7 @@ pub(super) enum Outcome {
     Failure(FailureCause),
 }
 
-pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
+pub(super) fn classify_request(line: &CallLine<'_>) -> Outcome {
     let status = line.result.unwrap_or_default();
     let is_cancelled = line.flags.split(',').any(|flag| matches!(flag, "DC" | "DR"))
         || line.details.starts_with("downstream_")
@@ -48,7 +48,7 @@ pub(super) fn classify_request(line: &Line<'_>) -> Outcome {
 }
 
 /// Why a TCP connection failed; `None` if a side has closed it.
-pub(super) fn classify_connection(line: &Line<'_>) -> Option<FailureCause> {
+pub(super) fn classify_connection(line: &CallLine<'_>) -> Option<FailureCause> {
     let has = |text| line.details.contains(text);
     if has("rbac_") {
         Some(Denied)
@@ -107,7 +107,7 @@ fn classify_flags(flags: &str, details: &str, side: CallSide) -> Option<FailureC
 }
 
 /// The part of Envoy's details that tells a person more than the cause.
-pub(super) fn describe(line: &Line<'_>) -> String {
+pub(super) fn describe(line: &CallLine<'_>) -> String {
     let details = line.mark.split_once(' ').map_or(line.details, |(_, details)| details);
     if details == "via_upstream" {
         return line.grpc_status.map(|code| format!("gRPC status {code}")).unwrap_or_default();

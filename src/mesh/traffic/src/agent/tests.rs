@@ -4,11 +4,13 @@ use proptest::prelude::*;
 
 use crate::FailureCause::*;
 use crate::report::sum_endpoints;
-use crate::{CallCollector, CallTally, TargetCalls};
+use crate::{CallCollector, CallLine, CallTally, TargetCalls};
 
 fn collect(lines: &[String]) -> (CallTally, Vec<TargetCalls>) {
     let mut collector = CallCollector::default();
-    lines.iter().for_each(|line| collector.add_line(&line.replace(';', "\t")));
+    for text in lines {
+        CallLine::parse(&text.replace(';', "\t")).iter().for_each(|line| collector.add_line(line));
+    }
     let targets = collector.finish();
     (CallTally::sum(&Vec::from_iter(targets.iter().map(TargetCalls::read_total))), targets)
 }

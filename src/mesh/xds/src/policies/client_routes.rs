@@ -18,7 +18,6 @@ use crate::envoy::matcher::{
 use crate::envoy::network::set_filter_state::v3::Config as SetFilterState;
 use crate::envoy::route::{Route, RouteAction, VirtualHost, route::Action};
 use crate::envoy::{pack, unpack};
-use crate::generators::envoy_builders::predicate::subsumes;
 use crate::resource_set::{Chain, NetworkFilter, route_config_mut};
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{
     FilterStateValue,
@@ -47,7 +46,7 @@ pub(super) fn clients<'a, T: serde::de::DeserializeOwned>(
         if clients.iter().any(|client| client.matched == *matched) {
             continue;
         }
-        let mut holding: Vec<_> = stated.iter().filter(|(other, _)| subsumes(other, matched)).collect();
+        let mut holding: Vec<_> = stated.iter().filter(|(other, _)| other.subsumes(matched)).collect();
         holding.sort_by_key(|(other, _)| Reverse(specificity(other)));
         let confs = base.into_iter().chain(holding.iter().map(|(_, rule)| rule.conf.value()));
         if let Ok(conf) = T::deserialize(&merge(Strategy::Patch, confs)) {

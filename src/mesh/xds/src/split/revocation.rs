@@ -3,6 +3,9 @@
 //! A connection keeps the filters that it began with, and only Envoy's runtime changes for it. So each entry of `allow` has a
 //! runtime key, and a filter checks the keys whenever the caller sends data. It never refuses a new connection: that is left to
 //! the permissions.
+//!
+//! A filter cannot know the keys of later permissions. If it allows a whole trust domain, it therefore also reads the slots of
+//! [`ChainGrants`], so that "allow all" can be replaced by permissions for single callers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +22,7 @@ use crate::envoy::listener::FilterChain;
 use crate::envoy::network::rbac::v3::{Rbac, rbac::EnforcementType};
 use crate::envoy::types::FractionalPercent;
 use crate::generators::envoy_builders::predicate::{
-    all_of, any_of, custom, decide, decide_if, extension, first_of, from_match, subsumes, uri_san_input,
+    all_of, any_of, custom, decide, decide_if, extension, first_of, from_match, not, uri_san_input,
 };
 use crate::names::REVOCATION;
 use crate::proxy_config::{ChainGrants, ContentHash};
@@ -41,7 +44,7 @@ pub(super) fn collect_grants(
     let allow = rules.allow.iter().filter(|entry| is_http || !entry.is_conditional());
     let denied: Vec<_> = deny.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
     let mut allowed: Vec<_> = allow.filter_map(|entry| normalize(entry.callers(), server_name)).collect();
-    allowed.retain(|callers| !denied.iter().any(|denial| subsumes(denial, callers)));
+    allowed.retain(|callers| !denied.iter().any(|denial| denial.subsumes(callers)));
     let partial = denied.iter().filter(|denial| allowed.iter().any(|callers| intersect(denial, callers).is_some()));
     let denials = partial.map(|denial| key_of("", denial)).collect::<BTreeSet<_>>().into_iter().collect();
     if let Some(domains) = &rules.trust_domains {
@@ -83,7 +86,12 @@ pub(super) fn list_covering(chain_key: &str, callers: &Match) -> impl Iterator<I
 pub(super) fn intersect(a: &Match, b: &Match) -> Option<Match> {
     let sni = a.sni.as_ref().or(b.sni.as_ref());
     let mut narrower = [a, b].into_iter().map(|it| Match { spiffe_id: it.spiffe_id.clone(), sni: sni.cloned() });
-    narrower.find(|both| subsumes(a, both) && subsumes(b, both))
+    narrower.find(|both| a.subsumes(both) && b.subsumes(both))
+}
+
+/// Whether the filter has slots. They are large, so only a grant for a whole trust domain or for everyone adds them.
+pub(super) fn reads_slots(grants: &ChainGrants) -> bool {
+    grants.callers.values().any(|it| !is_exact(it) && id_of(it).splitn(4, '/').nth(3).is_none_or(str::is_empty))
 }
 
 /// The filter. It closes a connection that one of these grants has allowed, and that no runtime key covers any more.
@@ -95,9 +103,13 @@ pub(super) fn build_filter(grants: &ChainGrants) -> Rbac {
     others.sort_by_key(|(key, _)| !grants.callers.contains_key(*key));
     let keep_if = |predicate| decide_if(predicate, "granted", Verdict::Allow);
     let is_covered = others.iter().filter_map(|(key, callers)| Some(all_of(vec![from_match(callers)?, has_key(key)])));
+    let slots = reads_slots(grants).then(|| grants.list_slot_keys()).into_iter().flatten();
+    let has_slot = any_of(slots.map(|[min, end]| all_of(vec![is_below(&end), not(is_below(&min))])).collect());
     // Without the key of the chain, Envoy is about to drain it, and running calls may finish.
-    let revoked = any_of(grants.callers.values().filter_map(from_match).collect())
-        .map(|was_allowed| decide_if(all_of(vec![has_key(&grants.chain_key), was_allowed]), "revoked", Verdict::Deny));
+    let revoked = any_of(grants.callers.values().filter_map(from_match).collect()).map(|was_allowed| {
+        let conditions = [has_key(&grants.chain_key), was_allowed].into_iter().chain(has_slot.map(not));
+        decide_if(all_of(conditions.collect()), "revoked", Verdict::Deny)
+    });
     let mut matcher = Matcher {
         on_no_match: Some(Box::new(decide("default", Verdict::Allow))),
         ..first_of(any_of(is_covered.collect()).map(keep_if).into_iter().chain(revoked).collect())
@@ -122,6 +134,11 @@ fn nested(matcher: Matcher) -> OnMatch {
 
 /// A key is 100 percent, and a missing one is 0.
 fn has_key(key: &str) -> Predicate {
+    is_below(key)
+}
+
+/// Whether the hash of the caller's ID is below the fraction in a runtime key.
+fn is_below(key: &str) -> Predicate {
     let fraction =
         RuntimeFractionalPercent { runtime_key: key.to_owned(), default_value: Some(FractionalPercent::default()) };
     custom(uri_san_input(), extension("key", &RuntimeFraction { runtime_fraction: Some(fraction), seed: 0 }))

@@ -145,7 +145,7 @@ impl DataplaneEntry {
             _ => vec![NAMESPACE, WORKLOAD],
         };
         let labels = keys.into_iter().filter_map(|key| Some((key.to_owned(), self.labels.get(key)?.clone())));
-        WorkloadPort { mesh: self.resource.key.mesh.to_string(), labels: labels.collect(), section }
+        WorkloadPort { mesh: self.resource.key.mesh.to_string(), labels: labels.collect(), section, claimed_by: None }
     }
 }
 

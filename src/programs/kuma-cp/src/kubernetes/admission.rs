@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use kubernetes_client::KubernetesApi;
+use model::Resource;
+use status::StatusService;
 use store::Store;
-use webhooks::{ControlPlaneWebhooks, ReviewObserver};
+use webhooks::{ControlPlaneWebhooks, ReplicaSupport, ReviewObserver};
 
 use crate::settings::Settings;
 
@@ -31,4 +33,20 @@ pub(super) async fn bind(
     )
     .await;
     bound.context("could not start the admission webhooks (runtime.kubernetes.admissionServer)")
+}
+
+/// Lets the webhooks ask the other replicas.
+pub(crate) struct OtherReplicas(pub(crate) Arc<StatusService>);
+
+impl std::fmt::Debug for OtherReplicas {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("OtherReplicas")
+    }
+}
+
+#[async_trait::async_trait]
+impl ReplicaSupport for OtherReplicas {
+    async fn explain_unsupported(&self, resource: &Resource) -> Option<String> {
+        Some(self.0.find_unsupported(&[(&resource.key, &resource.spec)]).await?.message)
+    }
 }

@@ -12,6 +12,7 @@ use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::{Key, Unapplied, UnappliedReason, registry};
 use settings::keys;
 use status::StatusService;
+use tokio::sync::watch;
 use webhooks::ControlPlaneWebhooks;
 
 use super::admission;
@@ -30,6 +31,8 @@ pub(crate) struct Cluster {
     /// What its controllers cannot generate.
     pub(crate) errors: GenerationErrors,
     pub(crate) status_problem: StatusProblem,
+    /// Why the CRD of permissions is outdated.
+    pub(crate) definition_problem: watch::Sender<Option<String>>,
 }
 
 impl Cluster {
@@ -53,6 +56,7 @@ impl Cluster {
                 store,
                 errors: GenerationErrors::default(),
                 status_problem: StatusProblem::new(None),
+                definition_problem: watch::Sender::new(None),
             })
         };
         opening.await.context("could not open the store in Kubernetes (store.type)")
@@ -75,10 +79,15 @@ impl Cluster {
         let (errors, store, replica) = (self.errors.clone(), self.store.clone(), hostname());
         let zone = Key::global(registry::ZONE, status.site.zone().unwrap_or("global"));
         status.unapplied_sources.push(Arc::new(move || errors.unapplied()));
-        let (problem, key) = (self.status_problem.subscribe(), zone.clone());
-        status.unapplied_sources.push(Arc::new(move || {
-            problem.borrow().iter().map(|why| Unapplied::new(&key, UnappliedReason::StatusNotWritten, why)).collect()
-        }));
+        for (problem, reason) in [
+            (&self.status_problem, UnappliedReason::StatusNotWritten),
+            (&self.definition_problem, UnappliedReason::OutdatedCrd),
+        ] {
+            let (problem, key) = (problem.subscribe(), zone.clone());
+            status
+                .unapplied_sources
+                .push(Arc::new(move || problem.borrow().iter().map(|why| Unapplied::new(&key, reason, why)).collect()));
+        }
         status.unapplied_sources.push(Arc::new(move || {
             let message = store.outage().map(|why| {
                 format!("replica {replica} {why}; its proxies miss changes. Check the Kubernetes API server")

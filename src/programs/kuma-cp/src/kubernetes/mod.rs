@@ -3,6 +3,7 @@
 mod admission;
 mod admitted_writes;
 mod cluster;
+pub(crate) mod definitions;
 mod draft_admission;
 pub(crate) mod events;
 mod ipv6_ranges;
@@ -11,6 +12,7 @@ mod policy_status;
 mod sidecars;
 mod token_review;
 
+pub(crate) use admission::OtherReplicas;
 pub(crate) use admitted_writes::AdmittedWrites;
 pub(crate) use cluster::Cluster;
 pub(crate) use draft_admission::DraftAdmission;

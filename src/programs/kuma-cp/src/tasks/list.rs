@@ -16,7 +16,7 @@ use zones::zone::GlobalStatus;
 
 use super::owner::Tasks;
 use crate::defaults;
-use crate::kubernetes::{AdmittedWrites, Cluster, events, mesh_defaults};
+use crate::kubernetes::{AdmittedWrites, Cluster, definitions, events, mesh_defaults};
 use crate::readiness::{Part, Readiness};
 use crate::replica::gossip_payload;
 use crate::replica::store::OpenStore;
@@ -200,6 +200,7 @@ fn start_kubernetes_tasks(
             mesh_defaults::run(&cluster.api, &cluster.store, &settings, now).await;
         });
     }
+    tasks.always("CRD of permissions", definitions::watch(cluster.clone()));
     // Asks all replicas every 5 seconds.
     tasks.on_leader(
         "Kubernetes events",

@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
-use traffic::{CallCollector, CallReport, CallerLog, ReportEnvelope, ReportRequest};
+use traffic::{CallCollector, CallLine, CallReport, CallerLog, ReportEnvelope, ReportRequest};
 
 /// A replica takes the time of a report for that of its calls. Older calls are discarded, and the report says so.
 const AGE_MAX: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as u64 + 5);
@@ -127,9 +127,9 @@ fn read_lines(pipe: PipeReader, key: &str, started: Instant, unreported: &watch:
     while pipe.by_ref().take(READ_BYTES as u64).read_until(b'\n', &mut line).is_ok_and(|length| length > 0) {
         let text = String::from_utf8_lossy(&line);
         unreported.send_if_modified(|Unreported { calls, since, callers }| {
-            if let Some(text) = text.trim_end_matches('\n').strip_prefix(key) {
-                calls.add_line(text);
-                callers.add_line(started.elapsed().as_secs() as u32, text);
+            if let Some(line) = text.trim_end_matches('\n').strip_prefix(key).and_then(CallLine::parse) {
+                calls.add_line(&line);
+                callers.add_line(started.elapsed().as_secs() as u32, &line);
             }
             // The lines of one write are reported together.
             since.is_none()

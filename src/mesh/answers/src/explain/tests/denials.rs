@@ -36,3 +36,11 @@ fn each_kind_that_may_deny_is_evaluated_or_named_as_not_evaluated() {
         }
     }
 }
+
+#[test]
+fn a_denied_request_names_the_allow_that_comes_closest() {
+    let allow = |(method, path)| json!({"method": method, "path": {"type": "Prefix", "value": path}});
+    let entries = [("GET", "/b"), ("PUT", "/a"), ("GET", "/a/b")].map(allow);
+    let answer = explain(&[inbound("MeshTrafficPermission", "all", json!({"allow": entries}))], "api").unwrap();
+    assert!(answer["verdict"] == "Denied" && answer.to_string().contains(".allow[1]"), "{answer}");
+}

@@ -51,17 +51,6 @@ pub(crate) fn from_match(matched: &Match) -> Option<Predicate> {
     }
 }
 
-/// Whether `outer` matches every client that `inner` matches.
-pub(crate) fn subsumes(outer: &Match, inner: &Match) -> bool {
-    let (Some(outer_id), Some(inner_id)) = (&outer.spiffe_id, &inner.spiffe_id) else { return false };
-    let id = match outer_id.kind {
-        SpiffeMatchType::Exact => inner_id == outer_id,
-        SpiffeMatchType::Prefix => inner_id.value.starts_with(&outer_id.value),
-        SpiffeMatchType::Unknown(_) => false,
-    };
-    id && (outer.sni.is_none() || outer.sni == inner.sni)
-}
-
 /// Matches every client with a certificate.
 pub(crate) fn everyone() -> Predicate {
     let named = uri_san(MatchPattern::Prefix("spiffe://".to_owned()));

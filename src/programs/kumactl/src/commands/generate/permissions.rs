@@ -7,6 +7,7 @@ use model::crd::{GROUP, VERSION};
 use model::labels::MESH;
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use serde_json::json;
+use traffic::ANONYMOUS_CALLERS_MAX;
 
 use crate::cli::PermissionsFlags;
 use crate::client::{Client, escaped};
@@ -46,11 +47,15 @@ fn format_summary(report: &ObservedPermissions, now: Timestamp) -> String {
             periods.collect(),
         ),
         (
-            "Callers without an identity. No permission applies to them, and strict mTLS denies them",
+            &format!(
+                "Callers without an identity (at most the last {ANONYMOUS_CALLERS_MAX} of each port). \
+                 No permission applies to them, and strict mTLS denies them"
+            ),
             format_calls(&report.without_identity),
         ),
         (
-            "Left out, because the current permissions limit them, or the port has no instance with mTLS",
+            "Left out, because the current permissions limit them, the port has no instance with mTLS, \
+             or the token of the reporting proxy names no workload",
             format_calls(&report.restricted),
         ),
         ("Ports that nobody has called. They get no permission", report.idle_ports.clone()),

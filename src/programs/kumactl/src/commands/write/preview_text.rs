@@ -58,10 +58,11 @@ fn format_mesh(MeshPreview { zone, mesh, offline_proxies, effect }: &MeshPreview
     let title = format!("Mesh {}{}: {changed} of {total} proxies would change{offline}", clean(mesh), in_zone(zone));
     let mut lines = each(&effect.broken_calls, |calls| broken_lines("This breaks", calls, ""));
     lines.extend(seen_lines("This denies", &effect.denied_callers, ""));
-    for (calls, verb) in [(&effect.denied_calls, "may no longer call"), (&effect.allowed_calls, "may now call")] {
+    for (calls, verb) in [(&effect.denied_calls, "may no longer"), (&effect.allowed_calls, "may now")] {
         lines.extend(each(calls, |call| {
             let [callers, servers] = [&call.callers, &call.servers].map(|names| format_names(names, CALL_NAMES_MAX));
-            titled(format!("{callers} {verb} {servers}"), vec![clean(&call.message)])
+            let action = if call.partial { "send some requests to" } else { "call" };
+            titled(format!("{callers} {verb} {action} {servers}"), vec![clean(&call.message)])
         }));
     }
     lines.extend(closed_lines("This closes", &effect.closed_connections, ""));
@@ -223,6 +224,7 @@ mod tests {
             denied_calls: Excerpt::new([CallChange {
                 callers: names(2),
                 servers: names(1),
+                partial: false,
                 message: decision.to_string(),
                 decision,
             }]),

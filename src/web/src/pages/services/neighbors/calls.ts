@@ -77,11 +77,12 @@ export function neighborOf(side: Side, { caller, zone, service }: Edge): Schema<
 /** The two lines on an edge of the graph. Only measured calls that succeed are green. */
 export function describe(call: Call): { tone: Tone; traffic: string; rule: string } {
   const { access, decisions } = call.neighbor;
-  const policy = decisions.find((it) => it.access.allowed === (access === "Allowed"))?.access.rule?.name;
-  const label = ACCESS[access].label.toLowerCase();
+  const audited = decisions.find((it) => access === "Allowed" && it.access.reason === "AllowedWithShadowDeny");
+  const policy = (audited ?? decisions.find((it) => it.access.allowed === (access === "Allowed")))?.access.rule?.name;
+  const label = audited ? "in audit mode" : ACCESS[access].label.toLowerCase();
   const rule =
     policy && access !== "Mixed" ? `${label} by ${policy}` : access === "Unknown" ? "permission unknown" : label;
   if (!call.traffic) return { tone: "neutral", traffic: "", rule };
   const tone = trafficTone(call.traffic);
-  return { tone: tone === "ok" && access !== "Allowed" ? "neutral" : tone, traffic: outcome(call.traffic), rule };
+  return { tone: tone === "ok" && (audited || access !== "Allowed") ? "neutral" : tone, traffic: outcome(call.traffic), rule };
 }

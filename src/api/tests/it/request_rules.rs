@@ -1,0 +1,97 @@
+//! Writes of permissions with conditions: their warnings, and replicas that would ignore them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use api::{ApiState, Settings};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use model::UnappliedReason;
+use serde_json::{Value, json};
+use status::{PeerReplica, ReplicaPeers, ReplicaReply, StatusService};
+use store::{MemoryStore, Store};
+
+use crate::raft_routes::Noted;
+use crate::server::{Answer, Server};
+
+/// Answers as release 0.1.0 does.
+struct EarlierReplica(Arc<StatusService>);
+
+impl ReplicaPeers for EarlierReplica {
+    fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {
+        let mut faults = self.0.own_faults();
+        faults.replicas[0].features.clear();
+        let answer = Ok(json!((question == "unapplied").then_some(faults)));
+        vec![std::future::ready(ReplicaReply { id: 8, address: "b:1".to_owned(), answer }).boxed()]
+    }
+
+    fn members(&self) -> Vec<PeerReplica> {
+        vec![PeerReplica::default(); 2]
+    }
+}
+
+async fn put(server: &Server, kind: &str, name: &str, conf: Value) -> Answer {
+    let policy = json!({"type": kind, "mesh": "m", "name": name, "spec": {"rules": [{"default": conf}]}});
+    server.local(&format!("PUT /meshes/m/{}s/{name}", kind.to_lowercase()), Some(policy)).await
+}
+
+async fn allow(server: &Server, name: &str, entry: Value) -> Answer {
+    put(server, "MeshTrafficPermission", name, json!({"allow": [entry]})).await
+}
+
+fn prefix(value: &str) -> Value {
+    json!({"type": "Prefix", "value": value})
+}
+
+#[tokio::test]
+async fn conditions_are_refused_while_a_replica_would_ignore_them() {
+    let store = Arc::new(MemoryStore::new());
+    let replica = |peers: Option<Arc<dyn ReplicaPeers>>| {
+        let mut status = Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
+        status.peers = peers;
+        Arc::new(status)
+    };
+    let groups = [
+        replica(Some(Arc::new(EarlierReplica(replica(None))))),
+        replica(Some(Arc::new(Noted::with(vec![replica(None)])))),
+    ];
+    let [mixed, upgraded] =
+        groups.clone().map(|it| Server::with_state(Arc::clone(&store), ApiState::with_status(it, Settings::default())));
+    mixed.mesh("m").await;
+    assert_eq!(allow(&mixed, "all", json!({"spiffeID": prefix("spiffe://td/")})).await.status, 201);
+    let refused = allow(&mixed, "reads", json!({"method": "GET"})).await;
+    assert!(refused.status == 400 && refused.text.contains("replica 8 at b:1"), "{}", refused.text);
+    assert_eq!(allow(&upgraded, "reads", json!({"method": "GET"})).await.status, 201);
+    for (status, expected) in groups.iter().zip([&[UnappliedReason::OutdatedReplica][..], &[]]) {
+        assert_eq!(Vec::from_iter(status.collect_replica_faults().await.items.iter().map(|it| it.reason)), expected);
+    }
+}
+
+#[tokio::test]
+async fn likely_mistakes_get_a_hint() {
+    let server = Server::new();
+    server.mesh("m").await;
+    server.dataplane("m", "web").await;
+    allow(&server, "all", json!({"spiffeID": prefix("spiffe://td/")})).await;
+    for (entry, hint, is_given) in [
+        (json!({"path": "/orders"}), "expected {type: Exact|Prefix, value: ...}", true),
+        (json!({"grpc": {"service": "Orders"}}), "has a package", true),
+        (json!({"grpc": {"service": "shop.Orders"}}), "has a package", false),
+        (json!({"spiffeID": prefix("spiffe://td/a"), "method": "GET"}), "restrict nothing", true),
+        (json!({"spiffeID": prefix("spiffe://other/a"), "method": "GET"}), "restrict nothing", false),
+    ] {
+        let text = allow(&server, "p", entry).await.text;
+        assert_eq!(text.contains(hint), is_given, "{text}");
+    }
+    let issuer = "https://login.example";
+    let rule =
+        json!({"issuer": issuer, "audiences": ["a"], "outputClaimToHeaders": [{"header": "x-user", "claim": "sub"}]});
+    allow(&server, "p", json!({"jwt": {"issuer": issuer}})).await;
+    for name in ["first", "last"] {
+        put(&server, "MeshRequestAuthentication", name, json!({"jwtRules": [rule]})).await;
+    }
+    for name in ["first", "last"] {
+        let text = server.local(&format!("DELETE /meshes/m/meshrequestauthentications/{name}"), None).await.text;
+        assert!(text.contains("forge x-user") && text.contains("matches no request") == (name == "last"), "{text}");
+    }
+}
