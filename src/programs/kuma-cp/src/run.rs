@@ -57,9 +57,8 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let (mut admitted_writes, mut replica_support) = (None, Arc::default());
     if let Some(cluster) = &open.cluster {
         let (webhooks, writes) = signals.interrupt(Box::pin(cluster.webhooks(&settings))).await?;
-        replica_support = Arc::clone(&webhooks.replicas);
+        (admitted_writes, replica_support) = (Some(writes), Arc::clone(&webhooks.replicas));
         context.add_webhooks(webhooks, &settings)?;
-        admitted_writes = Some(writes);
     }
     let default_resources = context.readiness.register("default resources");
     if settings.mode != Mode::Global && open.cluster.is_none() {

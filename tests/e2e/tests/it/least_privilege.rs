@@ -111,7 +111,7 @@ async fn generated_permissions_replace_allow_all_without_a_failed_call() -> Resu
     }
 
     check_conditions_at_egress(kumactl, port(&zones.clients[0], TwoZones::BANK)?).await?;
-    kumactl.ok(&APPLY, &policies.replace("/workload/client", "/workload/other")).await?;
+    kumactl.ok(&APPLY, &policies.replace("/workload/client", "/workload/orders")).await?;
     ensure!(echo(&mut connection, "denied").await.is_err(), "the connection outlasts its permission");
     kumactl.ok(&APPLY, &policies).await?;
 

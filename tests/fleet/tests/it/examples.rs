@@ -62,7 +62,9 @@ impl Example {
         let mut warnings = applied.text.lines().filter(|line| line.to_lowercase().contains("warning"));
         let is_expected = |warning: &str| {
             may_close
-                && ["this closes", "this breaks", "this denies", "more warnings"].iter().any(|it| warning.contains(it))
+                && ["this closes", "this breaks", "this denies", "restrict nothing", "more warnings"]
+                    .iter()
+                    .any(|it| warning.contains(it))
         };
         assert!(applied.code == 0 && warnings.all(is_expected), "{}", applied.text);
         let mut last = String::new();
