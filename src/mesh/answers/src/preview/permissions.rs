@@ -61,6 +61,7 @@ pub(super) fn compare(views: [&MeshView; 2], changes: &[Change], touched: &Touch
         Excerpt::new(list.into_iter().map(|((callers, (decision, requests)), servers)| CallChange {
             callers: Excerpt::new(callers.into_iter().map(|(_, name)| name.to_owned())),
             servers: Excerpt::new(servers),
+            partial: !requests.is_empty() || decision.reason == AccessReason::AllowedInPart,
             message: if requests.is_empty() {
                 decision.to_string()
             } else {
