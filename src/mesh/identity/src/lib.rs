@@ -8,6 +8,7 @@ mod certificate_user;
 pub mod client_tls;
 pub mod client_verifier;
 mod der;
+pub mod gateway_certificate;
 pub mod localhost;
 pub mod rsa;
 pub mod token;

@@ -41,6 +41,8 @@ pub const WORKLOAD: &str = "kuma.io/workload";
 pub const LISTENER_ZONE_INGRESS: &str = "kuma.io/listener-zoneingress";
 /// `enabled` on dataplanes with a zone egress listener.
 pub const LISTENER_ZONE_EGRESS: &str = "kuma.io/listener-zoneegress";
+/// Makes a Dataplane an instance of the MeshGateway with this display name. Kuma refuses unknown labels under its own prefixes.
+pub const GATEWAY: &str = "gateways.kuma.io/name";
 /// Type of a proxy in old versions; removed.
 pub const PROXY_TYPE: &str = "kuma.io/proxy-type";
 /// Whether a resource is synchronised: `enabled` or `disabled`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::envoy::placeholder;
 use model::kinds::matches::Match;
-use model::kinds::target_ref::TargetRef;
+use model::kinds::target_ref::{RefKind, TargetRef};
 use model::{Kind, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -14,8 +14,10 @@ use crate::conf::Conf;
 /// The spec of a policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PolicySpec {
-    /// The dataplanes that it selects.
+    /// The dataplanes that it selects. A MeshGateway is replaced by its instances.
     pub target_ref: TargetRef,
+    /// Whether it is a route for the listeners of a gateway. It then has no rules for outbounds.
+    pub is_gateway_route: bool,
     /// Configurations for destinations.
     pub to: Vec<ToItem>,
     /// Configurations for inbounds.
@@ -29,6 +31,8 @@ pub struct PolicySpec {
 pub struct ToItem {
     /// The destinations.
     pub target_ref: TargetRef,
+    /// Those of a route for a gateway; none means all.
+    pub hostnames: Vec<String>,
     /// The configuration. For routes it is an object with their rules.
     pub conf: Value,
 }
@@ -66,6 +70,7 @@ struct RawSpec {
 #[serde(rename_all = "camelCase")]
 struct RawTo {
     target_ref: TargetRef,
+    hostnames: Option<Vec<String>>,
     default: Option<Value>,
     rules: Option<Value>,
 }
@@ -88,7 +93,10 @@ impl PolicySpec {
         let to = raw.to.unwrap_or_default().into_iter().map(|item| to_item(kind, item)).collect();
         let rules = raw.rules.unwrap_or_default().into_iter().map(rule_item).collect();
         let default = raw.default.map(without_nulls).filter(|conf| !conf.is_null());
-        Ok(Self { target_ref: raw.target_ref.unwrap_or_else(TargetRef::mesh), to, rules, default })
+        let target = raw.target_ref.unwrap_or_else(TargetRef::mesh);
+        let is_route = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE].contains(&kind);
+        let is_gateway_route = is_route && target.kind == RefKind::MeshGateway;
+        Ok(Self { target_ref: target.with_gateway_as_dataplanes(), is_gateway_route, to, rules, default })
     }
 }
 
@@ -99,7 +107,8 @@ impl PolicySpec {
         let spec: Value = serde_json::from_str(json).unwrap_or_default();
         let target = spec.get("targetRef").and_then(|target| TargetRef::deserialize(target).ok());
         let rule = RuleItem { matches: Vec::new(), conf: Arc::new(Conf::new("cannot read the spec".into())) };
-        Self { target_ref: target.unwrap_or_else(TargetRef::mesh), to: Vec::new(), rules: vec![rule], default: None }
+        let target_ref = target.map_or_else(TargetRef::mesh, TargetRef::with_gateway_as_dataplanes);
+        Self { target_ref, is_gateway_route: false, to: Vec::new(), rules: vec![rule], default: None }
     }
 }
 
@@ -113,7 +122,7 @@ fn to_item(kind: Kind, item: RawTo) -> ToItem {
     } else {
         item.default.unwrap_or_else(|| json!({}))
     };
-    ToItem { target_ref: item.target_ref, conf: without_nulls(conf) }
+    ToItem { target_ref: item.target_ref, hostnames: item.hostnames.unwrap_or_default(), conf: without_nulls(conf) }
 }
 
 fn backend_of(target: &TargetRef) -> Value {

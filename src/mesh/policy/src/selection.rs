@@ -1,5 +1,6 @@
 //! Which policies select a dataplane, and which of its inbounds.
 
+pub mod gateway_routes;
 pub(crate) mod index;
 pub mod plaintext;
 
@@ -7,8 +8,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::target_ref::RefKind;
 use model::labels::NAMESPACE;
+use model::registry::{MESH_ACCESS_LOG, MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION};
 use model::{Labels, Resource};
 use serde::Deserialize;
 
@@ -18,10 +21,10 @@ use crate::policy_spec::PolicySpecError;
 use crate::target_ref::includes;
 use model::kri::display_name;
 
-/// The address of an inbound, or of a listener of a zone proxy.
+/// The address of an inbound, or of a listener of a zone proxy or gateway.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InboundKey {
-    /// The address of the inbound, or else of the dataplane.
+    /// The address of the inbound, or else of the dataplane. For a gateway it is the hostname of the listener.
     pub address: Arc<str>,
     pub port: u32,
 }
@@ -41,6 +44,7 @@ pub struct ProxySubject {
     /// Section names of inbounds and listeners.
     inbounds: BTreeMap<InboundKey, Arc<str>>,
     trusts_producers: bool,
+    is_gateway: bool,
 }
 
 #[derive(Deserialize)]
@@ -86,6 +90,7 @@ impl ProxySubject {
             zone_origin: PolicyOrigin::from_resource(dataplane) == PolicyOrigin::Zone,
             inbounds: inbounds.collect(),
             trusts_producers: false,
+            is_gateway: false,
         })
     }
 
@@ -95,7 +100,18 @@ impl ProxySubject {
         Self { trusts_producers, ..self }
     }
 
-    /// The inbounds and the zone proxy listeners, with their section names.
+    /// Replaces its inbounds by the listeners of its gateway.
+    #[must_use]
+    pub fn with_gateway_listeners(self, listeners: &[GatewayListener]) -> Self {
+        let key = |it: &GatewayListener| InboundKey { address: it.hostname().into(), port: it.port.into() };
+        Self {
+            inbounds: listeners.iter().map(|it| (key(it), it.section_name().into())).collect(),
+            is_gateway: true,
+            ..self
+        }
+    }
+
+    /// The inbounds and the listeners, with their section names.
     pub fn inbounds(&self) -> impl Iterator<Item = (&InboundKey, &str)> {
         self.inbounds.iter().map(|(key, section)| (key, &**section))
     }
@@ -149,7 +165,8 @@ pub fn select(policy: &Policy, subject: &ProxySubject) -> Selection {
             (_, Some(section)) if subject.has_section(section) => Selection::Section(section.into()),
             (_, Some(_)) => Selection::None,
         },
-        RefKind::MeshService
+        RefKind::MeshGateway
+        | RefKind::MeshService
         | RefKind::MeshExternalService
         | RefKind::MeshMultiZoneService
         | RefKind::MeshHttpRoute
@@ -199,7 +216,16 @@ fn namespace_allows(policy: &Policy, subject: &ProxySubject) -> bool {
 /// Whether the `rules` of a policy apply to the inbounds of a dataplane that it selects. A producer decides about calls to
 /// its service, and else only about its own namespace. (In Kuma its rules apply to all dataplanes.)
 pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
-    policy.role != PolicyRole::Producer || policy.spec.rules.is_empty() || is_in_namespace(policy, subject)
+    (policy.role != PolicyRole::Producer || policy.spec.rules.is_empty() || is_in_namespace(policy, subject))
+        && (!subject.is_gateway || applies_to_gateway_listeners(policy))
+}
+
+/// Rules for a whole mesh are meant for its services. A gateway would remove their tokens, or have the rate limit of one of them.
+fn applies_to_gateway_listeners(policy: &Policy) -> bool {
+    let kind = policy.resource.key.kind;
+    let has_labels = policy.spec.target_ref.labels.as_ref().is_some_and(|labels| !labels.is_empty());
+    let checks_requests = [MESH_REQUEST_AUTHENTICATION, MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&kind);
+    kind == MESH_ACCESS_LOG || checks_requests && has_labels
 }
 
 fn is_in_namespace(policy: &Policy, subject: &ProxySubject) -> bool {

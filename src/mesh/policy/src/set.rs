@@ -80,7 +80,7 @@ impl PolicySet {
 
     fn from_sorted(kind: Kind, policies: Vec<Arc<Policy>>, invalid: Vec<InvalidPolicy>) -> Self {
         let mut to = Vec::new();
-        for (index, policy) in policies.iter().enumerate() {
+        for (index, policy) in policies.iter().enumerate().filter(|(_, policy)| !policy.spec.is_gateway_route) {
             for item in 0..policy.spec.to.len() {
                 to.push(ToEntry { policy: index as u32, item: item as u32 });
             }

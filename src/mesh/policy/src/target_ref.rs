@@ -9,7 +9,7 @@ pub fn rank(kind: &RefKind) -> u8 {
     match kind {
         RefKind::Unknown(_) => 0,
         RefKind::Mesh => 1,
-        RefKind::Dataplane => 2,
+        RefKind::Dataplane | RefKind::MeshGateway => 2,
         RefKind::MeshService => 5,
         RefKind::MeshExternalService => 6,
         RefKind::MeshMultiZoneService => 7,
@@ -23,7 +23,9 @@ pub fn service_kind(kind: &RefKind) -> Option<Kind> {
         RefKind::MeshService => Some(registry::MESH_SERVICE),
         RefKind::MeshExternalService => Some(registry::MESH_EXTERNAL_SERVICE),
         RefKind::MeshMultiZoneService => Some(registry::MESH_MULTI_ZONE_SERVICE),
-        RefKind::Mesh | RefKind::Dataplane | RefKind::MeshHttpRoute | RefKind::Unknown(_) => None,
+        RefKind::Mesh | RefKind::Dataplane | RefKind::MeshGateway | RefKind::MeshHttpRoute | RefKind::Unknown(_) => {
+            None
+        }
     }
 }
 

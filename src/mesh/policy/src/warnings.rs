@@ -1,5 +1,6 @@
 //! Warnings for the author of a policy that is valid, but has no effect on the mesh as it is now.
 
+mod gateways;
 mod requests;
 mod trust_domains;
 mod workloads;
@@ -11,7 +12,7 @@ use model::kinds::mesh_identity::{MeshIdentity, best_match};
 use model::kinds::mesh_scope::MeshScope;
 use model::kinds::target_ref::{BackendRef, RefKind, TargetRef};
 use model::kri::display_name;
-use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
+use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, WORKLOAD};
 use model::{Kind, Labels, Resource, VIOLATIONS_MAX, input, registry, shortened};
 
 use crate::backend::{self, Referrer};
@@ -20,6 +21,7 @@ use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
+pub use gateways::{explain_unattached, list_hidden_routes};
 pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
@@ -29,7 +31,7 @@ pub fn for_write<'a, I>(policy: Resource, in_mesh: impl Fn(Kind) -> I) -> Vec<St
 where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
-    let Ok(policy) = Policy::read(&Arc::new(policy)) else { return Vec::new() };
+    let Ok(policy) = Policy::read(&Arc::new(policy)).map(Arc::new) else { return Vec::new() };
     let mut warnings = Vec::new();
     if [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&policy.resource.key.kind) {
         let identities: Vec<_> = in_mesh(registry::MESH_IDENTITY).collect();
@@ -50,7 +52,9 @@ where
     }
     // A policy for a whole mesh cannot have a wrong selector, and is often written before the first proxy starts.
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
-    if (target.kind != RefKind::Mesh || namespace.is_some())
+    if target.label(GATEWAY).is_some() {
+        warnings.extend(explain_unattached(&policy, in_mesh(registry::MESH_GATEWAY)));
+    } else if (target.kind != RefKind::Mesh || namespace.is_some())
         && !in_mesh(registry::DATAPLANE).any(|dataplane| selects(&policy, dataplane))
     {
         let place = namespace.map(|name| format!(" and namespace {name:?}")).unwrap_or_default();

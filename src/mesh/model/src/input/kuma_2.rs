@@ -3,15 +3,14 @@
 use super::suggestion::{Successors, hint};
 use crate::registry;
 
-const GATEWAY: &str = "run a gateway of your choice with a sidecar, and exclude its inbound ports from redirection";
-
 #[rustfmt::skip]
 const KINDS: Successors = Successors(&[
     ("CircuitBreaker*", "use MeshCircuitBreaker"),
     ("ExternalService*", "use MeshExternalService, or MeshPassthrough to keep the real host name"),
     ("FaultInjection*", "use MeshFaultInjection"),
     ("HealthCheck*", "use MeshHealthCheck"),
-    ("MeshGateway*", GATEWAY),
+    ("MeshGatewayConfig* MeshGatewayInstance*", "use a Gateway of the Gateway API"),
+    ("MeshGatewayRoute*", "use MeshHTTPRoute or MeshTCPRoute with a targetRef of kind MeshGateway"),
     ("ProxyTemplate*", "use MeshProxyPatch"),
     ("RateLimit*", "use MeshRateLimit"),
     ("Retry Retries", "use MeshRetry"),
@@ -38,7 +37,9 @@ pub(super) const FIELDS: Successors = Successors(&[
     ("Mesh.constraints", "dataplane tokens decide who joins a mesh"),
     ("Dataplane.probes", "kuma-dp forwards probes on KUMA_APPLICATION_PROBE_PROXY_PORT"),
     ("Dataplane.networking.advertisedAddress", "other proxies must be able to reach networking.address"),
-    ("Dataplane.networking.gateway", GATEWAY),
+    ("Dataplane.networking.gateway", "label an instance of a MeshGateway with gateways.kuma.io/name; for another gateway, exclude its inbound ports from redirection"),
+    ("MeshGateway.selectors MeshGateway.tags", "label its instances with gateways.kuma.io/name"),
+    ("MeshGateway.conf.listeners.tags", "use name, and sectionName in policies"),
     ("Dataplane.networking.inbound.tags", "use the labels of the Dataplane, with kuma.io/workload for kuma.io/service, and the field protocol for kuma.io/protocol"),
     ("Dataplane.networking.outbound.tags Dataplane.networking.outbound.service", "use backendRef"),
     ("*transparentProxying.reachableServices", "use reachableBackends"),
@@ -65,7 +66,6 @@ pub(super) const VALUES: Successors = Successors(&[
     ("targetRef.kind=MeshSubset targetRef.kind=MeshService targetRef.kind=MeshServiceSubset", "use kind Dataplane with labels"),
     ("targetRef.kind=MeshHTTPRoute", "select the route in to[].targetRef"),
     ("*kind=MeshServiceSubset *kind=MeshSubset", "create a MeshService for the subset"),
-    ("*kind=MeshGateway", GATEWAY),
     ("identities.type=ServiceTag", "use type SpiffeID"),
 ]);
 

@@ -66,6 +66,39 @@ pub struct SecretRef {
     pub name: String,
 }
 
+/// A Secret of the same mesh, in the short form of Kuma 2.x.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedSecret {
+    /// The name of the Secret.
+    #[serde(serialize_with = "write_secret_name", deserialize_with = "read_secret_name")]
+    #[schemars(with = "String", length(min = 1))]
+    secret: SecureDataSource,
+}
+
+impl NamedSecret {
+    pub fn new(name: impl Into<String>) -> Self {
+        let secret_ref = Some(SecretRef { kind: SecretRefKind::Secret, name: name.into() });
+        let kind = DataSourceType::Secret;
+        Self { secret: SecureDataSource { kind, secret_ref, file: None, env_var: None, insecure_inline: None } }
+    }
+
+    pub fn name(&self) -> &str {
+        self.secret.secret_name().unwrap_or_default()
+    }
+
+    pub(crate) fn as_source(&self) -> &SecureDataSource {
+        &self.secret
+    }
+}
+
+fn write_secret_name<S: serde::Serializer>(source: &SecureDataSource, serializer: S) -> Result<S::Ok, S::Error> {
+    source.secret_name().serialize(serializer)
+}
+
+fn read_secret_name<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<SecureDataSource, D::Error> {
+    Ok(NamedSecret::new(String::deserialize(deserializer)?).secret)
+}
+
 /// An environment variable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EnvVarSource {
@@ -81,6 +114,11 @@ pub struct InlineSource {
 }
 
 impl SecureDataSource {
+    /// `None` for the other types of sources, whatever their `secretRef` says.
+    pub fn secret_name(&self) -> Option<&str> {
+        self.secret_ref.as_ref().filter(|_| self.kind == DataSourceType::Secret).map(|secret| secret.name.as_str())
+    }
+
     /// The violations of the source.
     pub(crate) fn violations(&self) -> Violations {
         let mut violations = Violations::new();

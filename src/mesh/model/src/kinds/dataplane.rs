@@ -14,6 +14,7 @@ mod inbound;
 mod listener;
 mod presence;
 mod registration;
+mod role;
 mod rules;
 mod transparent_proxying;
 
@@ -22,6 +23,7 @@ pub use inbound::{Inbound, InboundHealth, InboundState, ServiceProbe, TcpProbe};
 pub use listener::{Listener, ListenerState, ListenerType};
 pub use presence::{Presence, select_endpoints};
 pub use registration::{Registration, registering_token};
+pub use role::ProxyRole;
 pub use transparent_proxying::{ReachableBackendRef, ReachableBackendRefs, TransparentProxying};
 
 /// Describes one proxy: its address, the ports that it serves, and the services that it calls.

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::extensions::{RouteCors, RouteRetry, RouteTimeouts};
+pub use self::extensions::{BackendTls, RouteCors, RouteRetry, RouteTimeouts};
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
 use super::int_or_string::IntOrString;
 use super::registered::plain;
@@ -20,7 +20,7 @@ const HOSTNAME_PATTERN: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshHttpRoute {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
@@ -34,11 +34,10 @@ pub struct MeshHttpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("required" = ["rules", "targetRef"]))]
 pub struct HttpRouteTo {
-    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
-    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
+    /// The called service, by `labels`. A route for a MeshGateway has the kind `Mesh` here.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
-    /// Not supported; must be empty.
+    /// For a MeshGateway: names such as `shop.example.com` or `*.example.com`. Default: all names of its listeners.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hostnames: Vec<String>,
     /// The routing rules. The most specific match wins.
@@ -156,6 +155,9 @@ pub struct HttpBackendRef {
     /// Changes headers of responses, after the filters of the rule. Not in Kuma.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response_header_modifier: Option<HeaderModifier>,
+    /// For a MeshGateway: calls a backend that has no sidecar with HTTPS. Not in Kuma.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<BackendTls>,
 }
 
 impl HttpBackendRef {

@@ -108,6 +108,12 @@ impl SpecType for MeshPassthrough {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        target_ref::refuse_for_gateway(
+            violations,
+            self.target_ref.as_ref(),
+            "spec.default",
+            "it calls only the backends of its routes",
+        );
         check_size(violations, self.default.append_match.as_deref().unwrap_or_default());
         let mut earlier = EarlierMatches::default();
         for (i, item) in self.default.append_match.iter().flatten().enumerate() {

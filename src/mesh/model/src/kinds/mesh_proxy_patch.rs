@@ -18,7 +18,7 @@ mod rules;
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct MeshProxyPatch {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,

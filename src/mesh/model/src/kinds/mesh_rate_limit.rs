@@ -17,7 +17,7 @@ use crate::violation::Violations;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshRateLimit {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
@@ -106,6 +106,17 @@ impl SpecType for MeshRateLimit {
     fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();
         target_ref::check_top(violations, top, !self.rules.is_empty());
+        if self.rules.iter().any(|rule| !rule.matches.is_empty()) {
+            target_ref::refuse_for_gateway(
+                violations,
+                self.target_ref.as_ref(),
+                "spec.rules[].matches",
+                "select a listener with sectionName",
+            );
+        }
+        if !self.to.is_empty() {
+            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.to", "use spec.rules");
+        }
         match (self.to.is_empty(), self.rules.is_empty()) {
             (false, false) => violations.add("spec", "field 'to' must be empty when 'rules' is defined"),
             (true, true) => violations.add("spec", TO_OR_RULES),

@@ -77,6 +77,12 @@ impl SpecType for MeshScope {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        target_ref::refuse_for_gateway(
+            violations,
+            self.target_ref.as_ref(),
+            "spec.default",
+            "it calls only the backends of its routes",
+        );
         match (&self.default.mode, &self.default.refs) {
             (None | Some(ScopeMode::Unknown(_)), _) => {
                 violations.add("spec.default.mode", "must be All, Matched or Permitted");

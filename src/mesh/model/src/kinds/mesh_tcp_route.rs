@@ -14,7 +14,7 @@ use crate::violation::Violations;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTcpRoute {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
@@ -29,10 +29,13 @@ pub struct MeshTcpRoute {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(!default)]
 pub struct TcpRouteTo {
-    /// The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry,
-    /// MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
+    /// The called service, by `labels`. A route for a MeshGateway has the kind `Mesh` here.
     #[schemars(transform = super::target_ref::to_kinds)]
     pub target_ref: TargetRef,
+    /// For `TLS` listeners of a MeshGateway: server names such as `db.example.com` or `*.example.com`. Default: all. Not in Kuma.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(default)]
+    pub hostnames: Vec<String>,
     /// At most one rule; none means the destination itself.
     #[schemars(length(max = 1))]
     pub rules: Vec<TcpRouteRule>,
@@ -60,10 +63,13 @@ impl SpecType for MeshTcpRoute {
     derive_schema!(MeshTcpRoute);
 
     fn check(&self, violations: &mut Violations) {
-        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        let top = self.target_ref.as_ref();
+        target_ref::check_top(violations, top, target_ref::is_gateway(top));
         for (i, to) in self.to.iter().enumerate() {
-            violations
-                .nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
+            violations.nest(&format!("spec.to[{i}]"), target_ref::check_route_item(top, &to.target_ref, &to.hostnames));
+            if target_ref::is_gateway(top) && to.rules.is_empty() {
+                violations.add(format!("spec.to[{i}].rules"), "must have a rule with backendRefs for a MeshGateway");
+            }
             for (j, rule) in to.rules.iter().enumerate() {
                 let path = format!("spec.to[{i}].rules[{j}].default.backendRefs");
                 let backends = rule.default.backend_refs.as_deref().unwrap_or_default();

@@ -16,7 +16,7 @@ use crate::violation::Violations;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshTimeout {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,
@@ -95,6 +95,9 @@ impl SpecType for MeshTimeout {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
+        if !self.rules.is_empty() {
+            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.rules", "use spec.to");
+        }
         match (self.to.is_empty(), self.rules.is_empty()) {
             (false, false) => violations.add("spec", "fields 'to' must be empty when 'rules' is defined"),
             (true, true) => violations.add("spec", TO_OR_RULES),

@@ -92,6 +92,7 @@ impl SpecType for MeshTls {
     fn check(&self, violations: &mut Violations) {
         let top = self.target_ref.as_ref();
         target_ref::check_top(violations, top, !self.rules.is_empty());
+        target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.rules", "set tls in its listeners");
         for (i, rule) in self.rules.iter().enumerate() {
             violations.nest(&format!("spec.rules[{i}].default"), rule.default.violations(target_ref::is_mesh(top)));
         }

@@ -88,6 +88,12 @@ impl SpecType for MeshTrafficPermission {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
+        target_ref::refuse_for_gateway(
+            violations,
+            self.target_ref.as_ref(),
+            "spec.rules",
+            "select the services behind it",
+        );
         if self.rules.is_empty() {
             violations.add("spec", "policy must define rules");
         }

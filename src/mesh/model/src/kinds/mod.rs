@@ -34,6 +34,7 @@ pub mod mesh_circuit_breaker;
 pub mod mesh_external_authorization;
 pub mod mesh_external_service;
 pub mod mesh_fault_injection;
+pub mod mesh_gateway;
 pub mod mesh_health_check;
 pub mod mesh_http_route;
 pub mod mesh_identity;

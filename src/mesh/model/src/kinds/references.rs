@@ -10,12 +10,13 @@ use crate::descriptor::Kind;
 use crate::envoy::quotes::REDACTED;
 use crate::identifiers::kri;
 use crate::key::Key;
-use crate::kinds::data_source::{DataSourceType, SecureDataSource};
+use crate::kinds::data_source::SecureDataSource;
 use crate::kinds::mesh_external_service::MeshExternalService;
+use crate::kinds::mesh_gateway::MeshGateway;
 use crate::kinds::mesh_identity::{MeshIdentity, Provider};
 use crate::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use crate::labels::{self, GENERATED_AUTHORITY_ONLY, Site};
-use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRUST, SECRET};
+use crate::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_IDENTITY, MESH_TRUST, SECRET};
 use crate::resource::{Resource, Spec};
 
 /// What a field takes out of its source. Whatever else stands there stays there.
@@ -116,6 +117,10 @@ pub fn source_fields(spec: &Spec) -> Vec<SourceField<'_>> {
         add("spec.tls.verification.clientCert", verification.client_cert.as_ref(), Certificates);
         add("spec.tls.verification.clientKey", verification.client_key.as_ref(), PrivateKey);
     }
+    if let Some(MeshGateway { conf, .. }) = spec.get() {
+        conf.list_certificates().for_each(|secret| add("spec.conf", Some(secret.as_source()), PrivateKey));
+        conf.list_client_cas().for_each(|secret| add("spec.conf", Some(secret.as_source()), Certificates));
+    }
     fields
 }
 
@@ -155,7 +160,7 @@ pub fn redact_inline_keys(resource: &Resource) -> Option<Value> {
 }
 
 /// The kinds whose resources can refer to Secrets.
-pub const REFERRING_KINDS: [Kind; 2] = [MESH_EXTERNAL_SERVICE, MESH_IDENTITY];
+pub const REFERRING_KINDS: [Kind; 3] = [MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_IDENTITY];
 
 /// The Secrets that the control plane reads for a resource: those that it refers to, and those in which a
 /// MeshIdentity may find a stored authority. One may occur twice.
@@ -163,9 +168,7 @@ pub fn secrets_read_for(resource: &Resource) -> Vec<Key> {
     if !REFERRING_KINDS.contains(&resource.key.kind) {
         return Vec::new();
     }
-    let of_secret = |field: &SourceField<'_>| field.source.kind == DataSourceType::Secret;
-    let named = source_fields(&resource.spec).into_iter().filter(of_secret);
-    let names = named.filter_map(|field| field.source.secret_ref.as_ref().map(|secret| secret.name.as_str()));
+    let names = source_fields(&resource.spec).into_iter().filter_map(|field| field.source.secret_name());
     let mut secrets: Vec<_> = names.map(|name| Key::new(SECRET, &resource.key.mesh, name)).collect();
     if takes_stored_authority(resource) {
         secrets.extend(authority_secrets(resource));

@@ -21,6 +21,9 @@ pub(crate) trait SpecType: DeserializeOwned + Serialize + JsonSchema + Send + Sy
     /// Adds all violations, with the paths and words of the reference.
     fn check(&self, _violations: &mut Violations) {}
 
+    /// Adds the violations that depend on the name or the labels.
+    fn check_document(&self, _document: &Document<'_>, _violations: &mut Violations) {}
+
     /// Deprecation warnings of a resource with this spec.
     fn warnings(&self, _document: &Document<'_>) -> Vec<String> {
         Vec::new()
@@ -84,6 +87,7 @@ fn check_rules<T: SpecType>(document: &Document<'_>) -> Violations {
     let mut violations = Violations::new();
     if let Some(spec) = document.spec.get::<T>() {
         spec.check(&mut violations);
+        spec.check_document(document, &mut violations);
     }
     violations
 }

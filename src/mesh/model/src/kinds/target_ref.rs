@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::mesh_gateway::hostname;
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
+use crate::labels::{DISPLAY_NAME, GATEWAY};
 use crate::violation::Violations;
 
 text_enum! {
@@ -16,6 +18,8 @@ text_enum! {
         Mesh = "Mesh",
         /// Dataplanes by label.
         Dataplane = "Dataplane",
+        /// The instances of a MeshGateway.
+        MeshGateway = "MeshGateway",
         /// MeshServices by label.
         MeshService = "MeshService",
         /// MeshExternalServices by label.
@@ -45,7 +49,7 @@ pub struct TargetRef {
     /// The labels that the target must have, such as `kuma.io/display-name` for its name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// The name of one inbound or port of the target.
+    /// The name of one inbound, listener or port of the target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,
 }
@@ -54,6 +58,18 @@ impl TargetRef {
     /// A reference to the whole mesh: what a missing top-level reference means.
     pub fn mesh() -> Self {
         Self { kind: RefKind::Mesh, ..Self::default() }
+    }
+
+    /// The same proxies. Those of a MeshGateway are the Dataplanes with its name in the label [`GATEWAY`].
+    #[must_use]
+    pub fn with_gateway_as_dataplanes(mut self) -> Self {
+        if self.kind == RefKind::MeshGateway {
+            let labels = self.labels.get_or_insert_default();
+            let name = labels.remove(DISPLAY_NAME).unwrap_or_default();
+            labels.insert(GATEWAY.to_owned(), name);
+            self.kind = RefKind::Dataplane;
+        }
+        self
     }
 
     /// The section, unless it is empty.
@@ -88,7 +104,7 @@ pub struct BackendRef {
 }
 
 /// The kinds that a top-level reference may have.
-pub(crate) const TOP: &[RefKind] = &[RefKind::Mesh, RefKind::Dataplane];
+pub(crate) const TOP: &[RefKind] = &[RefKind::Mesh, RefKind::Dataplane, RefKind::MeshGateway];
 /// The kinds that can take traffic.
 pub(crate) const DESTINATIONS: &[RefKind] =
     &[RefKind::MeshService, RefKind::MeshExternalService, RefKind::MeshMultiZoneService];
@@ -125,6 +141,37 @@ pub(crate) fn check_top(violations: &mut Violations, target: Option<&TargetRef>,
     }
 }
 
+/// Whether a top-level reference names a MeshGateway.
+pub(crate) fn is_gateway(target: Option<&TargetRef>) -> bool {
+    target.is_some_and(|target| target.kind == RefKind::MeshGateway)
+}
+
+/// Refuses a field that has no effect on gateways, in a policy for one.
+pub(crate) fn refuse_for_gateway(violations: &mut Violations, target: Option<&TargetRef>, field: &str, remedy: &str) {
+    if is_gateway(target) {
+        violations.add(field, format!("has no effect on a MeshGateway: {remedy}"));
+    }
+}
+
+/// The violations of an item in `to` of a route. That of a gateway has hostnames instead of a called service.
+pub(crate) fn check_route_item(top: Option<&TargetRef>, target: &TargetRef, hostnames: &[String]) -> Violations {
+    let mut violations = Violations::new();
+    if is_gateway(top) {
+        violations.nest("targetRef", target.violations(&[RefKind::Mesh], false));
+        for (index, name) in hostnames.iter().enumerate() {
+            hostname::check(&mut violations, &format!("hostnames[{index}]"), name);
+        }
+    } else {
+        violations.nest("targetRef", target.violations(DESTINATIONS, false));
+        if !hostnames.is_empty() {
+            violations.add("hostnames", ONLY_FOR_GATEWAYS);
+        }
+    }
+    violations
+}
+
+pub(crate) const ONLY_FOR_GATEWAYS: &str = "must not be defined (unless spec.targetRef has the kind MeshGateway)";
+
 /// Whether a top-level reference means the whole mesh.
 pub(crate) fn is_mesh(target: Option<&TargetRef>) -> bool {
     target.is_none_or(|target| target.kind == RefKind::Mesh)
@@ -154,10 +201,12 @@ impl TargetRef {
         if without_section && has_section {
             violations.add("sectionName", format!("must not be set with kind {kind}"));
         }
-        if *kind == RefKind::Dataplane && has_section && !has_rules {
+        if matches!(kind, RefKind::Dataplane | RefKind::MeshGateway) && has_section && !has_rules {
             violations.add("sectionName", "can only be used with inbound policies");
         }
-        if with_labels && !has_labels {
+        if *kind == RefKind::MeshGateway && self.label(DISPLAY_NAME).is_none() {
+            violations.add("labels", format!("must have {DISPLAY_NAME} with the name of the MeshGateway"));
+        } else if with_labels && !has_labels {
             violations.add("labels", format!("must be set when kind is {kind}"));
         }
         violations
@@ -190,13 +239,13 @@ mod tests {
                 json!({"kind": "MeshSubset"}),
                 TOP,
                 false,
-                "kind: value 'MeshSubset' is not supported (use Mesh or Dataplane)",
+                "kind: value 'MeshSubset' is not supported (use Mesh or Dataplane or MeshGateway)",
             ),
             (
                 json!({"kind": "MeshService"}),
                 TOP,
                 false,
-                "kind: value 'MeshService' is not supported (use Mesh or Dataplane)",
+                "kind: value 'MeshService' is not supported (use Mesh or Dataplane or MeshGateway)",
             ),
             (
                 json!({"kind": "Mesh", "labels": {"a": "b"}, "sectionName": "x"}),

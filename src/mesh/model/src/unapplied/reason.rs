@@ -36,6 +36,8 @@ reasons! {
     UnresolvedReference,
     /// A Secret does not exist, or has the wrong content.
     MissingSecret,
+    /// A gateway cannot use a certificate, its key, or the CAs of its clients.
+    InvalidCertificate,
     /// Proxies do not connect to the address of an endpoint.
     UnusableEndpoint,
     /// It needs mTLS, but no MeshIdentity gives its proxies a certificate.

@@ -47,6 +47,12 @@ impl SpecType for Dataplane {
             Some(networking) => violations.nest("networking", networking.violations()),
         }
     }
+
+    fn check_document(&self, document: &crate::Document<'_>, violations: &mut Violations) {
+        if document.labels.contains_key(labels::GATEWAY) && self.is_callable() {
+            violations.add("networking", "a gateway gets its ports from its MeshGateway: remove inbound and listeners");
+        }
+    }
 }
 
 fn is_port(port: u32) -> bool {

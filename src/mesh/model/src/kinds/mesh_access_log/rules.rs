@@ -20,6 +20,9 @@ impl SpecType for MeshAccessLog {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
+        if !self.to.is_empty() {
+            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.to", "use spec.rules");
+        }
         match (self.to.is_empty(), self.rules.is_empty()) {
             (false, false) => violations.add("spec", "'to' must be empty when 'rules' is defined"),
             (true, true) => violations.add("spec", TO_OR_RULES),

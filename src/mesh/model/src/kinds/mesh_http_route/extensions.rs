@@ -65,3 +65,18 @@ pub struct RouteCors {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_age: Option<u32>,
 }
+
+/// How a gateway verifies a backend that serves HTTPS itself, as in a BackendTLSPolicy.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BackendTls {
+    /// The server name that the gateway sends.
+    #[schemars(length(min = 1, max = 253), pattern(super::HOSTNAME_PATTERN))]
+    pub hostname: String,
+    /// The certificate must have one of these DNS names or URIs. Default: `hostname`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub subject_alt_names: Vec<String>,
+    /// The trusted CAs in PEM. Default: those of the gateway's system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_certificates: Option<String>,
+}

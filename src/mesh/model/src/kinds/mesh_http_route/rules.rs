@@ -9,6 +9,7 @@ use super::{
 use crate::envoy::size;
 use crate::identifiers::names::{dns_1123_subdomain, is_ip};
 use crate::kinds::headers::{self, HeaderChange, HeaderMatchType};
+use crate::kinds::references::{Material, has_private_key};
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::{self, MUST_BE_DEFINED, MUST_NOT_BE_DEFINED, at_least_one};
 use crate::kinds::target_ref;
@@ -25,7 +26,7 @@ impl SpecType for MeshHttpRoute {
     derive_schema!(MeshHttpRoute);
 
     fn warnings(&self, document: &crate::Document<'_>) -> Vec<String> {
-        if crate::labels::gateway_route(document.labels).is_some() {
+        if crate::labels::gateway_route(document.labels).is_some() || target_ref::is_gateway(self.target_ref.as_ref()) {
             return Vec::new();
         }
         let hiding = self.to.iter().enumerate().filter(|(_, to)| hides_expressions(&to.rules));
@@ -35,23 +36,21 @@ impl SpecType for MeshHttpRoute {
     }
 
     fn check(&self, violations: &mut Violations) {
-        target_ref::check_top(violations, self.target_ref.as_ref(), false);
+        let top = self.target_ref.as_ref();
+        let is_gateway = target_ref::is_gateway(top);
+        target_ref::check_top(violations, top, is_gateway);
         size::check(violations, &self.to);
         for (i, to) in self.to.iter().enumerate() {
-            violations
-                .nest(&format!("spec.to[{i}].targetRef"), to.target_ref.violations(target_ref::DESTINATIONS, false));
-            if !to.hostnames.is_empty() {
-                violations.add(format!("spec.to[{i}].hostnames"), MUST_NOT_BE_DEFINED);
-            }
+            violations.nest(&format!("spec.to[{i}]"), target_ref::check_route_item(top, &to.target_ref, &to.hostnames));
             for (j, rule) in to.rules.iter().enumerate() {
-                violations.nest(&format!("spec.to[{i}].rules[{j}]"), rule.violations());
+                violations.nest(&format!("spec.to[{i}].rules[{j}]"), rule.violations(is_gateway));
             }
         }
     }
 }
 
 impl HttpRouteRule {
-    fn violations(&self) -> Violations {
+    fn violations(&self, is_gateway: bool) -> Violations {
         let mut violations = Violations::new();
         for (k, one) in self.matches.iter().enumerate() {
             violations.nest(&format!("matches[{k}]"), one.violations());
@@ -70,7 +69,10 @@ impl HttpRouteRule {
         }
         let backends = self.default.backend_refs.as_deref().unwrap_or_default();
         for (b, backend) in backends.iter().enumerate() {
-            violations.nest(&format!("default.backendRefs[{b}]"), backend.violations());
+            violations.nest(&format!("default.backendRefs[{b}]"), backend.violations(is_gateway));
+        }
+        if is_gateway && backends.is_empty() && filters().all(|filter| filter.kind != FilterType::RequestRedirect) {
+            violations.add("default.backendRefs", "must be defined for a MeshGateway, unless the rule redirects");
         }
         rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|to| to.backend.weight));
         let timeouts = self.default.timeouts.clone().unwrap_or_default();
@@ -83,8 +85,15 @@ impl HttpRouteRule {
 }
 
 impl HttpBackendRef {
-    fn violations(&self) -> Violations {
+    fn violations(&self, is_gateway: bool) -> Violations {
         let mut violations = self.backend.violations();
+        if self.tls.is_some() && !is_gateway {
+            violations.add("tls", target_ref::ONLY_FOR_GATEWAYS);
+        }
+        let cas = self.tls.as_ref().and_then(|tls| tls.ca_certificates.as_ref());
+        if cas.is_some_and(|pem| has_private_key(pem) || Material::Certificates.take(pem.as_bytes()).is_none()) {
+            violations.add("tls.caCertificates", "must be certificates in PEM, without a private key");
+        }
         if let Some(modifier) = &self.request_header_modifier {
             let changes = [HeaderChange::SetInRequest, HeaderChange::OtherInRequest];
             violations.nest("requestHeaderModifier", modifier.violations(changes));

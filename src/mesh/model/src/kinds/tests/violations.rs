@@ -258,7 +258,7 @@ fn permissions_and_tls() {
             (json!({"rules": [{}]}), "spec.rules[0].default: in body is required"),
             (
                 json!({"targetRef": {"kind": "MeshSubset"}, "rules": []}),
-                "spec.targetRef.kind: in body should be one of [Mesh Dataplane]",
+                "spec.targetRef.kind: in body should be one of [Mesh Dataplane MeshGateway]",
             ),
         ],
     );

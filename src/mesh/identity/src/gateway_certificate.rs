@@ -1,0 +1,122 @@
+//! Checks the certificates of gateways. Envoy would reject all secrets of a response for one that it cannot load.
+
+use model::Timestamp;
+use model::kinds::mesh_gateway::hostname;
+use model::kinds::references::Material;
+use rustls::SignatureAlgorithm;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use x509_parser::extensions::GeneralName;
+use x509_parser::parse_x509_certificate;
+
+/// A certificate with its private key.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct GatewayCertificate {
+    /// The certificate, followed by its intermediate CAs.
+    pub chain_pem: String,
+    pub key_pem: String,
+    /// Its valid DNS names and wildcards, in lower case.
+    pub hostnames: Vec<String>,
+    pub algorithm: GatewayKeyAlgorithm,
+    pub not_before: Timestamp,
+    pub not_after: Timestamp,
+}
+
+/// The keys that Envoy supports. A name can have a certificate for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum GatewayKeyAlgorithm {
+    Ecdsa,
+    Rsa,
+}
+
+/// What is wrong with a Secret. No message quotes its value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+pub enum GatewayCertificateError {
+    #[error("does not exist")]
+    Missing,
+    #[error("has no certificate in PEM, or a damaged one")]
+    Certificate,
+    #[error("has no private key: store the certificate and its key together")]
+    NoKey,
+    #[error("has an unsupported key: use ECDSA, or RSA with at least 2048 bits, without a password")]
+    UnsupportedKey,
+    #[error("has a key that does not belong to its first certificate")]
+    WrongKey,
+}
+
+impl GatewayCertificate {
+    /// Reads a chain and its key from one text in PEM.
+    ///
+    /// # Errors
+    /// If Envoy could not serve with them. An expired certificate is no error.
+    pub fn parse(pem: &[u8]) -> Result<Self, GatewayCertificateError> {
+        use GatewayCertificateError::{Certificate, NoKey, UnsupportedKey, WrongKey};
+        let chain_pem = read_certificates(pem)?;
+        let key_pem = Material::PrivateKey.take(pem).ok_or(NoKey)?;
+        let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).ok();
+        let key = key.and_then(|der| any_supported_type(&der).ok()).ok_or(UnsupportedKey)?;
+        let algorithm = match key.algorithm() {
+            SignatureAlgorithm::ECDSA => GatewayKeyAlgorithm::Ecdsa,
+            SignatureAlgorithm::RSA => GatewayKeyAlgorithm::Rsa,
+            _ => return Err(UnsupportedKey),
+        };
+        let der = CertificateDer::from_pem_slice(chain_pem.as_bytes()).or(Err(Certificate))?;
+        let (_, leaf) = parse_x509_certificate(&der).or(Err(Certificate))?;
+        if key.public_key().as_deref() != Some(leaf.public_key().raw) {
+            return Err(WrongKey);
+        }
+        let names = leaf.subject_alternative_name().or(Err(Certificate))?;
+        let hostnames = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {
+            GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()).filter(|name| hostname::is_valid(name)),
+            _ => None,
+        });
+        let [not_before, not_after] = [leaf.validity.not_before, leaf.validity.not_after]
+            .map(|time| Timestamp::from_second(time.timestamp()).unwrap_or(Timestamp::MAX));
+        Ok(Self { chain_pem, key_pem, hostnames: hostnames.collect(), algorithm, not_before, not_after })
+    }
+}
+
+/// Only the certificates of a text in PEM.
+///
+/// # Errors
+/// If it has none, or a damaged one.
+pub fn read_certificates(pem: &[u8]) -> Result<String, GatewayCertificateError> {
+    let are_valid = |text: &String| {
+        let mut all = CertificateDer::pem_slice_iter(text.as_bytes());
+        all.all(|der| der.is_ok_and(|der| parse_x509_certificate(&der).is_ok_and(|(rest, _)| rest.is_empty())))
+    };
+    Material::Certificates.take(pem).filter(are_valid).ok_or(GatewayCertificateError::Certificate)
+}
+
+impl std::fmt::Debug for GatewayCertificate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "GatewayCertificate({:?})", self.hostnames)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, KeyPair, PKCS_ED25519};
+
+    use super::GatewayCertificateError::*;
+    use super::*;
+
+    #[test]
+    fn only_a_certificate_with_its_own_key_is_accepted() {
+        let [own, other] = [(); 2].map(|()| KeyPair::generate().unwrap());
+        let names = ["*.Example.com".to_owned(), "*".to_owned()];
+        let certificate = CertificateParams::new(names).unwrap().self_signed(&own).unwrap().pem();
+        let damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        for (rest, expected) in [
+            (own.serialize_pem(), Ok(vec!["*.example.com".to_owned()])),
+            (own.serialize_pem() + damaged, Err(Certificate)),
+            (other.serialize_pem(), Err(WrongKey)),
+            (KeyPair::generate_for(&PKCS_ED25519).unwrap().serialize_pem(), Err(UnsupportedKey)),
+            (String::new(), Err(NoKey)),
+        ] {
+            let parsed = GatewayCertificate::parse(format!("{certificate}{rest}").as_bytes());
+            assert_eq!(parsed.map(|it| it.hostnames), expected);
+        }
+    }
+}

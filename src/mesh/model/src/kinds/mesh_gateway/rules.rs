@@ -1,0 +1,91 @@
+//! Validation of MeshGateway.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{GatewayConf, GatewayListener, GatewayProtocol, GatewayTlsMode, MeshGateway, hostname};
+use crate::identifiers::names::dns_1123_subdomain;
+use crate::kinds::registered::SpecType;
+use crate::labels;
+use crate::schema::derive_schema;
+use crate::violation::Violations;
+
+impl SpecType for MeshGateway {
+    derive_schema!(MeshGateway);
+
+    fn check(&self, violations: &mut Violations) {
+        violations.nest("spec.conf", self.conf.violations());
+    }
+
+    fn check_document(&self, document: &crate::Document<'_>, violations: &mut Violations) {
+        // Its instances have the name in a label.
+        let name = document.labels.get(labels::DISPLAY_NAME).map_or(document.name, String::as_str);
+        labels::value_violations(name).into_iter().for_each(|why| violations.add("name", why));
+    }
+}
+
+impl GatewayConf {
+    /// The invalid fields, with paths that start here.
+    pub fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
+        let (mut names, mut hostnames, mut ports) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        for (index, listener) in self.listeners.iter().enumerate() {
+            let (mut own, port) = (listener.violations(), listener.port);
+            if listener.name.as_ref().is_some_and(|name| !names.insert(name)) {
+                own.add("name", "must differ from the names of the other listeners");
+            }
+            if let Some(field) = listener.find_conflict(ports.entry(port).or_insert(listener)) {
+                own.add(field, format!("must be the same as in the other listeners on port {port}"));
+            } else if !hostnames.insert((port, listener.hostname())) {
+                own.add("port", "is used by another listener with the same hostname: change the port or the hostname");
+            }
+            violations.nest(&format!("listeners[{index}]"), own);
+        }
+        violations
+    }
+}
+
+impl GatewayListener {
+    fn violations(&self) -> Violations {
+        let mut violations = Violations::new();
+        self.name.iter().flat_map(|name| dns_1123_subdomain(name)).for_each(|why| violations.add("name", why));
+        hostname::check(&mut violations, "hostname", self.hostname());
+        if !self.protocol.is_known() {
+            violations.add("protocol", "must be HTTP, HTTPS, TLS or TCP");
+        }
+        if self.protocol == GatewayProtocol::Tcp && self.hostname() != hostname::ANY {
+            violations.add("hostname", "cannot be read from a TCP connection: remove it, or use the protocol TLS");
+        }
+        if self.trusted_hops > 0 && !self.is_http() {
+            violations.add("trustedHops", "needs the protocol HTTP or HTTPS: use proxyProtocol");
+        }
+        match &self.tls {
+            None if self.uses_tls() => violations.add("tls", "must be defined with the protocols HTTPS and TLS"),
+            Some(_) if !self.uses_tls() => violations.add("tls", "needs the protocol HTTPS or TLS"),
+            Some(tls) if tls.mode == Some(GatewayTlsMode::Passthrough) => {
+                if self.is_http() {
+                    violations.add("tls.mode", "PASSTHROUGH needs the protocol TLS");
+                }
+                if !tls.certificates.is_empty() || tls.client_validation.is_some() {
+                    violations.add("tls.mode", "must be TERMINATE with certificates or clientValidation");
+                }
+            }
+            Some(tls) if tls.certificates.is_empty() => {
+                violations.add("tls.certificates", "must name a Secret, as in [{secret: NAME}]");
+            }
+            Some(_) | None => {}
+        }
+        violations
+    }
+
+    /// A field that differs from another listener on its port, although it applies before the hostname is known.
+    fn find_conflict(&self, other: &Self) -> Option<&'static str> {
+        let shares_connections = !self.uses_tls() || !other.uses_tls();
+        let differences = [
+            ("protocol", shares_connections && self.protocol != other.protocol),
+            ("proxyProtocol", self.proxy_protocol != other.proxy_protocol),
+            ("trustedHops", shares_connections && self.trusted_hops != other.trusted_hops),
+            ("resources", shares_connections && self.resources != other.resources),
+        ];
+        differences.into_iter().find_map(|(field, differs)| differs.then_some(field))
+    }
+}
