@@ -13,7 +13,7 @@ use identity::token::{DataplaneClaims, DataplaneRefusal, DataplaneSubject};
 use model::kinds::config::Config;
 use model::kinds::dataplane::{Dataplane, ImportedGrant};
 use model::kinds::mesh_identity::{self, MeshIdentity, ProviderType, path_template, selects};
-use model::labels::{self, DISPLAY_NAME, ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
+use model::labels::{self, DISPLAY_NAME, GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, LabelSubject, WORKLOAD};
 use model::registry::{DATAPLANE, MESH_IDENTITY};
 use model::spiffe::derives_from_workload;
 use model::{Labels, Resource, Spec, Timestamp};
@@ -25,8 +25,9 @@ use super::stream_token::TokenHash;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
-/// Labels of roles that others rely on. They are computed from the listeners of a Dataplane.
-const ROLES: [(&str, &str); 2] = [(LISTENER_ZONE_INGRESS, "a zone ingress"), (LISTENER_ZONE_EGRESS, "a zone egress")];
+/// Labels of roles that others rely on. Those of zone proxies are computed from the listeners of a Dataplane.
+const ROLES: [(&str, &str); 3] =
+    [(GATEWAY, "a gateway"), (LISTENER_ZONE_INGRESS, "a zone ingress"), (LISTENER_ZONE_EGRESS, "a zone egress")];
 
 /// A claim that nobody has granted.
 #[derive(Debug, thiserror::Error)]
@@ -57,13 +58,14 @@ pub(crate) enum NotGranted {
     Service(String),
     /// It has a role.
     #[error(
-        "dataplane is {role}: use a token with the tag {label}={ENABLED}, or store the Dataplane first, with the \
+        "dataplane is {role}: use a token with the tag {label}={value}, or store the Dataplane first, with the \
          same labels, and use a token with its name"
     )]
     Role {
         role: &'static str,
         /// The label that marks the role.
         label: &'static str,
+        value: String,
     },
 }
 
@@ -248,8 +250,8 @@ impl Grants {
         }
         let granted = granted(token, state, settings, claimant);
         for (label, role) in ROLES {
-            if claimant.labels.contains_key(label) && !granted.contains_key(label) {
-                return Err(NotGranted::Role { role, label });
+            if let Some(value) = claimant.labels.get(label).filter(|_| !granted.contains_key(label)) {
+                return Err(NotGranted::Role { role, label, value: value.clone() });
             }
         }
         Ok(())

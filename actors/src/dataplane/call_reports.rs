@@ -164,9 +164,9 @@ impl CallReports {
             let service = view.destination(&kri)?;
             Some(add(service, service.port(&kri.section)?))
         };
-        let find = |id: &str| match id {
+        let find = |cluster: &str| match xds::names::port_of_cluster(cluster) {
             "" => None,
-            _ => self.table.find_port(mesh, id).or_else(|| find_in_view(Kri::parse(id)?)),
+            id => self.table.find_port(mesh, id).or_else(|| find_in_view(Kri::parse(id)?)),
         };
         for calls in &report.targets {
             let record = |port: Arc<_>, role| self.table.record(now, &proxy, &port, role, calls);

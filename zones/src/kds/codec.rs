@@ -63,6 +63,7 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
 pub(super) fn is_exchanged(kind: Kind) -> bool {
     ![
         model::registry::MESH_EXTERNAL_AUTHORIZATION,
+        model::registry::MESH_GATEWAY,
         model::registry::MESH_REQUEST_AUTHENTICATION,
         model::registry::MESH_ROLLOUT,
         model::registry::MESH_SCOPE,

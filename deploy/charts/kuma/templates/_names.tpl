@@ -81,6 +81,7 @@ app: {{ include "kuma.controlPlane.name" . }}
 - meshexternalauthorizations
 - meshexternalservices
 - meshfaultinjections
+- meshgateways
 - meshhealthchecks
 - meshhttproutes
 - meshidentities

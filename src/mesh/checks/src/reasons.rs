@@ -35,6 +35,9 @@ reasons! {
     MissingSecret:
         "a Secret does not exist, has the wrong content, or belongs to the control plane",
         "create it in the same mesh";
+    InvalidCertificate:
+        "a gateway cannot use a certificate, its key, or the CAs of its clients",
+        "store the certificate, its intermediate CAs and its key in the Secret, in this order and in PEM";
     UnusableEndpoint:
         "an endpoint has a loopback, link-local, virtual or ingress address",
         "give the Dataplane or MeshZoneAddress another address";

@@ -128,14 +128,14 @@ pub(crate) fn list_authorizers(policy: &Policy) -> impl Iterator<Item = (usize, 
     rules.enumerate().filter_map(|(index, rule)| Some((index, rule.default.backend()?)))
 }
 
-/// The backends and mirrors in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.
+/// The backends, mirrors and authorization services in the conf of one item of a MeshHTTPRoute or MeshTCPRoute.
 pub fn list_in_route(conf: &Value) -> impl Iterator<Item = BackendRef> {
     fn items(list: &Value) -> impl Iterator<Item = &Value> {
         list.as_array().into_iter().flatten()
     }
     let references = items(&conf["rules"]).chain([conf]).flat_map(|rule| {
         let mirrors = items(&rule["default"]["filters"]).map(|filter| &filter["requestMirror"]["backendRef"]);
-        items(&rule["default"]["backendRefs"]).chain(mirrors)
+        items(&rule["default"]["backendRefs"]).chain(mirrors).chain([&rule["default"]["externalAuth"]["backendRef"]])
     });
     references.filter_map(|reference| BackendRef::deserialize(reference).ok())
 }

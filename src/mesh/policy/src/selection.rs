@@ -11,7 +11,9 @@ use std::sync::Arc;
 use model::kinds::mesh_gateway::GatewayListener;
 use model::kinds::target_ref::RefKind;
 use model::labels::NAMESPACE;
-use model::registry::{MESH_ACCESS_LOG, MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION};
+use model::registry::{
+    MESH_ACCESS_LOG, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION,
+};
 use model::{Labels, Resource};
 use serde::Deserialize;
 
@@ -224,7 +226,9 @@ pub(crate) fn rules_apply(policy: &Policy, subject: &ProxySubject) -> bool {
 fn applies_to_gateway_listeners(policy: &Policy) -> bool {
     let kind = policy.resource.key.kind;
     let has_labels = policy.spec.target_ref.labels.as_ref().is_some_and(|labels| !labels.is_empty());
-    let checks_requests = [MESH_REQUEST_AUTHENTICATION, MESH_RATE_LIMIT, MESH_FAULT_INJECTION].contains(&kind);
+    let checks_requests =
+        [MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION, MESH_RATE_LIMIT, MESH_FAULT_INJECTION]
+            .contains(&kind);
     kind == MESH_ACCESS_LOG || checks_requests && has_labels
 }
 

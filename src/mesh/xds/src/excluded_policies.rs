@@ -16,6 +16,7 @@ mod search;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::mesh_trust::MeshTrustStatus;
 use model::{Key, Resource, registry};
 
@@ -289,6 +290,10 @@ pub fn may_be_left_out(resource: &Resource) -> bool {
         "dynamic_modules",
         "csrf",
     ];
+    // Another route would serve its requests without the check.
+    if resource.spec::<MeshHttpRoute>().is_some_and(|route| route.list_authorizations().next().is_some()) {
+        return false;
+    }
     if resource.key.kind == registry::MESH_PROXY_PATCH {
         let spec = resource.spec.json().to_ascii_lowercase();
         return !GUARDS.iter().any(|guard| spec.contains(guard));

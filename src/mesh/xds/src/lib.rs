@@ -10,6 +10,7 @@
 //! | `encode` | canonical protobuf: equal content, equal bytes |
 //! | `excluded_policies` | runs a proxy without the policies that made it reject a resource |
 //! | `generators` | listeners, clusters, endpoints and secrets, before policies edit them |
+//! | `generators/gateway` | what the listeners of a gateway have that inbounds lack: settings for the edge, hosts and certificates |
 //! | `generators/zone_proxy` | the listeners of zone ingresses and zone egresses |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
 //! | `json` | converts Envoy's messages to JSON and back |
@@ -31,6 +32,8 @@
 //! |---|---|---|
 //! | one outbound | rules for its destination | the port, its rules, the backends of its routes |
 //! | endpoints of one cluster | load balancing rules and affinity; node or availability zone, if a Service asks for that | these endpoints |
+//! | one route of a gateway | route, and rules for its backends | these |
+//! | listeners and certificates of a gateway | MeshGateway, routes and inbound rules | these |
 //! | inbounds | ports and inbound rules | these rules |
 //! | accepted identities and runtime keys | inbounds | these, or the trusted CAs |
 //! | passthrough | ports, MeshTLS and MeshPassthrough | these; with a MeshScope, the addresses of services |

@@ -18,6 +18,8 @@ pub const ENVOY_ADMIN: &str = "system_envoy_admin";
 pub const PROBE_READINESS: &str = "system_probe_readiness";
 /// Listener from which kuma-dp reads its own configuration.
 pub const DYNAMIC_CONFIG: &str = "system_dynamicconfig";
+/// Secret with the client certificate of a gateway for backends that serve HTTPS themselves.
+pub(crate) const BACKEND_CERTIFICATE: &str = "system_gateway_backend_certificate";
 /// Cluster of the local SPIRE agent.
 pub const SPIRE_AGENT: &str = "system_identity_sds-spire-agent";
 /// Cluster for direct connections to other dataplanes.
@@ -60,6 +62,16 @@ pub fn zone_ingress(section: &str) -> String {
 /// Listener of a zone egress; the section is its name or port number.
 pub fn zone_egress(section: &str) -> String {
     format!("{ZONE_EGRESS}{section}")
+}
+
+/// Listener of a port of a gateway.
+pub fn gateway(port: u16) -> String {
+    format!("self_gateway_dp_{port}")
+}
+
+/// The identifier of the port that a cluster leads to. A gateway has a cluster for each way in which it calls a port.
+pub fn port_of_cluster(cluster: &str) -> &str {
+    listener_of(cluster)
 }
 
 /// A resource that was split from a listener, or from one of its filter chains.

@@ -11,7 +11,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::Resource;
 use model::envoy::quotes::{REDACTED, without_secrets};
-use model::kinds::data_source::DataSourceType;
 use model::kinds::references::source_fields;
 use model::kinds::secret::Secret;
 use serde_json::{Value, json};
@@ -43,8 +42,7 @@ impl Redactor {
         let mut redactor = Self::default();
         for field in resources.into_iter().flat_map(|resource| source_fields(&resource.spec)) {
             // The rights of its author are checked only for this type. What is hidden confirms a guess.
-            let reference = field.source.secret_ref.as_ref().filter(|_| field.source.kind == DataSourceType::Secret);
-            let named = reference.and_then(|reference| secret(&reference.name));
+            let named = field.source.secret_name().and_then(&secret);
             let Some(value) = named.and_then(|secret| secret.spec::<Secret>()).map(Secret::bytes) else { continue };
             redactor.hide(value);
             if let Some(taken) = field.takes.take(value) {

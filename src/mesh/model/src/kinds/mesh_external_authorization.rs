@@ -22,7 +22,7 @@ const HEADER_LEN_MAX: usize = 48;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct MeshExternalAuthorization {
-    /// The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.
+    /// The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(transform = super::target_ref::top_kinds)]
     pub target_ref: Option<TargetRef>,

@@ -105,13 +105,10 @@ impl SpecType for MeshFaultInjection {
         if self.rules.iter().any(|rule| !rule.matches.is_empty()) {
             target_ref::refuse_for_gateway(
                 violations,
-                self.target_ref.as_ref(),
+                top,
                 "spec.rules[].matches",
                 "select a listener with sectionName",
             );
-        }
-        if !self.to.is_empty() {
-            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.to", "use spec.rules");
         }
         for (i, rule) in self.rules.iter().enumerate() {
             for (j, one) in rule.matches.iter().enumerate() {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 pub use self::extensions::{BackendTls, RouteCors, RouteRetry, RouteTimeouts};
 pub use super::headers::{HeaderKeyValue, HeaderMatch, HeaderMatchType};
 use super::int_or_string::IntOrString;
+use super::mesh_external_authorization::ExternalAuthorizationConf;
 use super::registered::plain;
 use super::target_ref::{BackendRef, TargetRef};
 use super::text_enum::text_enum;
@@ -27,6 +28,13 @@ pub struct MeshHttpRoute {
     /// The configuration for outgoing traffic, by destination.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub to: Vec<HttpRouteTo>,
+}
+
+impl MeshHttpRoute {
+    /// The authorization services of its rules.
+    pub fn list_authorizations(&self) -> impl Iterator<Item = &ExternalAuthorizationConf> {
+        self.to.iter().flat_map(|to| &to.rules).flat_map(|rule| &rule.default.external_auth)
+    }
 }
 
 /// Routes of a destination.
@@ -140,6 +148,9 @@ pub struct HttpRouteRuleConf {
     /// Answers CORS preflight requests, and adds CORS headers to responses. Not in Kuma.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cors: Option<RouteCors>,
+    /// For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub external_auth: Option<ExternalAuthorizationConf>,
 }
 
 /// A destination of a rule, with changes that apply only to its share of the requests.

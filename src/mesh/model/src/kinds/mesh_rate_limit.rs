@@ -109,13 +109,10 @@ impl SpecType for MeshRateLimit {
         if self.rules.iter().any(|rule| !rule.matches.is_empty()) {
             target_ref::refuse_for_gateway(
                 violations,
-                self.target_ref.as_ref(),
+                top,
                 "spec.rules[].matches",
                 "select a listener with sectionName",
             );
-        }
-        if !self.to.is_empty() {
-            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.to", "use spec.rules");
         }
         match (self.to.is_empty(), self.rules.is_empty()) {
             (false, false) => violations.add("spec", "field 'to' must be empty when 'rules' is defined"),

@@ -15,7 +15,8 @@ pub fn forbidding_policy<'a>(mesh_tls: &'a PolicySet, zone: &str, namespace: &st
         label_hashes: Box::default(),
         zone_origin: true,
         inbounds: Default::default(),
-        trusts_producers: false, is_gateway: false,
+        trusts_producers: false,
+        is_gateway: false,
     };
     let of_operator = mesh_tls.policies().iter().filter(|policy| !policy.shadow && policy.author().is_none());
     let (policy, mode) = of_operator

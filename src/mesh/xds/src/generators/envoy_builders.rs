@@ -6,6 +6,7 @@ mod workload_http;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{FilterStateValue, filter_state_value};
 
 pub(crate) use self::workload_http::{UPGRADES, workload_connection_manager, workload_http_options};
@@ -35,7 +36,7 @@ use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::upstream_http::HttpProtocolOptions;
 use crate::envoy::upstream_http::http_protocol_options::explicit_http_config::ProtocolConfig;
 use crate::envoy::upstream_http::http_protocol_options::{ExplicitHttpConfig, UpstreamProtocolOptions};
-use crate::envoy::{Any, BoolValue, ads_source, core, pack, seconds, string_struct, types};
+use crate::envoy::{Any, BoolValue, ads_source, core, matcher, pack, seconds, string_struct, types};
 use crate::names::stat_name;
 use crate::protocol::Protocol;
 use crate::resource_set::{FilterStage, add_http_filter};
@@ -168,6 +169,16 @@ pub fn header_option(name: &str, value: &str, action: HeaderAppendAction) -> Hea
 /// A header that Envoy adds beside those of the same name.
 pub fn added_header(name: &str, value: &str) -> HeaderValueOption {
     header_option(name, value, HeaderAppendAction::AppendIfExistsOrAdd)
+}
+
+/// Removes the headers whose whole name, in lower case, matches an expression.
+pub(crate) fn remove_headers(regex: String) -> HeaderMutation {
+    let pattern =
+        matcher::string_matcher::MatchPattern::SafeRegex(matcher::RegexMatcher { regex, ..Default::default() });
+    let key_matcher = Some(matcher::StringMatcher { match_pattern: Some(pattern), ..Default::default() });
+    HeaderMutation {
+        action: Some(header_mutation::Action::RemoveOnMatch(header_mutation::RemoveOnMatch { key_matcher })),
+    }
 }
 
 /// Matches all paths with this prefix.

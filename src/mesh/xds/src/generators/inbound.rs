@@ -128,7 +128,7 @@ fn cluster(inbound: &InboundListener, transparent: bool) -> ClusterResource {
     ClusterResource { origin: Origin::Inbound, destination: None, protocol: inbound.protocol, cluster, http_options }
 }
 
-fn listener(inbound: &InboundListener, traits: &InboundTraits<'_>) -> ListenerResource {
+pub(crate) fn listener(inbound: &InboundListener, traits: &InboundTraits<'_>) -> ListenerResource {
     let name = names::inbound(&inbound.section);
     let chain = Chain::from_filters(vec![filter(&name, inbound.protocol, traits.internal)]);
     let message = Listener {

@@ -10,6 +10,7 @@ pub mod dynamic_config;
 pub mod envoy_builders;
 pub mod external_service;
 pub mod external_tls;
+pub mod gateway;
 pub mod identity;
 pub mod inbound;
 pub mod internal_addresses;

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::generators::outbound::{self, DestinationPort, OutboundListener, OutboundTraits, Split};
 use crate::generators::tls::TlsIdentity;
-use crate::names::Kri;
+use crate::names::{Kri, part_of};
 use crate::resource_set::{EndpointsResource, Origin, ResourceSet};
 use crate::view::MeshView;
 
@@ -68,9 +68,16 @@ pub(super) struct Backend {
     pub name: Kri,
     pub port: DestinationPort,
     pub weight: u32,
+    /// Ends the name of its cluster, if a gateway calls the port in another way than sidecars do.
+    pub variant: Option<String>,
 }
 
 impl Backend {
+    pub(super) fn name_cluster(&self) -> Kri {
+        let kri = &self.port.kri;
+        self.variant.as_ref().map_or_else(|| kri.clone(), |variant| kri.with_section(&part_of(&kri.section, variant)))
+    }
+
     /// Resolves a backend; `None` when it does not exist.
     pub(super) fn resolve(
         destinations: &dyn Destinations,
@@ -80,7 +87,7 @@ impl Backend {
     ) -> Option<Self> {
         let name = destinations.resolve(namespace, called, backend)?;
         let port = destinations.port(&name)?;
-        Some(Self { name, port, weight: backend.weight })
+        Some(Self { name, port, weight: backend.weight, variant: None })
     }
 }
 
@@ -94,8 +101,8 @@ impl<'a> Clusters<'a> {
     /// A port has one cluster, however a route refers to it. Kuma makes a copy that is named as the route writes the port.
     /// That copy exists here only if a patch depends on its name.
     pub(super) fn cluster(&mut self, backend: &Backend) -> String {
-        let is_patched = self.names_in_patches.contains(&backend.name.to_string());
-        let name = if is_patched { &backend.name } else { &backend.port.kri };
+        let is_patched = backend.variant.is_none() && self.names_in_patches.contains(&backend.name.to_string());
+        let name = if is_patched { backend.name.clone() } else { backend.name_cluster() };
         self.ports.entry(name.clone()).or_insert_with(|| backend.port.clone());
         name.to_string()
     }

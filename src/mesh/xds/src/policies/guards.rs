@@ -9,8 +9,6 @@ pub(crate) mod tls_sessions;
 
 use std::sync::LazyLock;
 
-use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
-use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{Action, RemoveOnMatch};
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::network::connection_limit::v3::ConnectionLimit;
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
@@ -28,11 +26,11 @@ use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
-use crate::envoy::{UInt32Value, matcher, pack, seconds};
+use crate::envoy::{UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::predicate::{
     all_of, any_of, extension, not, regex_pattern, single, skip_filter_if,
 };
-use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, tcp_option};
+use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, remove_headers, tcp_option};
 use crate::generators::tls::MESH_ALPN;
 use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
 
@@ -97,7 +95,7 @@ pub(crate) fn limit_open_ports(set: &mut ResourceSet) {
 }
 
 /// Closes further connections of a filter chain, unless a patch has given it a limit.
-fn limit_connections(chain: &mut Chain, stat_prefix: &str, most: u64) {
+pub(crate) fn limit_connections(chain: &mut Chain, stat_prefix: &str, most: u64) {
     if !matches!(chain.filters.first(), Some(NetworkFilter::Other(first)) if first.name == CONNECTION_LIMIT) {
         let max_connections = Some(UInt64Value { value: most });
         let limit = ConnectionLimit { stat_prefix: stat_prefix.to_owned(), max_connections, ..Default::default() };
@@ -120,10 +118,7 @@ pub(crate) fn pace_accepts(set: &mut ResourceSet) {
 /// forged one.
 pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
     fn removal(names: &str) -> TypedExtensionConfig {
-        let regex = matcher::RegexMatcher { regex: names.to_owned(), ..Default::default() };
-        let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
-        let key_matcher = Some(matcher::StringMatcher { match_pattern, ..Default::default() });
-        let mutations = vec![HeaderMutation { action: Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher })) }];
+        let mutations = vec![remove_headers(names.to_owned())];
         let typed_config = Some(pack(&EarlyMutation { mutations }));
         TypedExtensionConfig { name: "forged_identities".to_owned(), typed_config }
     }
@@ -168,10 +163,9 @@ pub(crate) fn keep_sockets_private(set: &mut ResourceSet) {
 
 /// Envoy would connect to a TCP workload for every anonymous client, and wait for his TLS handshake without end.
 pub(crate) fn wait_for_handshakes(set: &mut ResourceSet) {
-    let listeners = set
-        .listeners
-        .values_mut()
-        .filter(|listener| matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Transparent));
+    let listeners = set.listeners.values_mut().filter(|listener| {
+        matches!(listener.origin, Origin::Inbound | Origin::Egress | Origin::Transparent | Origin::Gateway)
+    });
     for chain in listeners.flat_map(|listener| &mut listener.chains).filter(|chain| chain.terminates_tls()) {
         chain.chain.transport_socket_connect_timeout.get_or_insert(seconds(HANDSHAKE_TIMEOUT_S));
         if let Some(proxy) = chain.tcp_proxy_mut().filter(|proxy| proxy.max_early_data_bytes.is_none()) {

@@ -2,7 +2,7 @@
 //! Resource: Kuma `MeshAccessLog`. Touches: HttpConnectionManager.access_log, TcpProxy.access_log, the
 //! metadata of routes, clusters of OpenTelemetry collectors.
 
-mod filter;
+pub(crate) mod filter;
 mod format;
 mod logger;
 mod routes;

@@ -5,7 +5,8 @@
 pub(super) mod attempts;
 mod cors;
 mod filters;
-pub(super) mod matches;
+pub(crate) mod gateway;
+pub(crate) mod matches;
 mod redirect_port;
 pub(super) mod routes;
 
@@ -14,8 +15,8 @@ use std::sync::Arc;
 use model::Unapplied;
 use model::kinds::mesh_http_route::HttpRouteRule;
 use model::labels::gateway_route;
-use policy::ResourceRule;
 use policy::outbound::matches_hash::matches_hash;
+use policy::{Policy, ResourceRule};
 use serde::Deserialize;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
@@ -38,6 +39,21 @@ pub struct RuleSource {
     /// Namespace of the policy. Backends without a namespace are looked up there.
     pub namespace: String,
     pub written_as: RuleApi,
+}
+
+impl RuleSource {
+    /// For the rules in an item of `to`.
+    pub fn new(policy: &Policy, item: usize) -> Self {
+        Self {
+            route_name: policy.kri.with_section(&format!("rule_{item}")).to_string(),
+            namespace: policy.kri.namespace.to_string(),
+            written_as: match gateway_route(&policy.resource.meta.labels) {
+                None => RuleApi::Policy,
+                Some((_, false)) => RuleApi::HttpRoute,
+                Some((_, true)) => RuleApi::GrpcRoute,
+            },
+        }
+    }
 }
 
 /// The kind of resource that the author of a rule has written.
@@ -66,18 +82,7 @@ impl HttpRules {
         let matches = rule.conf.value()["rules"].as_array().into_iter().flatten().map(|rule| &rule["matches"]);
         let source = |matches| {
             let origin = rule.origin_by_matches.get(&matches_hash(matches)).or(rule.origin.last());
-            origin.map_or_else(RuleSource::default, |origin| {
-                let kri = &origin.policy.kri;
-                RuleSource {
-                    route_name: kri.with_section(&format!("rule_{}", origin.rule_index)).to_string(),
-                    namespace: kri.namespace.to_string(),
-                    written_as: match gateway_route(&origin.policy.resource.meta.labels) {
-                        None => RuleApi::Policy,
-                        Some((_, false)) => RuleApi::HttpRoute,
-                        Some((_, true)) => RuleApi::GrpcRoute,
-                    },
-                }
-            })
+            origin.map_or_else(RuleSource::default, |origin| RuleSource::new(&origin.policy, origin.rule_index))
         };
         Some(Self { sources: matches.map(source).collect(), conf })
     }
@@ -113,7 +118,7 @@ pub fn generate(
             continue;
         }
         let rules = rules_of(outbound).unwrap_or_default();
-        let own = Backend { name: outbound.destination.clone(), port, weight: 1 };
+        let own = Backend { name: outbound.destination.clone(), port, weight: 1, variant: None };
         let routes = routes::routes(&rules, &own, inputs.destinations, &mut clusters);
         let mut listener = http_listener(outbound, own.port.protocol, inputs.traits, routes);
         redirect_port::add_filter(&mut listener);

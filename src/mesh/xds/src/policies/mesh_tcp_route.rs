@@ -11,7 +11,8 @@ use policy::Rules;
 
 use super::destinations::{Backend, Clusters, OutboundInputs, read_conf};
 use crate::generators::outbound::{OutboundListener, Split, tcp_listener};
-use crate::resource_set::ResourceSet;
+use crate::protocol::Protocol;
+use crate::resource_set::{ListenerResource, ResourceSet};
 
 /// The rules for one outbound.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -49,11 +50,27 @@ pub fn generate(
         if port.protocol.is_http() && (rules.rule.is_none() || rules.has_http_route) {
             continue;
         }
-        let own = Backend { name: outbound.destination.clone(), port, weight: 1 };
+        let own = Backend { name: outbound.destination.clone(), port, weight: 1, variant: None };
         let splits = splits(&rules, &own, inputs, &mut clusters);
         set.add_listener(tcp_listener(outbound, own.port.protocol, inputs.traits, &splits));
     }
     clusters.finish(inputs, set);
+}
+
+/// An outbound listener for the rule of a gateway's route; `None` if none of its backends exists. Adds their clusters to `set`.
+pub(crate) fn generate_for_gateway(
+    inputs: &OutboundInputs<'_>,
+    route: &Kri,
+    rule: &TcpRouteRule,
+    set: &mut ResourceSet,
+) -> Option<ListenerResource> {
+    let references = rule.default.backend_refs.iter().flatten().filter(|reference| reference.weight > 0);
+    let backends =
+        Vec::from_iter(references.filter_map(|it| Backend::resolve(inputs.destinations, &route.namespace, route, it)));
+    let (first, mut clusters) = (&backends.first()?.port, Clusters::new(inputs.traits));
+    let splits = Vec::from_iter(backends.iter().map(|backend| clusters.split(backend)));
+    clusters.finish(inputs, set);
+    Some(tcp_listener(&OutboundListener::new("", 0, first.kri.clone()), Protocol::Tcp, inputs.traits, &splits))
 }
 
 /// The backends. Those that do not exist are left out. If none is left, connections are rejected; they

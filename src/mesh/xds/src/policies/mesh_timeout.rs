@@ -50,7 +50,7 @@ struct Timeouts {
 const INBOUND_STREAM_IDLE: GoDuration = GoDuration::from_secs(24 * 60 * 60);
 /// How long an inbound without an idle timeout keeps an HTTP/1.1 connection to its workload between requests. Common servers close
 /// it after 2 to 5 seconds, and a request that is sent at that moment fails.
-const UNUSED_CONNECTION: GoDuration = GoDuration::from_secs(1);
+pub(crate) const UNUSED_CONNECTION: GoDuration = GoDuration::from_secs(1);
 /// Default connect timeout to other zones. All ingresses of a zone can fail together, and a request waits for each of them.
 const CROSS_ZONE_CONNECTION: GoDuration = GoDuration::from_secs(3);
 

@@ -23,6 +23,8 @@ pub enum Part {
     Inbounds,
     /// Listener and clusters of one outbound.
     Outbound,
+    /// Listeners of a gateway. They are assembled from inbounds and outbounds that policies have edited.
+    Gateway,
     /// Endpoints of one cluster.
     Endpoints,
     /// Listeners and clusters for redirected connections that match no inbound or outbound.
@@ -46,6 +48,7 @@ impl Part {
             || match origin {
                 Origin::Inbound => self == Self::Inbounds,
                 Origin::Outbound => self == Self::Outbound,
+                Origin::Gateway => self == Self::Gateway,
                 Origin::Transparent => matches!(self, Self::Passthrough | Self::OtherPorts),
                 Origin::MeshPassthrough => self == Self::Passthrough,
                 Origin::DynamicConfig => self == Self::Documents,
@@ -124,7 +127,7 @@ impl ProxyTraits<'_> {
         match part {
             Part::Base | Part::ExtendedBase | Part::Whole => *self,
             Part::Inbounds => Self { inbounds, authorization_checks, trust_domains, ..self.anonymous() },
-            Part::Outbound => self.anonymous(),
+            Part::Outbound | Part::Gateway => self.anonymous(),
             Part::Endpoints => Self { labels, ..self.anonymous() },
             Part::Passthrough => {
                 let address = if is_ipv6(self.address) { "::" } else { "0.0.0.0" };

@@ -165,8 +165,10 @@ impl ProxyContext<'_> {
         let (mut moved, mut labels, mut all) = (SplitResources::default(), EndpointLabels::default(), Vec::new());
         for (name, listener) in listeners {
             self.shared().count(|count| &mut count.encoded_listeners);
-            let selects_endpoints =
-                matches!(listener.origin, Origin::Outbound | Origin::Ingress | Origin::MeshProxyPatch);
+            let selects_endpoints = matches!(
+                listener.origin,
+                Origin::Outbound | Origin::Gateway | Origin::Ingress | Origin::MeshProxyPatch
+            );
             let listener = match self.inputs.form {
                 ListenerForm::Whole => encode(ResourceType::Listener, &name, &listener.pack()),
                 ListenerForm::Split => split_listener(listener, callers.get(&name), &self.inputs.metadata, &mut moved),

@@ -115,7 +115,8 @@ impl ProxyParts {
         let listeners =
             [&outbounds.listeners, &inbounds.listeners].into_iter().chain(others.map(|part| &part.listeners));
         let access = self.access.as_ref().map(|access| &access.part);
-        let secrets = [&self.secrets.secrets].into_iter().chain(access.map(|part| &part.secrets));
+        let secrets =
+            [&self.secrets.secrets, &outbounds.shared.all.secrets].into_iter().chain(access.map(|part| &part.secrets));
         let types = [
             (ResourceType::Cluster, TypeConfig::new(clusters)),
             (ResourceType::Endpoint, self.endpoint_config()),

@@ -15,9 +15,13 @@ use crate::envoy::http::ext_authz::v3::ExtAuthz;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{pack, seconds, unpack};
+use crate::generators::gateway::FAILURE_NAMESPACE;
 use crate::names::{PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
 use crate::resource_set::{FilterStage, Origin, ResourceSet};
+
+/// Stands for the called port at a gateway, where the route of each request decides.
+const ROUTED_PORT: &str = "%UPSTREAM_CLUSTER_RAW%";
 
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
 pub(super) fn add_loggers(set: &mut ResourceSet) {
@@ -26,6 +30,11 @@ pub(super) fn add_loggers(set: &mut ResourceSet) {
             (Origin::Outbound, Some(destination), _) => (CallSide::Outbound, destination.to_string()),
             (Origin::Inbound, _, Some((_, port))) => (CallSide::Inbound, port.to_string()),
             (Origin::Egress, ..) => (CallSide::Egress, String::new()),
+            // Its TCP proxies come from outbounds, and have their loggers.
+            (Origin::Gateway, ..) => {
+                listener.hcms_mut().for_each(|hcm| log_requests(hcm, CallSide::Outbound, ROUTED_PORT, None));
+                continue;
+            }
             (Origin::DirectAccess, ..) => (CallSide::Passthrough, String::new()),
             _ if listener.name().starts_with(PASSTHROUGH_OUTBOUND) => (CallSide::Passthrough, String::new()),
             _ if listener.name().starts_with(PASSTHROUGH_INBOUND) => (CallSide::Inbound, OTHER_PORTS.to_owned()),
@@ -89,6 +98,12 @@ fn fails_open(filter: &HttpFilter) -> bool {
         && unpack::<ExtAuthz>(config).is_some_and(|it| it.failure_mode_allow)
 }
 
+/// Adds loggers to a proxy that [`add_loggers`] may have changed.
+pub(super) fn add_user_loggers(proxy: &mut TcpProxy, mut loggers: Vec<AccessLog>) {
+    exclude(&mut loggers, AccessLogType::TcpUpstreamConnected);
+    proxy.access_log.extend(loggers);
+}
+
 /// Envoy passes an event to all loggers. Those of users must not get one that was turned on for the reports.
 fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
     let wrap = |specifier| AccessLogFilter { filter_specifier: Some(specifier) };
@@ -102,7 +117,12 @@ fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
 }
 
 fn build_logger(format: LogFormat, side: CallSide, port: &str, caller: Option<CallerField>) -> AccessLog {
-    let specifier = Some(data_source::Specifier::InlineString(format.render(side, &port.replace('%', "%%"), caller)));
+    let text = if port == ROUTED_PORT {
+        format.render(side, port, caller).replace("%RESP(", &format!("%DYNAMIC_METADATA({FAILURE_NAMESPACE}:"))
+    } else {
+        format.render(side, &port.replace('%', "%%"), caller)
+    };
+    let specifier = Some(data_source::Specifier::InlineString(text));
     let format = Some(Format::TextFormatSource(DataSource { specifier, ..Default::default() }));
     let access_log_format = Some(AccessLogFormat::LogFormat(SubstitutionFormatString { format, ..Default::default() }));
     let file = FileAccessLog { path: LOG_PATH.to_owned(), access_log_format };

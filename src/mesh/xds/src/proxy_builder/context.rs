@@ -67,7 +67,8 @@ impl<'a> ProxyContext<'a> {
         listeners.extend(zone_listeners(&entry.spec, ListenerType::ZoneEgress));
         let (mut rules, last) = last.map(|last| (std::mem::take(&mut last.rules), Some(&*last))).unwrap_or_default();
         if !rules.are_current(view) {
-            let of_inbounds = inbounds.iter().map(|it| (it.address.as_str(), it.port));
+            let with_rules = entry.list_inbounds();
+            let of_inbounds = with_rules.iter().map(|it| (it.address.as_str(), it.port));
             let all: Vec<_> = of_inbounds.chain(listeners.iter().map(|it| (it.address.as_str(), it.port))).collect();
             rules.update(view, entry, inputs.shadow, &all);
         }

@@ -9,7 +9,7 @@ use model::Key;
 use super::assemble::EncodedPart;
 use super::base_resources::{AccessPart, DocumentsPart};
 use super::endpoints::{Affinity, EndpointsPart};
-use super::outbounds::{OutboundPart, OutboundResources};
+use super::outbounds::{GatewayRoute, OutboundPart, OutboundResources};
 use crate::MeshView;
 use crate::generators::dns::DnsRecords;
 use crate::policies::mesh_proxy_patch::Patches;
@@ -72,6 +72,7 @@ pub(super) struct SharedParts {
     pub(super) documents: Memo<DocumentsPart>,
     pub(super) dns_records: Memo<DnsRecords>,
     pub(super) outbounds: Memo<OutboundResources>,
+    pub(super) gateway_routes: Memo<GatewayRoute>,
     pub(super) outbound_lists: Memo<OutboundPart>,
     pub(super) endpoint_sets: Memo<EncodedResource>,
     pub(super) endpoint_lists: Memo<EndpointsPart>,

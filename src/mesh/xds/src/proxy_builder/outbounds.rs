@@ -2,6 +2,7 @@
 //! and the list of them by all proxies with the same destinations and rules.
 
 mod authorizers;
+mod gateway;
 mod route_inputs;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use model::{Kind, Kri, Unapplied, UnappliedReason, registry};
 use policy::Rules;
 use policy::backend::{self, Unresolved};
 
+pub(super) use self::gateway::GatewayRoute;
 use super::assemble::{Adapted, EncodedPart, Problems};
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
@@ -33,6 +35,13 @@ pub(crate) struct OutboundResources {
     backends: Vec<(Kri, InputsHash)>,
 }
 
+impl OutboundResources {
+    /// For clusters without a listener, and for the listeners of a gateway.
+    fn without_address(encoded: EncodedPart) -> Self {
+        Self { encoded, address: String::new(), backends: Vec::new() }
+    }
+}
+
 /// All outbounds of a proxy.
 #[derive(Debug)]
 pub(crate) struct OutboundPart {
@@ -47,12 +56,13 @@ pub(crate) struct OutboundPart {
 struct Lookups {
     outbounds: Vec<Arc<OutboundResources>>,
     backends: Vec<Arc<InputsHash>>,
+    gateway_routes: Vec<Arc<GatewayRoute>>,
 }
 
 impl ProxyContext<'_> {
     pub(super) fn outbounds_key(&self) -> InputsHash {
         let rules = self.destination_rules().map(|rules| (rules.kind, hash_destination_rules(&rules.to)));
-        let destinations = (self.outbounds.hash, self.list_authorizers());
+        let destinations = (self.outbounds.hash, self.list_authorizers(), self.hash_gateway_inputs());
         digest((destinations, self.view.ports_version(), self.outbound_inputs(), rules.collect::<Vec<_>>()))
     }
 
@@ -100,6 +110,11 @@ impl ProxyContext<'_> {
                 each.push(resources);
             }
         }
+        each.extend(
+            self.share_gateway(&mut lookups.gateway_routes)
+                .into_iter()
+                .inspect(|it| problems.add(&it.encoded.problems)),
+        );
         for authorizer in self.list_authorizers() {
             each.extend(self.share_authorizer(authorizer, &each).inspect(|it| problems.add(&it.encoded.problems)));
         }
@@ -113,6 +128,7 @@ impl ProxyContext<'_> {
             listeners: merge(|part| &part.listeners),
             routes: merge(|part| &part.routes),
             filters: merge(|part| &part.filters),
+            secrets: merge(|part| &part.secrets),
             eds: parts().flat_map(|part| &part.eds.list).cloned().collect(),
             problems,
             ..EncodedPart::default()

@@ -12,7 +12,6 @@ use prost::Message;
 use super::context::ProxyContext;
 use super::mesh_cache::{InputsHash, digest};
 use super::proxy_cache::points_to;
-use crate::generators::dataplane::inbounds;
 use crate::policies::{POLICIES, Part, Reads};
 use crate::proxy_config::digest::InputsHasher;
 use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Policies};
@@ -76,7 +75,7 @@ impl ProxyRules {
         let Some(rules) = self.get(&registry::MESH_EXTERNAL_AUTHORIZATION).filter(|it| !it.inbound.is_empty()) else {
             return Vec::new();
         };
-        let checks = inbounds(&entry.spec).into_iter().map(|inbound| {
+        let checks = entry.list_inbounds().into_iter().map(|inbound| {
             let own = rules.inbound(&inbound.address, inbound.port.into()).filter(|_| inbound.protocol.is_http());
             own.map(|own| view.list_authorization_checks(entry, inbound.port.into(), own)).unwrap_or_default()
         });

@@ -34,6 +34,8 @@ origins! {
     Ingress = "ingress";
     /// Zone egress listeners.
     Egress = "egress";
+    /// Listeners of a MeshGateway.
+    Gateway = "gateway";
     /// Prometheus endpoints of MeshMetric.
     Prometheus = "prometheus";
     /// The configuration that kuma-dp reads from Envoy.

@@ -17,7 +17,7 @@ use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{Any, Struct, is_packed, pack, required_ads_source};
 use crate::names::{ACCEPTED_IDENTITIES, part_of};
 use crate::proxy_config::{ChainGrants, ContentHash, EncodedResource, ResourceType};
-use crate::resource_set::{CallerRules, Chain, NetworkFilter, Origin};
+use crate::resource_set::{CallerRules, Chain, NetworkFilter, Origin, route_config_mut};
 
 /// Marks a chain with the content of its listener.
 pub(super) const MARK_LISTENER: &str = "listener.";
@@ -113,7 +113,7 @@ impl<'a> ChainSplit<'a> {
     fn count_slots(&self) -> u8 {
         match self.origin {
             Origin::Inbound | Origin::Egress => 2,
-            Origin::Ingress => 1,
+            Origin::Ingress | Origin::Gateway => 1,
             _ => 0,
         }
     }
@@ -130,7 +130,10 @@ impl<'a> ChainSplit<'a> {
         handshake: ContentHash,
         proxy: &ProxyMetadata,
     ) -> Filter {
-        let Some(mut routes) = http::take_routes(&mut hcm, &self.name) else { return NetworkFilter::Hcm(hcm).pack() };
+        // The chains for the certificates of a gateway's listener share its routes.
+        let shared = route_config_mut(&mut hcm).filter(|_| self.origin == Origin::Gateway);
+        let name = shared.map_or(&self.name, |routes| &routes.name).clone();
+        let Some(mut routes) = http::take_routes(&mut hcm, &name) else { return NetworkFilter::Hcm(hcm).pack() };
         if self.callers.is_some() {
             http::move_permissions(&mut hcm, &mut routes);
         }
@@ -149,7 +152,7 @@ impl<'a> ChainSplit<'a> {
         } else {
             NetworkFilter::Hcm(hcm).pack()
         };
-        self.encoded.push(encode(ResourceType::Route, &self.name, &routes));
+        self.encoded.push(encode(ResourceType::Route, &name, &routes));
         filter
     }
 

@@ -40,7 +40,7 @@ const SELF_CONTAINED_FILTERS: [&str; 14] = [
 ];
 
 /// Replaces the inline routes by a reference to them; `None` if a patch has given them another source.
-pub(super) fn take_routes(hcm: &mut HttpConnectionManager, name: &str) -> Option<RouteConfiguration> {
+pub(crate) fn take_routes(hcm: &mut HttpConnectionManager, name: &str) -> Option<RouteConfiguration> {
     let routes = std::mem::take(route_config_mut(hcm)?);
     let rds = Rds { config_source: Some(required_ads_source()), route_config_name: name.to_owned() };
     hcm.route_specifier = Some(RouteSpecifier::Rds(rds));

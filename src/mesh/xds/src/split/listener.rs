@@ -60,8 +60,8 @@ pub(crate) fn split_listener(
 }
 
 fn carries_calls(origin: Origin) -> bool {
-    use Origin::{DirectAccess, Egress, Inbound, Ingress, Outbound, Transparent};
-    matches!(origin, Inbound | Outbound | Transparent | DirectAccess | Ingress | Egress)
+    use Origin::{DirectAccess, Egress, Gateway, Inbound, Ingress, Outbound, Transparent};
+    matches!(origin, Inbound | Outbound | Transparent | DirectAccess | Ingress | Egress | Gateway)
 }
 
 /// Patches select listeners by their tags. In Envoy, a changed label of the Dataplane would only drain the listener.

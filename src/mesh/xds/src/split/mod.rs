@@ -23,6 +23,7 @@ mod resend;
 mod revocation;
 
 pub use closures::{Closure, ClosureCause, find_closures, list_replaced_listeners};
+pub(crate) use http::take_routes;
 pub(crate) use identities::AcceptedIdentities;
 pub(crate) use listener::{SplitResources, split_listener};
 pub(crate) use resend::make_distinct;

@@ -1,5 +1,7 @@
 //! The dataplanes of a mesh, with indexes.
 
+mod gateway;
+
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
@@ -14,6 +16,7 @@ use policy::selection::{Selection, required_labels, select};
 use policy::{Policy, ProxySubject};
 use traffic::{PortSection, WorkloadPort};
 
+pub use self::gateway::GatewayEntry;
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
 use crate::encode::OwnFields;
@@ -33,6 +36,8 @@ pub struct DataplaneEntry {
     pub subject: Arc<ProxySubject>,
     /// Its labels, including the display name.
     pub labels: Labels,
+    /// The MeshGateway that it is an instance of.
+    pub gateway: Option<Arc<GatewayEntry>>,
     /// The destinations that it lists itself. They take precedence over MeshScopes.
     pub(super) own_backends: Option<ReachableBackends>,
     /// Each inbound as an endpoint with its hash, once a service needs it. Changes of other instances do not repeat that work.
@@ -53,12 +58,15 @@ pub(crate) struct InboundFields {
     pub(crate) cluster: OwnFields,
 }
 
-/// Why a Dataplane or a destination cannot be part of a view.
+/// Why a Dataplane, a gateway or a destination cannot be part of a view.
 #[derive(Debug, thiserror::Error)]
 pub enum UnreadableSpec {
     /// The spec was not decoded as this kind.
     #[error("its spec is not that of a {0}")]
     WrongType(Kind),
+    /// It was stored without validation.
+    #[error("{0}")]
+    Invalid(model::Violations),
     /// The fields by which policies select a Dataplane are invalid.
     #[error(transparent)]
     Selection(#[from] PolicySpecError),
@@ -81,6 +89,7 @@ impl DataplaneEntry {
             spec,
             subject,
             labels,
+            gateway: None,
             own_backends,
             endpoints,
             inbound_fields: OnceLock::new(),
@@ -102,6 +111,7 @@ impl DataplaneEntry {
         // The status decides which SPIFFE ID of a zone egress is accepted.
         self.labels == other.labels
             && own.spec == others.spec
+            && self.gateway.as_ref().map(|it| it.hash) == other.gateway.as_ref().map(|it| it.hash)
             && self.presence() == other.presence()
             && (own.status == others.status || !self.spec.is_zone_proxy())
     }

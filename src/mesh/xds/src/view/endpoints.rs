@@ -10,7 +10,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::address::is_ipv6;
-use model::kinds::data_source::{DataSourceType, SecureDataSource};
 use model::kinds::dataplane::{Inbound, Presence};
 use model::kinds::mesh_external_service::MeshExternalService;
 use model::kinds::mesh_service::EndpointState;
@@ -271,12 +270,5 @@ pub(super) fn secrets_of(spec: &MeshExternalService) -> impl Iterator<Item = (&s
             (&v.client_key, Material::PrivateKey),
         ]
     });
-    sources.filter_map(|(source, takes)| Some((secret_name(source.as_ref()?)?, takes)))
-}
-
-fn secret_name(source: &SecureDataSource) -> Option<&str> {
-    match source.kind {
-        DataSourceType::Secret => source.secret_ref.as_ref().map(|reference| reference.name.as_str()),
-        _ => None,
-    }
+    sources.filter_map(|(source, takes)| Some((source.as_ref()?.secret_name()?, takes)))
 }

@@ -1,5 +1,7 @@
 //! Applies a batch of changes to a view: returns the next view and the affected proxies.
 
+mod gateways;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -51,6 +53,8 @@ struct Fold<'a> {
     touched: Touched,
     /// Destinations whose endpoints or identities may have changed.
     stale: BTreeSet<Key>,
+    /// MeshGateways that changed, or whose Secrets did.
+    stale_gateways: BTreeSet<Key>,
     /// Destinations that changed for their callers.
     changed: BTreeSet<Kri>,
     /// Services, routes and the Mesh, if they changed for the policies that refer to them.
@@ -71,6 +75,7 @@ impl<'a> Fold<'a> {
             view: before.clone(),
             touched: Touched::None,
             stale: BTreeSet::new(),
+            stale_gateways: BTreeSet::new(),
             changed: BTreeSet::new(),
             targets: BTreeSet::new(),
             policies: BTreeMap::new(),
@@ -93,6 +98,7 @@ impl<'a> Fold<'a> {
                 self.destination(key, after);
             }
             kind if kind.is_policy => self.policy(key, after, stored.as_ref()),
+            kind if kind == registry::MESH_GATEWAY => self.stale_gateways.extend([key.clone()]),
             kind if kind == registry::MESH_IDENTITY => self.identity(key, after),
             kind if kind == registry::MESH_TRUST => self.trust(key, after),
             kind if kind == registry::MESH_ZONE_ADDRESS => self.zone_address(key, after, stored.as_ref()),
@@ -111,7 +117,7 @@ impl<'a> Fold<'a> {
 
     fn dataplane(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
         let entry = after.and_then(|resource| match DataplaneEntry::read(resource, &self.view.settings) {
-            Ok(entry) => Some(Arc::new(entry)),
+            Ok(entry) => Some(Arc::new(entry.with_gateway(&self.view))),
             Err(why) => {
                 self.view.invalid.insert(key.clone(), why.to_string());
                 None
@@ -316,8 +322,10 @@ impl<'a> Fold<'a> {
         }
     }
 
-    /// Secrets affect the zone egresses that use them, and the callers of these external services.
+    /// Secrets affect the gateways and zone egresses that use them, and the callers of these external services.
     fn secret(&mut self, key: &Key) {
+        let readers = self.view.gateways().filter(|gateway| gateway.reads_secret(&key.name));
+        self.stale_gateways.extend(readers.map(|gateway| gateway.resource.key.clone()));
         for destination in self.view.destinations.list_kind(&self.view.mesh, registry::MESH_EXTERNAL_SERVICE) {
             let Details::External(spec) = &destination.details else { continue };
             if secrets_of(spec).any(|(name, _)| *name == *key.name) {
@@ -341,6 +349,7 @@ impl<'a> Fold<'a> {
     }
 
     fn finish(mut self) -> (MeshView, Touched) {
+        self.refresh_gateways();
         self.apply_targets();
         let has_new_tls = self.policies.contains_key(&registry::MESH_TLS);
         let policies = self.apply_policies();

@@ -10,7 +10,7 @@ use model::kinds::references::{Material, is_own_secret};
 use model::kinds::secret::Secret;
 use model::{Change, Key, Kind, Kri, Resource, Scope, registry};
 
-use super::dataplanes::{DataplaneEntry, Dataplanes};
+use super::dataplanes::{DataplaneEntry, Dataplanes, GatewayEntry};
 use super::destinations::Destinations;
 use super::scope::{AccessTable, MeshedPods, ScopeGroups, ServiceAddresses};
 use super::versions::Versions;
@@ -31,6 +31,7 @@ pub struct MeshView {
     /// All resources that affect proxies, as stored.
     pub(super) resources: OrdMap<Key, Arc<Resource>>,
     pub(super) dataplanes: Dataplanes,
+    pub(super) gateways: OrdMap<Key, Arc<GatewayEntry>>,
     pub(super) destinations: Destinations,
     pub(super) destination_endpoints: OrdMap<Key, DestinationEndpoints>,
     pub(super) versions: Versions,
@@ -64,6 +65,7 @@ impl MeshView {
             settings: Arc::clone(settings),
             resources: OrdMap::new(),
             dataplanes: Dataplanes::default(),
+            gateways: OrdMap::new(),
             destinations: Destinations::default(),
             destination_endpoints: OrdMap::new(),
             versions: Versions::default(),
@@ -237,16 +239,18 @@ impl MeshView {
     /// The value that a resource takes from a Secret of the mesh; `None` if the Secret does not exist, has other
     /// content, or belongs to the control plane.
     pub fn secret_material(&self, name: &str, takes: Material) -> Option<String> {
-        let secret = self.secret(name)?;
-        if is_own_secret(secret, self.identities()) {
-            return None;
-        }
-        secret.spec::<Secret>()?.material(takes).map(str::to_owned)
+        self.usable_secret(name)?.material(takes).map(str::to_owned)
+    }
+
+    /// A Secret that resources may refer to.
+    pub(super) fn usable_secret(&self, name: &str) -> Option<&Secret> {
+        self.secret(name).filter(|secret| !is_own_secret(secret, self.identities()))?.spec()
     }
 
     /// Hides the values of Secrets that the configurations of the mesh's proxies may contain.
     pub fn redactor(&self) -> Redactor {
-        Redactor::for_resources(self.list_kind(registry::MESH_EXTERNAL_SERVICE), |name| self.secret(name))
+        let referring = self.list_kind(registry::MESH_EXTERNAL_SERVICE).chain(self.list_kind(registry::MESH_GATEWAY));
+        Redactor::for_resources(referring, |name| self.secret(name))
     }
 
     fn secret(&self, name: &str) -> Option<&Arc<Resource>> {
@@ -271,7 +275,9 @@ impl MeshView {
 
     /// The first difference to a view of the same resources; `None` when they are equal.
     pub fn difference(&self, other: &Self) -> Option<String> {
-        let dataplanes = |view: &Self| view.dataplanes().map(|d| Arc::clone(d.name())).collect::<Vec<_>>();
+        let dataplanes = |view: &Self| {
+            view.dataplanes().map(|d| (Arc::clone(d.name()), d.gateway.as_ref().map(|it| it.hash))).collect::<Vec<_>>()
+        };
         let destinations = |view: &Self| view.destinations().cloned().collect::<Vec<_>>();
         let policies = |view: &Self| {
             let sets = view.policies.kinds().filter_map(|kind| view.policies.for_kind(kind));
@@ -298,11 +304,12 @@ impl MeshView {
 }
 
 /// The kinds that affect proxies, besides policies and the mesh itself.
-const HELD_KINDS: [Kind; 10] = [
+const HELD_KINDS: [Kind; 11] = [
     registry::DATAPLANE,
     registry::MESH_SERVICE,
     registry::MESH_EXTERNAL_SERVICE,
     registry::MESH_MULTI_ZONE_SERVICE,
+    registry::MESH_GATEWAY,
     registry::MESH_IDENTITY,
     registry::MESH_TRUST,
     registry::MESH_ZONE_ADDRESS,

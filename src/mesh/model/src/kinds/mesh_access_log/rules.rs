@@ -20,8 +20,13 @@ impl SpecType for MeshAccessLog {
 
     fn check(&self, violations: &mut Violations) {
         target_ref::check_top(violations, self.target_ref.as_ref(), !self.rules.is_empty());
-        if !self.to.is_empty() {
-            target_ref::refuse_for_gateway(violations, self.target_ref.as_ref(), "spec.to", "use spec.rules");
+        if self.to.iter().any(|to| !target_ref::is_mesh(Some(&to.target_ref))) {
+            target_ref::refuse_for_gateway(
+                violations,
+                self.target_ref.as_ref(),
+                "spec.to",
+                "use the kind Mesh, or spec.rules",
+            );
         }
         match (self.to.is_empty(), self.rules.is_empty()) {
             (false, false) => violations.add("spec", "'to' must be empty when 'rules' is defined"),

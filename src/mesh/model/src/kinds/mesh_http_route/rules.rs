@@ -74,6 +74,11 @@ impl HttpRouteRule {
         if is_gateway && backends.is_empty() && filters().all(|filter| filter.kind != FilterType::RequestRedirect) {
             violations.add("default.backendRefs", "must be defined for a MeshGateway, unless the rule redirects");
         }
+        match &self.default.external_auth {
+            Some(conf) if is_gateway => violations.nest("default.externalAuth", conf.violations()),
+            Some(_) => violations.add("default.externalAuth", "needs a MeshGateway: use a MeshExternalAuthorization"),
+            None => {}
+        }
         rules::weights(&mut violations, "default.backendRefs", backends.iter().map(|to| to.backend.weight));
         let timeouts = self.default.timeouts.clone().unwrap_or_default();
         rules::not_negative(&mut violations, "default.timeouts.request", timeouts.request);

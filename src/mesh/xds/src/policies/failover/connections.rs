@@ -69,8 +69,10 @@ pub(crate) fn close_silent(view: &MeshView, set: &mut ResourceSet) {
 }
 
 fn accepts_remote_callers(resource: &ListenerResource) -> bool {
-    matches!(resource.origin, Origin::Inbound | Origin::Transparent | Origin::Ingress | Origin::Egress)
-        && resource.is_inbound_direction()
+    matches!(
+        resource.origin,
+        Origin::Inbound | Origin::Transparent | Origin::Ingress | Origin::Egress | Origin::Gateway
+    ) && resource.is_inbound_direction()
         && resource.listener.bind_to_port.is_none_or(|binds| binds.value)
 }
 

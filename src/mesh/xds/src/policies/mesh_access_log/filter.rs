@@ -28,14 +28,20 @@ pub(super) fn select_client(matched: &Match) -> Option<AccessLogFilter> {
     if let Some(sni) = &matched.sni {
         terms.push(format!("connection.requested_server_name == {}", quoted(&sni.value)));
     }
-    if terms.is_empty() {
-        return None;
-    }
-    let config = pack(&ExpressionFilter { expression: terms.join(" && "), ..Default::default() });
-    Some(specified(FilterSpecifier::ExtensionFilter(ExtensionFilter {
+    (!terms.is_empty()).then(|| select_by_expression(terms.join(" && ")))
+}
+
+/// Selects the requests to the virtual hosts whose names have this prefix.
+pub(crate) fn select_hosts(prefix: &str) -> AccessLogFilter {
+    select_by_expression(format!("xds.virtual_host_name.startsWith({})", quoted(prefix)))
+}
+
+fn select_by_expression(expression: String) -> AccessLogFilter {
+    let config = pack(&ExpressionFilter { expression, ..Default::default() });
+    specified(FilterSpecifier::ExtensionFilter(ExtensionFilter {
         name: "envoy.access_loggers.extension_filters.cel".to_owned(),
         config_type: Some(extension_filter::ConfigType::TypedConfig(config)),
-    })))
+    }))
 }
 
 /// A CEL string literal. JSON strings are valid ones.

@@ -63,6 +63,12 @@ pub(super) fn compare(a: &RouteMatch, b: &RouteMatch) -> Ordering {
     rank(a).cmp(&rank(b))
 }
 
+/// The same, but the match for all requests comes last. In Kuma it hides regular expressions; the Gateway API needs them.
+pub(crate) fn compare_with_catch_all_last(a: &RouteMatch, b: &RouteMatch) -> Ordering {
+    let is_last = |matches| compare(matches, &RouteMatch::default()).is_eq();
+    is_last(a).cmp(&is_last(b)).then_with(|| compare(a, b))
+}
+
 fn path_rank(path: Option<&PathMatch>) -> (u8, Reverse<usize>) {
     match path {
         None => (1, Reverse("/".len())),

@@ -1,9 +1,10 @@
 //! Converts merged rules into the ordered routes of an outbound.
 
-use model::kinds::mesh_http_route::{HttpBackendRef, HttpRouteRule, HttpRouteRuleConf, RouteMatch};
+use model::kinds::mesh_http_route::{BackendTls, HttpBackendRef, HttpRouteRule, HttpRouteRuleConf, RouteMatch};
+use model::kinds::target_ref::BackendRef;
 
 use super::filters::{RouteFilter, backend_headers, move_headers_to_backends, share};
-use super::matches::{catch_all, compare, is_catch_all, matchers};
+use super::matches::{catch_all, compare, compare_with_catch_all_last, is_catch_all, matchers};
 use super::{HttpRules, RuleApi, RuleSource, attempts, cors};
 use crate::envoy::core::{DataSource, RuntimeFractionalPercent, data_source::Specifier};
 use crate::envoy::route::route::Action;
@@ -27,7 +28,7 @@ const SERVER_ERROR: u32 = 500;
 const SERVICE_UNAVAILABLE: u32 = 503;
 
 /// One match of one rule, with its backends and filters.
-struct Entry<'a> {
+pub(super) struct Entry<'a> {
     source: &'a RuleSource,
     conf: &'a HttpRouteRuleConf,
     matches: RouteMatch,
@@ -50,23 +51,14 @@ pub(super) fn routes(
     let default_conf = HttpRouteRuleConf::default();
     let mut entries: Vec<Entry<'_>> = Vec::new();
     for (rule, source) in rules.iter() {
-        let (splits, unresolved) = splits(rule, source, own, destinations, clusters);
-        let filters = filters(rule, source, own, destinations, clusters);
-        for matches in &rule.matches {
-            entries.push(Entry {
-                source,
-                conf: &rule.default,
-                matches: matches.clone(),
-                filters: filters.clone(),
-                splits: splits.clone(),
-                unresolved,
-            });
-        }
+        let mut resolve = |reference: &BackendRef, _: Option<&BackendTls>| {
+            Backend::resolve(destinations, &source.namespace, &own.name, reference).filter(|it| serves(it, own))
+        };
+        entries.extend(list_entries(rule, source, Some(own), &mut resolve, clusters));
     }
-    // In Kuma, the match for all requests hides regular expressions. It must not hide those of a Gateway API route.
     let has_gateway_route = rules.sources.iter().any(|source| source.written_as == RuleApi::HttpRoute);
-    let is_last = |entry: &Entry<'_>| has_gateway_route && compare(&entry.matches, &catch_all()).is_eq();
-    entries.sort_by(|a, b| is_last(a).cmp(&is_last(b)).then_with(|| compare(&a.matches, &b.matches)));
+    let order = if has_gateway_route { compare_with_catch_all_last } else { compare };
+    entries.sort_by(|a, b| order(&a.matches, &b.matches));
     if entries.is_empty() {
         entries.push(Entry {
             source: &default_source,
@@ -86,29 +78,31 @@ pub(super) fn routes(
     entries.iter().flat_map(Entry::routes).chain(unmatched).collect()
 }
 
-/// The backends of a rule, and the weight of those that do not exist.
-fn splits(
-    rule: &HttpRouteRule,
-    source: &RuleSource,
-    own: &Backend,
-    destinations: &dyn Destinations,
+/// An entry for each match of a rule. `own` gets the requests if it names no backends. `resolve` finds those that can be used.
+pub(super) fn list_entries<'a>(
+    rule: &'a HttpRouteRule,
+    source: &'a RuleSource,
+    own: Option<&Backend>,
+    resolve: &mut impl FnMut(&BackendRef, Option<&BackendTls>) -> Option<Backend>,
     clusters: &mut Clusters<'_>,
-) -> (Vec<(Split, ClusterWeight)>, u32) {
-    let refs = rule.default.backend_refs.as_deref().unwrap_or_default();
-    if refs.is_empty() {
-        return (vec![(clusters.split(own), ClusterWeight::default())], 0);
-    }
-    let mut splits = Vec::new();
-    let mut unresolved: u32 = 0;
+) -> Vec<Entry<'a>> {
+    let (conf, mut unresolved) = (&rule.default, 0_u32);
+    let refs = conf.backend_refs.as_deref().unwrap_or_default();
+    let mut splits =
+        Vec::from_iter(own.filter(|_| refs.is_empty()).map(|own| (clusters.split(own), ClusterWeight::default())));
     for reference in refs.iter().filter(|reference| reference.backend.weight > 0) {
-        match Backend::resolve(destinations, &source.namespace, &own.name, &reference.backend) {
-            Some(backend) if serves(&backend, own) => {
-                splits.push((clusters.split(&backend), backend_headers(reference)))
-            }
-            Some(_) | None => unresolved = unresolved.saturating_add(reference.backend.weight),
+        match resolve(&reference.backend, reference.tls.as_ref()) {
+            Some(backend) => splits.push((clusters.split(&backend), backend_headers(reference))),
+            None => unresolved = unresolved.saturating_add(reference.backend.weight),
         }
     }
-    (splits, unresolved)
+    let filters = Vec::from_iter(conf.filters.iter().flatten().filter_map(|filter| {
+        RouteFilter::resolve(filter, |mirror| {
+            Some(clusters.cluster(&resolve(&mirror.backend_ref, None).filter(|it| it.weight > 0)?))
+        })
+    }));
+    let entry = |matches| Entry { source, conf, matches, filters: filters.clone(), splits: splits.clone(), unresolved };
+    rule.matches.iter().cloned().map(entry).collect()
 }
 
 /// Whether a backend can serve the requests for `called`. Proxies send HTTP/2, and a TCP port passes it on unchanged.
@@ -117,27 +111,8 @@ fn serves(backend: &Backend, called: &Backend) -> bool {
     backend.port.protocol.is_http() || is_tcp && matches!(called.port.protocol, Protocol::Http2 | Protocol::Grpc)
 }
 
-fn filters<'a>(
-    rule: &'a HttpRouteRule,
-    source: &RuleSource,
-    own: &Backend,
-    destinations: &dyn Destinations,
-    clusters: &mut Clusters<'_>,
-) -> Vec<RouteFilter<'a>> {
-    let mut resolved = Vec::new();
-    for filter in rule.default.filters.iter().flatten() {
-        let filter = RouteFilter::resolve(filter, |mirror| {
-            let backend = Backend::resolve(destinations, &source.namespace, &own.name, &mirror.backend_ref)
-                .filter(|backend| backend.weight > 0 && serves(backend, own))?;
-            Some(clusters.cluster(&backend))
-        });
-        resolved.extend(filter);
-    }
-    resolved
-}
-
 impl Entry<'_> {
-    fn routes(&self) -> Vec<Route> {
+    pub(super) fn routes(&self) -> Vec<Route> {
         let mut routes = Vec::new();
         for matcher in matchers(&self.matches) {
             let mut route = Route {

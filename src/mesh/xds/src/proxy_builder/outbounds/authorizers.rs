@@ -27,18 +27,25 @@ impl ProxyContext<'_> {
         if outbounds.iter().flat_map(|it| it.encoded.clusters.entries()).any(|it| *it.resource.name == *name) {
             return None;
         }
-        let (mut set, mut of_service) = (ResourceSet::new(), None);
+        let of_service = match authorizer {
+            Authorizer::Service(kri) => {
+                Some((self.view.port(kri)?.client_hash, self.rules_digest(self.destination_rules(), kri)))
+            }
+            Authorizer::Local(..) => None,
+        };
+        Some(self.shared().outbounds.get_or_make(digest((name, of_service, self.outbound_inputs())), || {
+            let mut set = ResourceSet::new();
+            self.add_authorizer_cluster(authorizer, &mut set);
+            OutboundResources::without_address(self.finish(Part::Outbound, &self.traits(), set))
+        }))
+    }
+
+    pub(super) fn add_authorizer_cluster(&self, authorizer: &Authorizer, set: &mut ResourceSet) {
         match authorizer {
             Authorizer::Service(kri) => {
-                let port = self.view.port(kri)?;
-                of_service = Some((port.client_hash, self.rules_digest(self.destination_rules(), kri)));
-                add_cluster(kri, &port.port, self.identity.as_ref(), &mut set);
+                self.view.port(kri).into_iter().for_each(|it| add_cluster(kri, &it.port, self.identity.as_ref(), set))
             }
             Authorizer::Local(port, protocol) => set.add_cluster(build_local_cluster(*port, protocol)),
         }
-        Some(self.shared().outbounds.get_or_make(digest((name, of_service, self.outbound_inputs())), || {
-            let encoded = self.finish(Part::Outbound, &self.traits(), set);
-            OutboundResources { encoded, address: String::new(), backends: Vec::new() }
-        }))
     }
 }

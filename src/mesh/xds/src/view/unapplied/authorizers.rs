@@ -7,7 +7,6 @@ use model::UnappliedReason::{NoAuthorizationService, NoMatch};
 use model::registry::MESH_EXTERNAL_AUTHORIZATION;
 use policy::{InboundRule, Shadow};
 
-use crate::generators::dataplane::inbounds;
 use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
@@ -16,7 +15,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let mut results = BTreeMap::<_, (bool, Option<String>)>::new();
     for entry in view.dataplanes() {
         let rules = all.rules(&entry.subject, Shadow::Excluded);
-        for inbound in inbounds(&entry.spec).iter().filter(|inbound| inbound.protocol.is_http()) {
+        for inbound in entry.list_inbounds().iter().filter(|inbound| inbound.protocol.is_http()) {
             let Some(own) = rules.inbound(&inbound.address, inbound.port.into()) else { continue };
             let checks = view.list_authorization_checks(entry, inbound.port.into(), own);
             for (index, rule) in own.rules.iter().enumerate() {

@@ -3,6 +3,7 @@
 //! The result depends only on the view, so it is the same on every replica and clears when the cause is fixed.
 
 mod authorizers;
+mod gateways;
 mod passthrough;
 mod plaintext;
 mod policies;

@@ -11,15 +11,19 @@ use model::kinds::mesh_request_authentication::{
     FetchedKeySet, MeshRequestAuthentication, RequestAuthenticationStatus,
 };
 use model::kinds::target_ref::{BackendRef, RefKind};
+use model::labels::GATEWAY;
 use model::registry::{
-    DATAPLANE, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION,
+    DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS,
+    MESH_TRAFFIC_PERMISSION,
 };
 use model::{Kri, Resource, Unapplied};
 use policy::Policy;
 use policy::backend::{self, Unresolved};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
-use policy::warnings::{KnownTrustDomains, KnownWorkloads, find_tcp_port, find_unknown_issuer, label_hint, typo_hint};
+use policy::warnings::{
+    KnownTrustDomains, KnownWorkloads, explain_unattached, find_tcp_port, find_unknown_issuer, label_hint, typo_hint,
+};
 
 use crate::view::identities::has_provider;
 use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
@@ -47,11 +51,14 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             if !policy.resource.is_local() {
                 continue;
             }
-            if policy.spec.target_ref.kind != RefKind::Mesh {
+            if policy.spec.target_ref.kind != RefKind::Mesh && policy.spec.target_ref.label(GATEWAY).is_none() {
                 let hint = typo_hint(&policy.spec.target_ref, view.list_kind(DATAPLANE));
                 found.push(Unapplied::new(key, NoMatch, format!("spec.targetRef selects no Dataplane{hint}")));
             }
         }
+        found.extend(
+            explain_unattached(policy, view.list_kind(MESH_GATEWAY)).map(|why| Unapplied::new(key, NoMatch, why)),
+        );
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
             found.extend(without_identity(view, policy, &plaintext));
         }
@@ -149,6 +156,7 @@ fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &B
             let labels = backend.target.labels.clone().unwrap_or_default();
             Some(format!("no {} has the labels {labels:?}{}", backend.target.kind, label_hint(&labels)))
         }
+        Err(why @ Unresolved::OnlyElsewhere) if route.spec.is_gateway_route => Some(why.to_string()),
         // It depends on the called service, and is reported with the configuration of the proxy.
         Err(Unresolved::OnlyElsewhere) => None,
     }

@@ -12,7 +12,7 @@ use model::{Key, Resource, Unapplied, input, names, registry, shortened};
 use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
-use super::{passthrough, plaintext, policies, scopes, services};
+use super::{gateways, passthrough, plaintext, policies, scopes, services};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
@@ -28,6 +28,7 @@ impl MeshView {
             found.extend(missing_service(self, entry));
         }
         policies::check(self, &mut found);
+        gateways::check(self, &mut found);
         passthrough::check(self, &mut found);
         scopes::check(self, &mut found);
         services::check(self, &mut found);

@@ -1,0 +1,87 @@
+//! The virtual hosts of a gateway.
+
+use model::kinds::mesh_gateway::GatewayListener;
+
+use crate::envoy::route::redirect_action::SchemeRewriteSpecifier;
+use crate::envoy::route::{DirectResponseAction, RedirectAction, Route, VirtualHost, route::Action};
+use crate::generators::envoy_builders::prefix_match;
+use crate::names::part_of;
+use crate::resource_set::FilterStage;
+
+/// Asks the client for another connection (RFC 9110, section 15.5.20).
+const MISDIRECTED_REQUEST: u32 = 421;
+
+/// The name of the virtual host for a hostname of a listener.
+pub(crate) fn name_host(listener: &GatewayListener, hostname: &str) -> String {
+    part_of(listener.hostname(), hostname)
+}
+
+/// Requests that match none of the routes get 404.
+pub(crate) fn build_host(listener: &GatewayListener, hostname: &str, mut routes: Vec<Route>) -> VirtualHost {
+    for route in &mut routes {
+        if let Some(Action::Redirect(redirect)) = &mut route.action {
+            route.typed_per_filter_config.remove(FilterStage::RedirectPort.name());
+            redirect.port_redirect = choose_redirect_port(redirect, listener);
+        }
+    }
+    VirtualHost {
+        name: name_host(listener, hostname),
+        domains: vec![hostname.to_owned()],
+        routes,
+        ..Default::default()
+    }
+}
+
+/// For the hostname of another listener on the port. Browsers use one connection for all names of its certificate.
+pub(crate) fn build_misdirected_host(other: &GatewayListener) -> VirtualHost {
+    let action = Action::DirectResponse(DirectResponseAction { status: MISDIRECTED_REQUEST, ..Default::default() });
+    build_host(
+        other,
+        other.hostname(),
+        vec![Route { r#match: Some(prefix_match("/")), action: Some(action), ..Default::default() }],
+    )
+}
+
+/// The default is the port of a new scheme, or else that of the listener, as in the Gateway API. With 0, Envoy writes no port after
+/// a new host, and otherwise keeps that of the request.
+fn choose_redirect_port(redirect: &RedirectAction, listener: &GatewayListener) -> u32 {
+    let default_port = |is_https| if is_https { 443 } else { 80 };
+    let (own, own_default) = (u32::from(listener.port), default_port(listener.uses_tls()));
+    let of_scheme = match &redirect.scheme_rewrite_specifier {
+        Some(SchemeRewriteSpecifier::SchemeRedirect(scheme)) => Some(default_port(scheme == "https")),
+        Some(SchemeRewriteSpecifier::HttpsRedirect(_)) | None => None,
+    };
+    let has_new_host = !redirect.host_redirect.is_empty();
+    let port = Some(redirect.port_redirect).filter(|port| *port != 0).or(of_scheme).or(has_new_host.then_some(own));
+    let is_implied = port == of_scheme.or(Some(own_default)) && (has_new_host || own == own_default);
+    port.filter(|_| !is_implied).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_redirect_names_only_the_ports_that_a_client_would_not_choose() {
+        for (own, scheme, host, port, expected) in [
+            (80, Some("https"), "", 0, 0),
+            (8080, Some("https"), "", 0, 443),
+            (8080, Some("https"), "a", 0, 0),
+            (8080, None, "", 0, 0),
+            (8080, None, "a", 0, 8080),
+            (8080, None, "a", 80, 0),
+            (80, Some("https"), "", 8443, 8443),
+        ] {
+            let redirect = RedirectAction {
+                scheme_rewrite_specifier: scheme.map(|it| SchemeRewriteSpecifier::SchemeRedirect(it.to_owned())),
+                host_redirect: host.to_owned(),
+                port_redirect: port,
+                ..Default::default()
+            };
+            let listener = serde_json::from_value(json!({"port": own, "protocol": "HTTP"})).unwrap();
+            assert_eq!(choose_redirect_port(&redirect, &listener), expected, "{own} {redirect:?}");
+        }
+    }
+}

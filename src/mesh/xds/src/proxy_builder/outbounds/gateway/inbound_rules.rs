@@ -1,0 +1,93 @@
+//! What policies add to a listener of a gateway.
+
+use std::collections::HashMap;
+use std::slice::from_ref;
+
+use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
+use model::Kri;
+use model::kinds::mesh_gateway::GatewayListener;
+
+use crate::envoy::accesslog::AccessLog;
+use crate::envoy::hcm::http_connection_manager::Tracing;
+use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
+use crate::envoy::{Any, unpack};
+use crate::generators::gateway::{CHECKS_FILTER, as_inbound, build_checks};
+use crate::generators::inbound::{self, InboundTraits};
+use crate::generators::outbound::{OutboundListener, http_listener};
+use crate::policies::{self, Part, ProxyTraits, UnappliedPolicies};
+use crate::protocol::Protocol;
+use crate::proxy_builder::context::ProxyContext;
+use crate::resource_set::{FilterStage, ListenerResource, NetworkFilter, ResourceSet, route_config_mut, routes_mut};
+
+/// The effects of inbound rules and MeshTrace.
+#[derive(Default)]
+pub(super) struct ListenerRules {
+    /// They precede the connection manager or the TCP proxy.
+    pub(super) network_filters: Vec<NetworkFilter>,
+    /// For each virtual host, by the name of an HTTP filter.
+    pub(super) filter_configs: HashMap<String, Any>,
+    pub(super) removed_headers: Vec<String>,
+    pub(super) loggers: Vec<AccessLog>,
+    pub(super) tracing: Option<Tracing>,
+}
+
+impl ProxyContext<'_> {
+    /// `index` is the position of the listener in its MeshGateway.
+    pub(super) fn apply_listener_rules(
+        &self,
+        index: usize,
+        listener: &GatewayListener,
+        unapplied: &mut UnappliedPolicies,
+    ) -> ListenerRules {
+        let inbounds = &[as_inbound(listener)];
+        let traits = InboundTraits { labels: self.labels(), transparent: false, internal: self.internal() };
+        let mut set = ResourceSet::new();
+        set.add_listener(inbound::listener(&inbounds[0], &traits));
+        let authorization_checks = self.authorization_checks.get(index).map(from_ref).unwrap_or_default();
+        // Without an identity, the inbound gets neither the mTLS nor the permissions of the mesh.
+        let proxy = ProxyTraits { inbounds, authorization_checks, identity: None, ..self.traits() };
+        policies::apply(Part::Inbounds, &self.rules, &proxy, &mut set, unapplied);
+        let mut rules = ListenerRules::default();
+        for filter in set.listeners.into_values().flat_map(|it| it.chains).flat_map(|chain| chain.filters) {
+            match filter {
+                NetworkFilter::Hcm(hcm) => rules.take_http(*hcm),
+                NetworkFilter::TcpProxy(proxy) => rules.loggers = proxy.access_log,
+                NetworkFilter::Other(_) => rules.network_filters.push(filter),
+            }
+        }
+        rules
+    }
+
+    /// The loggers for the HTTP calls to all destinations.
+    pub(super) fn list_outbound_loggers(&self, unapplied: &mut UnappliedPolicies) -> Vec<AccessLog> {
+        let (mut set, to_mesh) = (ResourceSet::new(), OutboundListener::new("", 0, Kri::mesh(self.view.mesh())));
+        set.add_listener(http_listener(&to_mesh, Protocol::Http, &self.outbound_traits, Vec::new()));
+        policies::apply(Part::Outbound, &self.rules, &self.traits(), &mut set, unapplied);
+        set.listeners
+            .values_mut()
+            .flat_map(ListenerResource::hcms_mut)
+            .flat_map(|hcm| hcm.access_log.drain(..))
+            .collect()
+    }
+}
+
+impl ListenerRules {
+    fn take_http(&mut self, mut hcm: HttpConnectionManager) {
+        // Routes for particular workloads come first, and match no client of a gateway.
+        self.filter_configs
+            .extend(routes_mut(&mut hcm).last().into_iter().flat_map(|it| it.typed_per_filter_config.drain()));
+        self.removed_headers
+            .extend(route_config_mut(&mut hcm).into_iter().flat_map(|it| it.request_headers_to_remove.drain(..)));
+        let checks = build_checks("host", hcm.http_filters.into_iter().filter_map(take_check));
+        self.filter_configs.extend(checks.map(|checks| (CHECKS_FILTER.to_owned(), checks)));
+        (self.loggers, self.tracing) = (hcm.access_log, hcm.tracing);
+    }
+}
+
+/// `None` for the filters that each gateway has, and for those that apply to particular workloads.
+fn take_check(filter: HttpFilter) -> Option<Any> {
+    let is_constant = matches!(FilterStage::from_filter(&filter), Some(FilterStage::RateLimit | FilterStage::Router));
+    let ConfigType::TypedConfig(config) = filter.config_type.filter(|_| !is_constant)? else { return None };
+    let Some(wrapper) = unpack::<ExtensionWithMatcher>(&config) else { return Some(config) };
+    wrapper.extension_config.filter(|_| wrapper.xds_matcher.is_none_or(|it| it.matcher_type.is_none()))?.typed_config
+}

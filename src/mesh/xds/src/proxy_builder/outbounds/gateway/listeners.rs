@@ -1,0 +1,207 @@
+//! Assembles the Envoy listeners of a gateway from its routes, its inbound rules and its certificates.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener, GatewayProtocol, GatewayTls, hostname};
+use model::{Key, Unapplied};
+use policy::selection::gateway_routes::attach_routes;
+use policy::{Policy, RuleOrigin};
+
+use super::inbound_rules::ListenerRules;
+use super::routes::{GatewayRoute, RouteItem};
+use crate::envoy::accesslog::AccessLog;
+use crate::envoy::route::{Route, VirtualHost};
+use crate::generators::gateway::{
+    ServerTls, build_connection_manager, build_host, build_listener, build_misdirected_host, match_server_name,
+    name_host,
+};
+use crate::generators::identity::certificate_secret;
+use crate::names::{self, BACKEND_CERTIFICATE, part_of};
+use crate::policies::UnappliedPolicies;
+use crate::policies::guards::limit_connections;
+use crate::policies::mesh_access_log::filter::select_hosts;
+use crate::policies::mesh_http_route::matches::compare_with_catch_all_last;
+use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::{ListenerForm, call_log};
+use crate::resource_set::{Chain, NetworkFilter, Origin, ResourceSet};
+use crate::split::take_routes;
+use crate::view::GatewayEntry;
+
+/// What the listeners are made of.
+pub(super) struct GatewayListeners<'a> {
+    pub(super) proxy: &'a ProxyContext<'a>,
+    pub(super) gateway: &'a GatewayEntry,
+    /// Its routes, lowest precedence first.
+    pub(super) policies: &'a [Arc<Policy>],
+    pub(super) routes: BTreeMap<&'a Key, &'a GatewayRoute>,
+}
+
+/// One listener of the MeshGateway.
+struct Section<'a> {
+    listener: &'a GatewayListener,
+    rules: ListenerRules,
+    /// The routes of each hostname, highest precedence first.
+    hosts: BTreeMap<&'a str, Vec<&'a RouteItem>>,
+}
+
+impl<'a> GatewayListeners<'a> {
+    /// The listeners and secrets, and the rules that could not be applied.
+    pub(super) fn build(&self) -> (ResourceSet, Vec<Unapplied>) {
+        let (conf, mut unapplied) = (&self.gateway.spec.conf, UnappliedPolicies::default());
+        let outbound_loggers = self.proxy.list_outbound_loggers(&mut unapplied);
+        let find = |it: &RuleOrigin| self.routes.get(&it.policy.resource.key)?.items.get(it.rule_index);
+        let mut ports = BTreeMap::<_, Vec<_>>::new();
+        for (index, listener) in conf.listeners.iter().enumerate() {
+            let mut rules = self.proxy.apply_listener_rules(index, listener, &mut unapplied);
+            rules.loggers.extend(outbound_loggers.iter().filter(|_| listener.is_http()).cloned());
+            let hosts = attach_routes(conf, listener, self.policies).into_iter();
+            let hosts = hosts.map(|(name, items)| (name, items.iter().filter_map(find).collect())).collect();
+            ports.entry(listener.port).or_default().push(Section { listener, rules, hosts });
+        }
+        let mut set = ResourceSet::new();
+        for sections in ports.values() {
+            let chains = self.build_chains(sections, &mut set);
+            set.add_listener(build_listener(self.proxy.choose_bind_address(), sections[0].listener, chains));
+        }
+        if let Some(it) = conf.backend_certificate.as_ref().and_then(|secret| self.gateway.certificate(secret)) {
+            set.add_secret(
+                Origin::Gateway,
+                certificate_secret(BACKEND_CERTIFICATE, it.chain_pem.as_bytes(), it.key_pem.as_bytes()),
+            );
+        }
+        (set, unapplied.0)
+    }
+
+    /// The filter chains of a port. One without filters closes the connections for its name, so that no other chain gets them.
+    fn build_chains(&self, sections: &[Section<'_>], set: &mut ResourceSet) -> Vec<Chain> {
+        if sections[0].listener.protocol == GatewayProtocol::Http {
+            return vec![build_http_chain(sections, hostname::ANY, Vec::new())];
+        }
+        let mut by_name = BTreeMap::new();
+        for section @ Section { listener, hosts, .. } in sections {
+            if listener.is_http() {
+                let others =
+                    sections.iter().map(|it| it.listener).filter(|it| it != listener).map(build_misdirected_host);
+                let chain = build_http_chain(std::slice::from_ref(section), listener.hostname(), others.collect());
+                by_name.insert(listener.hostname(), (*listener, chain));
+            } else {
+                by_name.extend(hosts.iter().map(|(name, items)| (*name, (*listener, section.build_tcp_chain(items)))));
+            }
+        }
+        let (names, mut chains) = (Vec::from_iter(by_name.keys().copied()), Vec::new());
+        for (name, (listener, chain)) in by_name {
+            match listener.terminated_tls().map(|tls| self.read_secrets(listener, tls)) {
+                None => chains.push(match_server_name(chain, name)),
+                Some(None) => chains.push(match_server_name(Chain::default(), name)),
+                Some(Some(tls)) => chains.extend(self.terminate_tls(chain, name, &names, &tls, set)),
+            }
+        }
+        chains
+    }
+
+    /// `None` if the listener has no valid certificate, or cannot verify its clients.
+    fn read_secrets(&self, listener: &'a GatewayListener, tls: &'a GatewayTls) -> Option<ServerTls<'a>> {
+        let clients = match &tls.client_validation {
+            Some(it) => {
+                let cas = self.gateway.client_cas.get(it.ca.name())?.as_deref().ok()?;
+                Some((cas, it.mode.as_ref().unwrap_or(&ClientValidationMode::Required)))
+            }
+            None => None,
+        };
+        let certificates =
+            Vec::from_iter(tls.certificates.iter().filter_map(|secret| self.gateway.certificate(secret)));
+        (!certificates.is_empty()).then_some(ServerTls { listener, certificates, clients })
+    }
+
+    /// The chain for `name`, and a copy for each name in its certificates that it would serve. `all` are those of the port.
+    fn terminate_tls(
+        &self,
+        mut chain: Chain,
+        name: &str,
+        all: &[&str],
+        tls: &ServerTls<'_>,
+        set: &mut ResourceSet,
+    ) -> Vec<Chain> {
+        let is_own = |other: &&str| {
+            let covering = all.iter().filter(|it| hostname::covers(it, other));
+            *other != name && covering.max_by_key(|it| hostname::rank(it)) == Some(&name)
+        };
+        let others = BTreeSet::from_iter(
+            tls.certificates.iter().flat_map(|it| &it.hostnames).map(String::as_str).filter(is_own),
+        );
+        let mut secure = |mut chain: Chain, name: &str| {
+            chain.chain.transport_socket = Some(tls.build_socket(name, set));
+            match_server_name(chain, name)
+        };
+        if others.is_empty() {
+            return vec![secure(chain, name)];
+        }
+        let first = secure(chain.clone(), name);
+        if let Some(hcm) = chain.hcm_mut().filter(|_| self.proxy.inputs.form == ListenerForm::Split) {
+            take_routes(hcm, &name_routes(tls.listener, name));
+        }
+        [first].into_iter().chain(others.into_iter().map(|other| secure(chain.clone(), other))).collect()
+    }
+}
+
+fn name_routes(listener: &GatewayListener, server_name: &str) -> String {
+    part_of(&names::gateway(listener.port), server_name)
+}
+
+/// The chain that these listeners share.
+fn build_http_chain(sections: &[Section<'_>], server_name: &str, mut hosts: Vec<VirtualHost>) -> Chain {
+    hosts.extend(sections.iter().flat_map(Section::build_hosts));
+    // The listeners of a port cannot have their own limits of connections.
+    let first = sections.iter().find(|it| !it.rules.network_filters.is_empty()).unwrap_or(&sections[0]);
+    let mut hcm = build_connection_manager(&name_routes(first.listener, server_name), first.listener, hosts);
+    let is_common = |logger: &&AccessLog| sections.iter().all(|it| it.rules.loggers.contains(logger));
+    hcm.access_log.extend(first.rules.loggers.iter().filter(is_common).cloned());
+    for Section { listener, rules, .. } in sections {
+        let own = rules.loggers.iter().filter(|it| !is_common(it) && it.filter.is_none());
+        hcm.access_log
+            .extend(own.map(|it| AccessLog { filter: Some(select_hosts(&name_host(listener, ""))), ..it.clone() }));
+    }
+    hcm.tracing.clone_from(&first.rules.tracing);
+    first.build_chain(NetworkFilter::Hcm(Box::new(hcm)))
+}
+
+impl Section<'_> {
+    /// A request that matches no route of its hostname goes on to those of less specific ones.
+    fn build_hosts(&self) -> impl Iterator<Item = VirtualHost> {
+        let mut wildcards = Vec::from_iter(self.hosts.iter().filter(|(name, _)| name.starts_with('*')));
+        wildcards.sort_by_key(|(name, _)| Reverse(hostname::rank(name)));
+        self.hosts.iter().map(move |(name, own)| {
+            let covering = wildcards.iter().filter(|(other, _)| *other != name && hostname::covers(other, name));
+            let routes =
+                [own].into_iter().chain(covering.map(|(_, items)| *items)).flat_map(|items| sort_routes(items));
+            VirtualHost {
+                typed_per_filter_config: self.rules.filter_configs.clone(),
+                request_headers_to_remove: self.rules.removed_headers.clone(),
+                ..build_host(self.listener, name, routes.collect())
+            }
+        })
+    }
+
+    fn build_tcp_chain(&self, items: &[&RouteItem]) -> Chain {
+        let Some(mut proxy) = items.first().and_then(|item| item.tcp.clone()) else { return Chain::default() };
+        call_log::add_user_loggers(&mut proxy, self.rules.loggers.clone());
+        self.build_chain(NetworkFilter::TcpProxy(proxy))
+    }
+
+    fn build_chain(&self, last: NetworkFilter) -> Chain {
+        let mut chain = Chain::from_filters(self.rules.network_filters.iter().cloned().chain([last]).collect());
+        if let Some(limits) = self.listener.resources {
+            limit_connections(&mut chain, &names::gateway(self.listener.port), limits.connection_limit.into());
+        }
+        chain
+    }
+}
+
+/// The most specific match comes first, and of equal ones that of the first item.
+fn sort_routes(items: &[&RouteItem]) -> impl Iterator<Item = Route> {
+    let mut matches = Vec::from_iter(items.iter().flat_map(|item| &item.http));
+    matches.sort_by(|(a, _), (b, _)| compare_with_catch_all_last(a, b));
+    matches.into_iter().flat_map(|(_, routes)| routes).cloned()
+}

@@ -1,0 +1,185 @@
+//! The Envoy routes and clusters of one route of a gateway. They do not depend on its listeners, or on other routes.
+
+use std::hash::Hash;
+use std::sync::Arc;
+
+use model::kinds::mesh_external_authorization::ExternalAuthorizationConf;
+use model::kinds::mesh_http_route::{MeshHttpRoute, RouteMatch};
+use model::kinds::mesh_tcp_route::MeshTcpRoute;
+use model::registry::MESH_TIMEOUT;
+use model::{Kri, Unapplied, UnappliedReason};
+use policy::Policy;
+use policy::backend::list_in_policy;
+
+use crate::envoy::route::{Route, route::Action};
+use crate::envoy::tcp_proxy::TcpProxy;
+use crate::envoy::{Any, duration, seconds};
+use crate::generators::authorization::{build_failing_filter, build_filters};
+use crate::generators::gateway::{BackendClient, CHECKS_FILTER, build_checks};
+use crate::names::port_of_cluster;
+use crate::policies::destinations::{Destinations, OutboundInputs};
+use crate::policies::mesh_http_route::RuleSource;
+use crate::policies::mesh_http_route::gateway::generate_rule;
+use crate::policies::mesh_timeout::UNUSED_CONNECTION;
+use crate::policies::{Part, mesh_tcp_route};
+use crate::protocol::Protocol;
+use crate::proxy_builder::context::ProxyContext;
+use crate::proxy_builder::outbounds::OutboundResources;
+use crate::proxy_config::digest::{InputsHash, InputsHasher};
+use crate::resource_set::{ListenerResource, ResourceSet};
+
+/// As Envoy recommends for an edge proxy. Without it, any client could keep requests to applications open for ever.
+const STREAM_IDLE_TIMEOUT_S: i64 = 300;
+
+/// A MeshHTTPRoute or MeshTCPRoute, with the policies for its backends applied.
+#[derive(Debug)]
+pub(crate) struct GatewayRoute {
+    pub(super) key: InputsHash,
+    pub(super) clusters: Arc<OutboundResources>,
+    /// For each item of `to`.
+    pub(super) items: Vec<RouteItem>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RouteItem {
+    /// The Envoy routes of each match.
+    pub(super) http: Vec<(RouteMatch, Vec<Route>)>,
+    pub(super) tcp: Option<Box<TcpProxy>>,
+}
+
+/// The outbounds of the rules of a route.
+#[derive(Default)]
+struct RuleOutbounds<'a> {
+    set: ResourceSet,
+    /// The index of the item, and the matches. The listener has the position in this list as its name.
+    rules: Vec<(usize, &'a [RouteMatch])>,
+    unapplied: Vec<Unapplied>,
+}
+
+impl<'a> RuleOutbounds<'a> {
+    fn add(&mut self, item: usize, matches: &'a [RouteMatch], mut listener: ListenerResource) {
+        listener.listener.name = self.rules.len().to_string();
+        self.rules.push((item, matches));
+        self.set.add_listener(listener);
+    }
+}
+
+impl ProxyContext<'_> {
+    /// `inputs` is the hash of what all outbounds depend on.
+    pub(super) fn share_gateway_route(
+        &self,
+        policy: &Policy,
+        client: &BackendClient<'_>,
+        inputs: InputsHash,
+    ) -> Arc<GatewayRoute> {
+        let mut hasher = InputsHasher::default();
+        let of_route = self.rules_digest(self.destination_rules(), &policy.kri);
+        (inputs, client, policy.cache_key(), policy.resource.spec.json(), of_route).hash(&mut hasher);
+        for backend in list_in_policy(policy) {
+            let port =
+                self.view.resolve(&policy.kri.namespace, &policy.kri, &backend).and_then(|kri| self.view.port(&kri));
+            port.map(|it| (it.client_hash, self.rules_digest(self.destination_rules(), &it.port.kri)))
+                .hash(&mut hasher);
+        }
+        let key = hasher.digest();
+        self.shared().gateway_routes.get_or_make(key, || self.make_gateway_route(key, policy, client))
+    }
+
+    fn make_gateway_route(&self, key: InputsHash, policy: &Policy, client: &BackendClient<'_>) -> GatewayRoute {
+        self.shared().count(|count| &mut count.generated_outbounds);
+        let RuleOutbounds { mut set, rules, unapplied } = self.generate_rules(policy, client);
+        let mut problems = self.edit(Part::Outbound, &self.traits(), self.patches.as_deref(), &mut set);
+        problems.unapplied.extend(unapplied);
+        close_unused_connections(&mut set);
+        let mut items = Vec::from_iter(policy.spec.to.iter().map(|_| RouteItem::default()));
+        let mut listeners = std::mem::take(&mut set.listeners);
+        for (position, (item, matches)) in rules.into_iter().enumerate() {
+            let Some((listener, item)) = listeners.get_mut(&position.to_string()).zip(items.get_mut(item)) else {
+                continue;
+            };
+            self.end_idle_streams(&policy.kri, listener);
+            let hosts = listener.route_configs_mut().flat_map(|config| config.virtual_hosts.drain(..));
+            item.http.extend(matches.iter().cloned().zip(hosts.map(|host| host.routes)));
+            item.tcp = listener.tcp_proxies_mut().next().map(|proxy| Box::new(std::mem::take(proxy)));
+        }
+        GatewayRoute { key, clusters: Arc::new(OutboundResources::without_address(self.encode(set, problems))), items }
+    }
+
+    fn generate_rules<'p>(&self, policy: &'p Policy, client: &BackendClient<'_>) -> RuleOutbounds<'p> {
+        let (traits, identity) = (&self.outbound_traits, self.identity.as_ref());
+        let inputs = OutboundInputs { outbounds: &[], traits, identity, destinations: self.view };
+        let (mut all, mesh) = (RuleOutbounds::default(), Kri::mesh(self.view.mesh()));
+        for (item, to) in policy.resource.spec::<MeshHttpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
+            let source = RuleSource::new(policy, item);
+            for rule in &to.rules {
+                let (mut listener, errors) = generate_rule(&inputs, client, &mesh, (rule, &source), &mut all.set);
+                all.unapplied.extend(errors.iter().map(|why| {
+                    Unapplied::new(
+                        &policy.resource.key,
+                        UnappliedReason::InvalidConfiguration,
+                        format!("spec.to[{item}]: requests fail: {why}"),
+                    )
+                }));
+                let filters = rule.default.external_auth.as_ref().map(|conf| self.authorize(policy, conf, &mut all));
+                let checks =
+                    build_checks("route", filters.unwrap_or_default()).map(|it| (CHECKS_FILTER.to_owned(), it));
+                listener.routes_mut().for_each(|route| route.typed_per_filter_config.extend(checks.clone()));
+                all.add(item, &rule.matches, listener);
+            }
+        }
+        for (item, to) in policy.resource.spec::<MeshTcpRoute>().into_iter().flat_map(|spec| &spec.to).enumerate() {
+            if let Some(rule) = to.rules.first()
+                && let Some(listener) = mesh_tcp_route::generate_for_gateway(&inputs, &policy.kri, rule, &mut all.set)
+            {
+                all.add(item, &[], listener);
+            }
+        }
+        all
+    }
+
+    /// The filters that ask the authorization service of a rule.
+    fn authorize(&self, policy: &Policy, conf: &ExternalAuthorizationConf, all: &mut RuleOutbounds<'_>) -> Vec<Any> {
+        match self.view.resolve_authorizer(&policy.kri.namespace, conf) {
+            Ok(authorizer) => {
+                self.add_authorizer_cluster(&authorizer, &mut all.set);
+                build_filters(&[(Arc::new(conf.clone()), authorizer.name_cluster())])
+            }
+            Err(why) => {
+                let message = format!("externalAuth: requests fail: {why}");
+                all.unapplied.push(Unapplied::new(
+                    &policy.resource.key,
+                    UnappliedReason::NoAuthorizationService,
+                    message,
+                ));
+                vec![build_failing_filter()]
+            }
+        }
+    }
+
+    /// The default MeshTimeout of a mesh turns this timeout off for the sake of sidecars. Any other one decides.
+    fn end_idle_streams(&self, route: &Kri, listener: &mut ListenerResource) {
+        let rule = self.rules.get(&MESH_TIMEOUT).zip(listener.destination.as_ref()).and_then(|(rules, backend)| {
+            rules.to.for_route(route, backend).or_else(|| rules.to.for_destination(backend).cloned())
+        });
+        let mut written = rule.iter().flat_map(|rule| &rule.origin).filter(|item| !item.policy.is_default);
+        if written.any(|item| !item.policy.spec.to[item.rule_index].conf["http"]["streamIdleTimeout"].is_null()) {
+            return;
+        }
+        for route in listener.routes_mut() {
+            if let Some(Action::Route(action)) = &mut route.action {
+                let of_request = action.timeout.filter(|timeout| timeout.seconds >= STREAM_IDLE_TIMEOUT_S);
+                action.idle_timeout = of_request.or(Some(seconds(STREAM_IDLE_TIMEOUT_S)));
+            }
+        }
+    }
+}
+
+/// These HTTP/1.1 connections end at the application, like those of an inbound.
+fn close_unused_connections(set: &mut ResourceSet) {
+    for (_, cluster) in
+        set.clusters.iter_mut().filter(|(name, it)| port_of_cluster(name) != *name && it.protocol == Protocol::Http)
+    {
+        let timeout = &mut cluster.http_options_mut().common_http_protocol_options.get_or_insert_default().idle_timeout;
+        *timeout = timeout.filter(|own| *own != seconds(0)).or(Some(duration(UNUSED_CONNECTION.to_std())));
+    }
+}

@@ -1,0 +1,119 @@
+//! The MeshGateways of a mesh with their certificates, and their instances.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use identity::gateway_certificate::{GatewayCertificate, GatewayCertificateError, read_certificates};
+use model::kinds::data_source::NamedSecret;
+use model::kinds::dataplane::ProxyRole;
+use model::kinds::mesh_gateway::MeshGateway;
+use model::kri::display_name;
+use model::labels::{GATEWAY, NAMESPACE, ZONE};
+use model::{Labels, Resource, registry};
+
+use super::{DataplaneEntry, UnreadableSpec};
+use crate::generators::dataplane::inbounds;
+use crate::generators::gateway::as_inbound;
+use crate::generators::inbound::InboundListener;
+use crate::proxy_config::digest::{InputsHash, digest};
+use crate::view::MeshView;
+
+/// A parsed MeshGateway.
+#[derive(Debug)]
+pub struct GatewayEntry {
+    pub resource: Arc<Resource>,
+    pub spec: Arc<MeshGateway>,
+    /// By the name of the Secret.
+    pub certificates: BTreeMap<String, Result<Arc<GatewayCertificate>, GatewayCertificateError>>,
+    /// The CAs of clients in PEM, by the name of the Secret.
+    pub client_cas: BTreeMap<String, Result<String, GatewayCertificateError>>,
+    /// Changes with all that its instances depend on.
+    pub(crate) hash: InputsHash,
+}
+
+impl GatewayEntry {
+    /// Takes the certificates of unchanged Secrets from the view `before`, because checking an RSA key takes milliseconds.
+    pub(in crate::view) fn read(
+        resource: &Arc<Resource>,
+        view: &MeshView,
+        before: &MeshView,
+    ) -> Result<Self, UnreadableSpec> {
+        let spec = resource.spec.shared::<MeshGateway>().ok_or(UnreadableSpec::WrongType(registry::MESH_GATEWAY))?;
+        spec.conf.violations().into_result().map_err(UnreadableSpec::Invalid)?;
+        let read = |name| view.usable_secret(name).map(|secret| secret.bytes()).ok_or(GatewayCertificateError::Missing);
+        let certificates = BTreeMap::from_iter(spec.conf.list_certificates().map(NamedSecret::name).map(|name| {
+            let previous =
+                before.gateways.get(&resource.key).filter(|_| before.usable_secret(name) == view.usable_secret(name));
+            let known = previous.and_then(|previous| previous.certificates.get(name)).cloned();
+            (name.to_owned(), known.unwrap_or_else(|| read(name).and_then(GatewayCertificate::parse).map(Arc::new)))
+        }));
+        let names = spec.conf.list_client_cas().map(NamedSecret::name);
+        let client_cas =
+            BTreeMap::from_iter(names.map(|name| (name.to_owned(), read(name).and_then(read_certificates))));
+        let hash = digest((&resource.key, &resource.meta.labels, resource.spec.json(), &certificates, &client_cas));
+        Ok(Self { resource: Arc::clone(resource), spec, certificates, client_cas, hash })
+    }
+
+    /// Its display name, which its instances have in a label.
+    pub fn name(&self) -> &str {
+        display_name(&self.resource)
+    }
+
+    /// `None` if the Secret cannot be used.
+    pub fn certificate(&self, secret: &NamedSecret) -> Option<&GatewayCertificate> {
+        self.certificates.get(secret.name())?.as_deref().ok()
+    }
+
+    pub(in crate::view) fn reads_secret(&self, name: &str) -> bool {
+        self.certificates.contains_key(name) || self.client_cas.contains_key(name)
+    }
+
+    /// A Pod chooses its labels itself, so its namespace decides. Those of a machine must be in its token.
+    fn admits(&self, labels: &Labels) -> bool {
+        let zones = self.resource.label(ZONE).zip(labels.get(ZONE));
+        zones.is_none_or(|(own, other)| own == other)
+            && labels.get(NAMESPACE).is_none_or(|namespace| self.spec.instance_namespace.as_ref() == Some(namespace))
+    }
+}
+
+impl DataplaneEntry {
+    pub fn role(&self) -> ProxyRole<'_> {
+        self.spec.role(&self.labels)
+    }
+
+    /// Finds its MeshGateway. One of the zone takes precedence over one of the global control plane.
+    pub(in crate::view) fn with_gateway(self, view: &MeshView) -> Self {
+        let ProxyRole::Gateway(name) = self.role() else { return self };
+        let named = view.gateways().filter(|gateway| gateway.name() == name && gateway.admits(&self.labels));
+        let Some(gateway) = named.max_by_key(|gateway| gateway.resource.is_local()) else { return self };
+        let subject = Arc::unwrap_or_clone(self.subject).with_gateway_listeners(&gateway.spec.conf.listeners);
+        Self { subject: Arc::new(subject), gateway: Some(Arc::clone(gateway)), ..self }
+    }
+
+    /// Its inbounds, or the listeners of its gateway as policies see them.
+    pub fn list_inbounds(&self) -> Vec<InboundListener> {
+        match &self.gateway {
+            Some(gateway) => gateway.spec.conf.listeners.iter().map(as_inbound).collect(),
+            None => inbounds(&self.spec),
+        }
+    }
+}
+
+impl MeshView {
+    /// The valid MeshGateways.
+    pub fn gateways(&self) -> impl Iterator<Item = &Arc<GatewayEntry>> {
+        self.gateways.values()
+    }
+
+    /// The proxies that run a gateway.
+    pub fn list_instances(&self, gateway: &GatewayEntry) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+        let is_instance = |it: &&Arc<DataplaneEntry>| it.gateway.as_ref().is_some_and(|own| own.hash == gateway.hash);
+        self.list_claiming(gateway).filter(is_instance)
+    }
+
+    /// The proxies that have the name of a gateway in their label.
+    pub(in crate::view) fn list_claiming(&self, gateway: &GatewayEntry) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+        let names = self.dataplanes.select(&[(GATEWAY.to_owned(), gateway.name().to_owned())].into());
+        names.into_iter().filter_map(|name| self.dataplane(&name))
+    }
+}

@@ -1,0 +1,48 @@
+//! Finds the certificates, instances and routes of gateways that have no effect.
+
+use identity::gateway_certificate::GatewayCertificateError;
+use model::UnappliedReason::{InvalidCertificate, MissingSecret, NoMatch, UnresolvedReference};
+use model::kinds::dataplane::ProxyRole;
+use model::labels::NAMESPACE;
+use model::{Unapplied, input};
+use policy::Shadow;
+use policy::warnings::list_hidden_routes;
+
+use crate::view::policies::ROUTES;
+use crate::view::{DataplaneEntry, MeshView};
+
+pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
+    found.extend(view.dataplanes().filter_map(|entry| find_missing_gateway(view, entry)));
+    for gateway in view.gateways() {
+        let (key, instance) = (&gateway.resource.key, view.list_instances(gateway).next());
+        // One of the global control plane may be meant for other zones.
+        if instance.is_none() && !gateway.resource.is_local() {
+            continue;
+        }
+        let of_certificates = gateway.certificates.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
+        let of_cas = gateway.client_cas.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
+        for (name, why) in of_certificates.chain(of_cas) {
+            let reason = if *why == GatewayCertificateError::Missing { MissingSecret } else { InvalidCertificate };
+            found.push(Unapplied::new(key, reason, format!("TLS handshakes fail, because the Secret {name:?} {why}")));
+        }
+        let Some(instance) = instance else {
+            found.push(Unapplied::new(key, NoMatch, "it has no instance, so nothing listens on its ports"));
+            continue;
+        };
+        for all in ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind)) {
+            let hidden =
+                list_hidden_routes(&gateway.spec.conf, &all.rules(&instance.subject, Shadow::Excluded).policies);
+            found.extend(hidden.into_iter().map(|(route, message)| Unapplied::new(&route, NoMatch, message)));
+        }
+    }
+}
+
+fn find_missing_gateway(view: &MeshView, entry: &DataplaneEntry) -> Option<Unapplied> {
+    let (ProxyRole::Gateway(name), None) = (entry.role(), &entry.gateway) else { return None };
+    let detail = match entry.labels.get(NAMESPACE) {
+        Some(namespace) => format!(" with the instanceNamespace {namespace:?}"),
+        None => input::did_you_mean(input::nearest(name, view.gateways().map(|gateway| gateway.name()))),
+    };
+    let message = format!("it has no listeners, because there is no MeshGateway {name:?}{detail}");
+    Some(Unapplied::new(&entry.resource.key, UnresolvedReference, message))
+}
