@@ -12,7 +12,7 @@ use identity::token::{
 use jiff::SignedDuration;
 use model::input::{Successors, unknown_keys};
 use model::kinds::duration::GoDuration;
-use model::labels::{LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
+use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD, ZONE};
 use model::{Key, Timestamp, Violations, registry};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -84,19 +84,22 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     // Its tokens are valid in all zones, and a zone egress gets the private keys of the external services of its zone.
     let has_tag = |tag: &str| request.tags.as_ref().is_some_and(|tags| tags.contains_key(tag));
     if call.settings().site.zone().is_none()
-        && (has_tag(LISTENER_ZONE_INGRESS) || has_tag(LISTENER_ZONE_EGRESS))
+        && (has_tag(LISTENER_ZONE_INGRESS) || has_tag(LISTENER_ZONE_EGRESS) || has_tag(GATEWAY))
         && !has_tag(ZONE)
     {
         faults.add(
             "tags",
-            format!("must have {ZONE} for a zone ingress or egress, or the token would be valid in all zones"),
+            format!("must have {ZONE} for a zone proxy or a gateway, or the token would be valid in all zones"),
         );
     }
     let valid_for = validity(&request.valid_for, &mut faults);
     refuse(faults)?;
     call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, &request.mesh))?;
-    if has_tag(LISTENER_ZONE_EGRESS) || names_stored_egress(&call, &request.mesh, &request.name, &request.workload) {
-        sources::check_egress_secrets(&call, &request.mesh)?;
+    if has_tag(LISTENER_ZONE_EGRESS)
+        || has_tag(GATEWAY)
+        || names_stored_key_holder(&call, &request.mesh, &request.name, &request.workload)
+    {
+        sources::check_received_keys(&call, &request.mesh)?;
     }
     allowed(call.settings().issue_dataplane_tokens)?;
     // Values are a set: sorted and without duplicates.
@@ -117,11 +120,12 @@ pub(crate) async fn dataplane(call: Call) -> Answer {
     signed(call, KeyRing::dataplane(&request.mesh), claims, valid_for.unwrap_or(TEN_YEARS)).await
 }
 
-/// Whether a token for this name or workload can run a stored zone egress, which needs no tag.
-pub(crate) fn names_stored_egress(call: &Call, mesh: &str, name: &str, workload: &str) -> bool {
+/// Whether a token for this name or workload can run a stored zone egress or gateway, which needs no tag.
+pub(crate) fn names_stored_key_holder(call: &Call, mesh: &str, name: &str, workload: &str) -> bool {
     let state = call.api.store.snapshot();
-    let mut egresses = state.in_mesh(registry::DATAPLANE, mesh).filter(|it| it.label(LISTENER_ZONE_EGRESS).is_some());
-    egresses
+    let mut holders =
+        state.in_mesh(registry::DATAPLANE, mesh).filter(|it| sources::receives_keys(&it.meta.labels, &it.spec));
+    holders
         .any(|it| [&*it.key.name, model::kri::display_name(it)].contains(&name) || it.label(WORKLOAD) == Some(workload))
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use identity::RsaPublicKey;
 use imbl::OrdSet;
 use model::kinds::hostname_generator::HostnameGenerator;
+use model::kinds::mesh_gateway::MeshGatewayStatus;
 use model::kinds::mesh_rollout::{RolloutPhase, RolloutStatus, StagedPolicy, find_active};
 use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
@@ -142,7 +143,13 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
         spec = remove_conditions(&spec)?;
     }
     labels.insert(ORIGIN.to_owned(), ORIGIN_GLOBAL.to_owned());
-    let status = if kind == registry::MESH_ROLLOUT { Some(copy_stages(resource, zone)?) } else { None };
+    let status = if kind == registry::MESH_ROLLOUT {
+        Some(copy_stages(resource, zone)?)
+    } else if kind == registry::MESH_GATEWAY {
+        Spec::from_typed(resource.status::<MeshGatewayStatus>().cloned().unwrap_or_default()).ok()
+    } else {
+        None
+    };
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 

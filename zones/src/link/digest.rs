@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::labels::{DISPLAY_NAME, MESH};
+use model::registry::{MESH_GATEWAY, MESH_ROLLOUT};
 use model::{Key, Labels, Resource, Spec};
 use store::{Snapshot, State, Store};
 use tokio::task::{JoinError, spawn_blocking};
@@ -91,9 +92,10 @@ impl DigestCheck {
         let (sender, namespace) = (self.sender.clone(), self.namespace.clone());
         spawn_blocking(move || {
             let entry = |Resource { key, meta, spec, status }: &Resource| {
-                // A zone computes its own statuses, except those of rollouts.
-                let status =
-                    status.as_ref().filter(|_| sender.zone().is_some() || key.kind == model::registry::MESH_ROLLOUT);
+                // A zone computes its own statuses, except those of rollouts and gateways.
+                let status = status
+                    .as_ref()
+                    .filter(|_| sender.zone().is_some() || [MESH_GATEWAY, MESH_ROLLOUT].contains(&key.kind));
                 (key.clone(), hash(&sent_key(key, namespace.as_deref()), &meta.labels, spec, status))
             };
             state.iter().filter(|stored| sender.governs(stored)).map(|stored| entry(stored)).collect()

@@ -14,6 +14,8 @@ pub enum JoinRole<'a> {
     Ingress,
     /// A zone egress.
     Egress,
+    /// An instance of the MeshGateway `edge`, at this loopback address.
+    Gateway(&'a str),
     /// An instance of an HTTP service.
     Service {
         /// The name of the service.
@@ -46,6 +48,7 @@ impl Proxy {
         let (grant, flags) = match role {
             JoinRole::Ingress => ("--zone-ingress".to_owned(), format!("--address=127.0.0.1 --port={inbound}")),
             JoinRole::Egress => ("--zone-egress".to_owned(), format!("--address=127.0.0.1 --port={inbound}")),
+            JoinRole::Gateway(address) => ("--gateway=edge".to_owned(), format!("--address={address}")),
             JoinRole::Service { workload, address, port, service_port } => {
                 ports.inbound = port;
                 let flags = format!("--address={address} --port={port} --service-port={service_port} --protocol=http");

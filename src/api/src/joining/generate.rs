@@ -14,7 +14,7 @@ use crate::resources::sources;
 use crate::response::errors::Problem;
 use crate::response::joining::JOIN_TOKEN_TITLE;
 use crate::response::json;
-use crate::tokens::{check_zone_token, ensure_own_key, names_stored_egress, state_with_key};
+use crate::tokens::{check_zone_token, ensure_own_key, names_stored_key_holder, state_with_key};
 
 pub(crate) async fn generate(call: Call) -> Answer {
     let request: JoinTokenRequest = call.json_body()?;
@@ -23,8 +23,10 @@ pub(crate) async fn generate(call: Call) -> Answer {
         Some(zone) => check_zone_token(&call, zone)?,
         None => call.permissions.check(&Right::new(AccessVerb::GenerateDataplaneToken, grant.mesh()))?,
     }
-    if matches!(grant, JoinGrant::ZoneEgress { .. }) || names_stored_egress(&call, grant.mesh(), "", grant.workload()) {
-        sources::check_egress_secrets(&call, grant.mesh())?;
+    if matches!(grant, JoinGrant::ZoneEgress { .. } | JoinGrant::Gateway { .. })
+        || names_stored_key_holder(&call, grant.mesh(), "", grant.workload())
+    {
+        sources::check_received_keys(&call, grant.mesh())?;
     }
     let state = call.acknowledged_state().await?;
     call.api.joining.check_token_request(&state, &request)?;

@@ -1,6 +1,6 @@
 //! Deletes a resource and the resources that it owns.
 
-use model::kinds::references::explain_foreign_origin;
+use model::kinds::references::{explain_foreign_origin, secrets_read_for};
 use model::kinds::zone_insight::ZoneInsight;
 use model::{Key, Kind, Resource, registry};
 use store::{State, Txn};
@@ -36,7 +36,7 @@ pub(crate) fn checked(call: &Call, key: &Key, state: &State) -> Result<Checked, 
     if !call.settings().unsafe_delete {
         check_unused(state, stored)?;
     }
-    sources::check_zone_egress(call, &key.mesh, &stored.spec)?;
+    sources::check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec)?;
     Ok(Checked {
         txn: Txn::new().delete(key.clone()),
         title: TITLE,
@@ -53,12 +53,17 @@ pub(crate) fn list_warnings(call: &Call, state: &State, deleted: &Resource) -> V
     policy::warnings::for_delete(deleted, |kind| state.in_mesh(kind, &deleted.key.mesh))
 }
 
-/// Refuses to delete a mesh with dataplanes or a zone that is connected.
+/// Refuses to delete a mesh with dataplanes, a zone that is connected, or a certificate that a gateway serves.
 fn check_unused(state: &State, resource: &Resource) -> Result<(), Problem> {
     let key = &resource.key;
     if key.kind == registry::MESH && state.in_mesh(registry::DATAPLANE, &key.name).next().is_some() {
         let reason = "unable to delete mesh, there are still some dataplanes attached";
         return Err(Problem::invalid_field(TITLE, "mesh", reason));
+    }
+    let mut gateways = state.in_mesh(registry::MESH_GATEWAY, &key.mesh).filter(|_| key.kind == registry::SECRET);
+    if let Some(gateway) = gateways.find(|gateway| secrets_read_for(gateway).contains(key)) {
+        let reason = format!("is used by the MeshGateway {:?}: remove it there first", gateway.key.name);
+        return Err(Problem::invalid_field(TITLE, "name", reason));
     }
     if key.kind == registry::ZONE {
         let insight: Option<&ZoneInsight> = state.spec(&ZoneInsight::key(&key.name));

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use access::{AccessVerb, Right};
+use identity::gateway_certificate::find_unusable_secret;
 use model::envoy::quotes::REDACTED;
 use model::kinds::data_source::DataSourceType;
 use model::kinds::dataplane::{Dataplane, ListenerType};
@@ -11,8 +12,9 @@ use model::kinds::references::{
     authority_secrets_of, connection_field, has_own_authority, identity_of_authority_secret, redact_inline_keys,
     source_fields,
 };
+use model::kinds::secret::Secret;
 use model::kinds::zone_insight::ZoneInsight;
-use model::registry::{MESH_IDENTITY, SECRET};
+use model::registry::{MESH_GATEWAY, MESH_IDENTITY, SECRET};
 use model::{Key, Labels, Resource, Spec, labels};
 use store::State;
 
@@ -54,8 +56,9 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
         }
     }
     check_connection(call, spec)?;
-    check_zone_egress(call, &key.mesh, spec)?;
-    state.get(key).map_or(Ok(()), |stored| check_zone_egress(call, &key.mesh, &stored.spec))?;
+    check_key_holder(call, &key.mesh, labels, spec)?;
+    check_gateway_secrets(key, spec, state)?;
+    state.get(key).map_or(Ok(()), |stored| check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.
     let name = display_name(key, labels);
     let is_owned_by_another = |secret: &Key| state.get(secret).is_some_and(|secret| !secret.is_owned_by(key));
@@ -93,17 +96,36 @@ fn check_connection(call: &Call, spec: &Spec) -> Result<(), Problem> {
     connection_field(spec).map_or(Ok(()), |field| check_local_source(call, field))
 }
 
-/// Refuses to write, replace or delete a zone egress for somebody who may not refer to Secrets.
-pub(crate) fn check_zone_egress(call: &Call, mesh: &str, spec: &Spec) -> Result<(), Problem> {
-    if spec.get::<Dataplane>().is_some_and(|dataplane| dataplane.has_listener(ListenerType::ZoneEgress)) {
-        check_egress_secrets(call, mesh)?;
+/// Refuses a Secret that a gateway could not use, and a gateway with such a Secret. The previous certificate then stays.
+fn check_gateway_secrets(key: &Key, spec: &Spec, state: &State) -> Result<(), Problem> {
+    let refuse = |field, message: String| Err(Problem::invalid_field(super::admission::TITLE, field, message));
+    if let Some(secret) = spec.get::<Secret>().filter(|_| key.kind == SECRET) {
+        for gateway in state.in_mesh(MESH_GATEWAY, &key.mesh) {
+            let read = |name: &str| (*name == *key.name).then_some(secret);
+            if let Some((_, why)) = gateway.spec().and_then(|spec| find_unusable_secret(spec, read)) {
+                return refuse("data", format!("is used by the MeshGateway {:?}, but {why}", gateway.key.name));
+            }
+        }
     }
-    Ok(())
+    let read = |name: &str| state.spec(&Key::new(SECRET, &key.mesh, name));
+    let unusable = spec.get().and_then(|spec| find_unusable_secret(spec, read));
+    unusable.map_or(Ok(()), |(name, why)| refuse("spec.conf", format!("the Secret {name:?} {why}")))
 }
 
-/// Checks that the user may read what a zone egress of this mesh receives.
-pub(crate) fn check_egress_secrets(call: &Call, mesh: &str) -> Result<(), Problem> {
-    let why = "because a zone egress receives the keys of external services";
+/// Whether it is the Dataplane of a zone egress or a gateway.
+pub(crate) fn receives_keys(labels: &Labels, spec: &Spec) -> bool {
+    spec.get::<Dataplane>()
+        .is_some_and(|it| it.has_listener(ListenerType::ZoneEgress) || labels.contains_key(labels::GATEWAY))
+}
+
+/// Refuses to write, replace or delete such a Dataplane for somebody who may not refer to Secrets.
+pub(crate) fn check_key_holder(call: &Call, mesh: &str, labels: &Labels, spec: &Spec) -> Result<(), Problem> {
+    if receives_keys(labels, spec) { check_received_keys(call, mesh) } else { Ok(()) }
+}
+
+/// Checks that the user may read what a zone egress or a gateway of this mesh receives.
+pub(crate) fn check_received_keys(call: &Call, mesh: &str) -> Result<(), Problem> {
+    let why = "because a zone egress or a gateway receives private keys";
     Ok(call.permissions.check(&read_secret(mesh, "")).map_err(|denied| denied.explain(why))?)
 }
 

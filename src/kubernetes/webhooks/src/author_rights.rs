@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 use kubernetes_convert::admission::{AdmissionRequest, AdmissionSettings, Refusal, UserInfo, WriteOperation};
+use model::kinds::mesh_gateway::MeshGateway;
 use model::kinds::mesh_rollout::MeshRollout;
 use model::kinds::references::connection_field;
-use model::registry::{self, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT};
+use model::registry::{self, MESH_GATEWAY, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT};
 use model::{Kind, Spec, crd};
 use serde::Serialize;
 use serde_json::json;
@@ -14,7 +15,7 @@ use serde_json::json;
 use crate::cluster::{ClusterReader, unreadable};
 
 /// Those for which [`list_rights`] can have a result.
-const KINDS: [Kind; 3] = [MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT];
+const KINDS: [Kind; 4] = [MESH_GATEWAY, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION, MESH_ROLLOUT];
 
 /// Anybody can send a review, so it must not start any number of requests at once.
 const PARALLEL_MAX: usize = 8;
@@ -54,8 +55,10 @@ pub(crate) async fn check(
 
 fn list_rights<'a>(spec: &'a Spec, system_namespace: &'a str) -> BTreeSet<NeededRight<'a>> {
     let mut rights = BTreeSet::new();
-    if connection_field(spec).is_some() {
-        let why = "the control plane connects to an address in this resource";
+    let reads_secrets = spec.get::<MeshGateway>().map(|_| "the instances of a gateway receive its Secrets");
+    if let Some(why) =
+        connection_field(spec).map(|_| "the control plane connects to an address in this resource").or(reads_secrets)
+    {
         rights.insert(NeededRight {
             verb: "get",
             group: "",

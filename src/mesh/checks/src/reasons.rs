@@ -107,6 +107,9 @@ reasons! {
     NoZoneEgress:
         "an external service cannot be called",
         "run a zone egress with an identity in this zone";
+    NoGatewayInstance:
+        "no instance of a gateway is connected",
+        "start one, or delete the MeshGateway";
     UnresolvedHostname:
         "a Dataplane or MeshZoneAddress is ignored",
         "fix its address or DNS";
@@ -202,6 +205,9 @@ reasons! {
         "the keys of an issuer cannot be refreshed, so tokens with a new key would be refused",
         "let the control plane reach the issuer; it retries, and keeps the stored keys",
         "tasks/jwt.md#key-rotation-and-outages";
+    AcmeFailed:
+        "a certificate of a gateway cannot be obtained or renewed by ACME",
+        "let the CA reach the gateway at the hostname on port 80; any change of the MeshGateway starts another attempt";
     NotHttp:
         "a policy for requests selects a TCP port",
         "set the protocol of the port, or select HTTP ports with `sectionName`",

@@ -1,8 +1,9 @@
 //! Checks the certificates of gateways. Envoy would reject all secrets of a response for one that it cannot load.
 
 use model::Timestamp;
-use model::kinds::mesh_gateway::hostname;
+use model::kinds::mesh_gateway::{MeshGateway, hostname};
 use model::kinds::references::Material;
+use model::kinds::secret::Secret;
 use rustls::SignatureAlgorithm;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls_pki_types::pem::PemObject;
@@ -87,6 +88,22 @@ pub fn read_certificates(pem: &[u8]) -> Result<String, GatewayCertificateError> 
         all.all(|der| der.is_ok_and(|der| parse_x509_certificate(&der).is_ok_and(|(rest, _)| rest.is_empty())))
     };
     Material::Certificates.take(pem).filter(are_valid).ok_or(GatewayCertificateError::Certificate)
+}
+
+/// The name of the first Secret that a gateway could not use, among those that `read` finds.
+pub fn find_unusable_secret<'a>(
+    gateway: &MeshGateway,
+    read: impl Fn(&str) -> Option<&'a Secret>,
+) -> Option<(&str, GatewayCertificateError)> {
+    let pairs = gateway
+        .conf
+        .list_certificates()
+        .filter_map(|it| Some((it.name(), GatewayCertificate::parse(read(it.name())?.bytes()).err()?)));
+    let cas = gateway
+        .conf
+        .list_client_cas()
+        .filter_map(|it| Some((it.name(), read_certificates(read(it.name())?.bytes()).err()?)));
+    pairs.chain(cas).next()
 }
 
 impl std::fmt::Debug for GatewayCertificate {

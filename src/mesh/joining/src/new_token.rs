@@ -6,8 +6,9 @@
 use api_types::{JoinTokenCreator, JoinTokenRequest};
 use jiff::SignedDuration;
 use join::{JoinGrant, JoinRefusal, JoinToken, TrustAnchors};
+use model::kri::display_name;
 use model::names::dns_1035_label;
-use model::registry::{MESH, ZONE};
+use model::registry::{MESH, MESH_GATEWAY, ZONE};
 use model::{Key, Timestamp, Violations};
 use store::{State, Txn};
 
@@ -130,7 +131,8 @@ impl JoinTokenDraft<'_> {
 
 fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &State) -> Violations {
     let (grant, mut violations) = (&request.grant, Violations::new());
-    let (field, name) = grant.zone().map_or(("workload", grant.workload()), |zone| ("zone", zone));
+    let of_proxy = (grant.gateway().map_or("workload", |_| "gateway"), grant.workload());
+    let (field, name) = grant.zone().map_or(of_proxy, |zone| ("zone", zone));
     for message in dns_1035_label(name) {
         violations.add(field, message);
     }
@@ -147,6 +149,14 @@ fn find_violations(request: &JoinTokenRequest, own_zone: Option<&str>, state: &S
         }
         (_, Some(_)) if state.get(&Key::global(MESH, grant.mesh())).is_none() => {
             violations.add("mesh", format!("this zone has no mesh {:?}: see `kumactl get meshes`", grant.mesh()));
+        }
+        (JoinGrant::Gateway { mesh, gateway }, Some(_))
+            if state.in_mesh(MESH_GATEWAY, mesh).all(|it| display_name(it) != gateway) =>
+        {
+            violations.add(
+                "gateway",
+                format!("this zone has no MeshGateway {gateway:?}: create it, or see `kumactl get meshgateways`"),
+            );
         }
         (_, Some(_)) => {}
     }

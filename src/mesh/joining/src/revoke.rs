@@ -100,7 +100,7 @@ fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) 
     let trusted = member.grant.zone().filter(is_trusted).map(|zone| {
         format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
     });
-    let certified = matches!(member.grant, JoinGrant::Workload { .. }).then(|| {
+    let certified = matches!(member.grant, JoinGrant::Workload { .. } | JoinGrant::Gateway { .. }).then(|| {
         "it can make calls until its certificate expires: if it was stolen, deny its SPIFFE ID too".to_owned()
     });
     let revoked = describe(member.grant.mesh(), &member.name);

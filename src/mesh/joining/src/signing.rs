@@ -6,7 +6,7 @@ use identity::token::{
 };
 use jiff::SignedDuration;
 use join::JoinRefusal;
-use model::labels::{ENABLED, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS};
+use model::labels::{ENABLED, GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS};
 use model::registry::{GLOBAL_SECRET, SECRET};
 use model::{Key, Timestamp};
 use store::State;
@@ -71,13 +71,14 @@ pub(crate) fn sign(member: &JoinedMember, key: &SigningKey) -> Result<String, Jo
             return issue_with_id(&MemberClaims { claims, member }, token_id, lifetime, key, now).map_err(unavailable);
         }
         JoinGrant::Workload { .. } => None,
-        JoinGrant::ZoneIngress { .. } => Some(LISTENER_ZONE_INGRESS),
-        JoinGrant::ZoneEgress { .. } => Some(LISTENER_ZONE_EGRESS),
+        JoinGrant::ZoneIngress { .. } => Some((LISTENER_ZONE_INGRESS, ENABLED)),
+        JoinGrant::ZoneEgress { .. } => Some((LISTENER_ZONE_EGRESS, ENABLED)),
+        JoinGrant::Gateway { gateway, .. } => Some((GATEWAY, gateway.as_str())),
     };
     let claims = DataplaneClaims {
         name,
         mesh: grant.mesh().to_owned(),
-        tags: role.into_iter().map(|role| (role.to_owned(), vec![ENABLED.to_owned()])).collect(),
+        tags: role.into_iter().map(|(label, value)| (label.to_owned(), vec![value.to_owned()])).collect(),
         proxy_type: String::new(),
         workload: grant.workload().to_owned(),
     };

@@ -133,7 +133,7 @@ kinds! {
     /// `MeshFaultInjection`.
     MESH_FAULT_INJECTION = policy(800, "MeshFaultInjection", "mfi", ["meshfaultinjection", "meshfaultinjections", "Mesh Fault Injection", "Mesh Fault Injections"], Traits { parts: Parts::ToAndRules, may_deny: false, reaches_ingress: true }, kinds::mesh_fault_injection::CODEC);
     /// `MeshGateway`: the listeners for clients outside the mesh. Kuma 3.0 does not have this kind.
-    MESH_GATEWAY = Descriptor { name: "MeshGateway", path: "meshgateways", short: "mgw", kumactl_arg: "meshgateway", kumactl_list_arg: "meshgateways", singular: "Mesh Gateway", plural: "Mesh Gateways", system_namespace_only: true, codec: kinds::mesh_gateway::CODEC, ..BASE };
+    MESH_GATEWAY = Descriptor { name: "MeshGateway", path: "meshgateways", short: "mgw", kumactl_arg: "meshgateway", kumactl_list_arg: "meshgateways", singular: "Mesh Gateway", plural: "Mesh Gateways", has_status: true, system_namespace_only: true, codec: kinds::mesh_gateway::CODEC, ..BASE };
     /// `MeshHealthCheck`.
     MESH_HEALTH_CHECK = policy(1200, "MeshHealthCheck", "mhc", ["meshhealthcheck", "meshhealthchecks", "Mesh Health Check", "Mesh Health Checks"], Traits { parts: Parts::To, may_deny: false, reaches_ingress: false }, kinds::mesh_health_check::CODEC);
     /// `MeshHTTPRoute`.

@@ -103,6 +103,8 @@ fn report_proxies(proxies: &ControlPlane, status: &mut StatusService) {
     let (refusing, serving) = (proxies.clone(), proxies.clone());
     status.unapplied_sources.push(Arc::new(move || refusing.lockouts()));
     status.expiry_sources.push(Arc::new(move || serving.token_expiries()));
+    let store = Arc::clone(&status.store);
+    status.expiry_sources.push(Arc::new(move || status::list_gateway_expiries(&store.snapshot())));
     status.running = Some(Arc::new(proxies.clone()));
 }
 

@@ -38,6 +38,8 @@ pub enum JoinGrant {
     ZoneIngress { mesh: String, replica: bool },
     /// A zone egress.
     ZoneEgress { mesh: String },
+    /// An instance of a MeshGateway. Its workload has the same name.
+    Gateway { mesh: String, gateway: String },
 }
 
 impl JoinGrant {
@@ -45,7 +47,10 @@ impl JoinGrant {
     pub fn mesh(&self) -> &str {
         match self {
             Self::Zone { .. } => "",
-            Self::Workload { mesh, .. } | Self::ZoneIngress { mesh, .. } | Self::ZoneEgress { mesh } => mesh,
+            Self::Workload { mesh, .. }
+            | Self::ZoneIngress { mesh, .. }
+            | Self::ZoneEgress { mesh }
+            | Self::Gateway { mesh, .. } => mesh,
         }
     }
 
@@ -54,6 +59,7 @@ impl JoinGrant {
         match self {
             Self::Zone { .. } => "",
             Self::Workload { workload, .. } => workload,
+            Self::Gateway { gateway, .. } => gateway,
             Self::ZoneIngress { .. } => "zone-ingress",
             Self::ZoneEgress { .. } => "zone-egress",
         }
@@ -62,6 +68,11 @@ impl JoinGrant {
     /// The program whose command `join` takes such a token.
     pub fn program(&self) -> &'static str {
         if self.zone().is_some() { "kuma-cp" } else { "kuma-dp" }
+    }
+
+    /// The name of the MeshGateway; `None` for other roles.
+    pub fn gateway(&self) -> Option<&str> {
+        if let Self::Gateway { gateway, .. } = self { Some(gateway) } else { None }
     }
 
     /// The name of the zone; `None` for a proxy.
@@ -76,6 +87,7 @@ impl fmt::Display for JoinGrant {
             Self::Zone { zone } => write!(f, "zone {zone:?}"),
             Self::Workload { mesh, workload } => write!(f, "workload {workload:?} of mesh {mesh:?}"),
             Self::ZoneIngress { mesh, .. } => write!(f, "a zone ingress of mesh {mesh:?}"),
+            Self::Gateway { mesh, gateway } => write!(f, "gateway {gateway:?} of mesh {mesh:?}"),
             Self::ZoneEgress { mesh } => write!(f, "a zone egress of mesh {mesh:?}"),
         }
     }

@@ -1,17 +1,21 @@
 //! MeshGateway: the ports on which a gateway accepts clients from outside the mesh. Kuma 3.0 does not have this kind; the names of
 //! the fields are those of Kuma 2.14.
 
+mod acme;
 pub mod hostname;
 mod rules;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::acme::{AcmeIssuer, MeshGatewayStatus};
 use super::data_source::NamedSecret;
 use super::proto_json::is_default;
-use super::registered::plain;
+use super::registered::with_status;
 use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::{Kind, registry};
@@ -36,6 +40,9 @@ pub struct MeshGateway {
 pub struct GatewayConf {
     /// The ports and hostnames. Listeners with different hostnames can share a port.
     pub listeners: Vec<GatewayListener>,
+    /// The CA for the listeners that have `tls.acme`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acme: Option<AcmeIssuer>,
     /// The client certificate and its key for the backends of routes that have `tls`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backend_certificate: Option<NamedSecret>,
@@ -113,6 +120,9 @@ pub struct GatewayTls {
     /// Secrets with a certificate chain and its key in PEM. A client gets the one for its server name, or else the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<NamedSecret>,
+    /// The control plane obtains and renews a certificate for the hostname, and stores it in the first Secret of `certificates`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub acme: bool,
     /// Asks clients for a certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_validation: Option<ClientValidation>,
@@ -153,6 +163,18 @@ impl GatewayConf {
         of_listeners.chain(&self.backend_certificate)
     }
 
+    /// The hostnames of the certificates that come from ACME, by the name of their Secret.
+    pub fn list_acme_certificates(&self) -> BTreeMap<&str, BTreeSet<&str>> {
+        let mut by_secret = BTreeMap::<_, BTreeSet<_>>::new();
+        for listener in &self.listeners {
+            if let Some(secret) = listener.tls.as_ref().filter(|tls| tls.acme).and_then(|tls| tls.certificates.first())
+            {
+                by_secret.entry(secret.name()).or_default().insert(listener.hostname());
+            }
+        }
+        by_secret
+    }
+
     /// The Secrets with the CAs of clients.
     pub fn list_client_cas(&self) -> impl Iterator<Item = &NamedSecret> {
         self.listeners.iter().filter_map(|it| Some(&it.tls.as_ref()?.client_validation.as_ref()?.ca))
@@ -190,4 +212,4 @@ impl GatewayListener {
     }
 }
 
-pub(crate) const CODEC: Codec = plain::<MeshGateway>();
+pub(crate) const CODEC: Codec = with_status::<MeshGateway, MeshGatewayStatus>();

@@ -130,6 +130,9 @@ pub fn connection_field(spec: &Spec) -> Option<&'static str> {
     if let Some(policy) = spec.get::<MeshRequestAuthentication>() {
         return policy.remote_issuers().next().map(|_| "an item of jwtRules without jwks");
     }
+    if let Some(gateway) = spec.get::<MeshGateway>() {
+        return gateway.conf.acme.as_ref().map(|_| "spec.conf.acme");
+    }
     provider(spec)?.vault().map(|_| "spec.provider.extension.config.connection")
 }
 

@@ -72,6 +72,8 @@ reasons! {
     NoZoneEgress,
     /// Other zones call a mesh in this zone, but none of its ingresses is connected.
     NoZoneIngress,
+    /// No instance of a gateway is connected.
+    NoGatewayInstance,
     /// The host name of a Dataplane or zone ingress does not resolve.
     UnresolvedHostname,
     /// A resource cannot be generated for a workload, Pod or Service.
@@ -132,6 +134,8 @@ reasons! {
     CaRenewalFailed,
     /// Warning: the keys of a token issuer cannot be refreshed, so the stored ones are used.
     IssuerKeysNotRefreshed,
+    /// Warning: a certificate of a gateway cannot be obtained or renewed by ACME.
+    AcmeFailed,
     /// Warning: a policy for requests selects a TCP port.
     NotHttp,
     /// Warning: a proxy may need more memory than it has.
@@ -174,6 +178,7 @@ impl UnappliedReason {
                 | Self::WaitingForTrust
                 | Self::CaRenewalFailed
                 | Self::IssuerKeysNotRefreshed
+                | Self::AcmeFailed
                 | Self::NotHttp
                 | Self::OfflineEndpoints
                 | Self::PlaintextEndpoints

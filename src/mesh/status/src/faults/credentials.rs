@@ -1,9 +1,14 @@
 //! The certificates and tokens in use, grouped so that their number does not grow with that of the proxies.
 
 use api_types::{CredentialGroup, CredentialState};
+use identity::x509::validity_period;
 use model::kinds::dataplane_insight::DataplaneInsight;
-use model::registry::DATAPLANE;
+use model::kinds::mesh_gateway::MeshGateway;
+use model::kinds::references::Material;
+use model::kinds::secret::Secret;
+use model::registry::{DATAPLANE, MESH_GATEWAY, SECRET};
 use model::{Expiry, Key, Resource, Timestamp};
+use store::State;
 
 /// The certificate in the insight of a connected proxy. It gets no warning before it expires, because a late renewal is a fault.
 pub fn read_workload_certificate(stored: &Resource) -> Option<Expiry> {
@@ -21,7 +26,22 @@ pub fn read_workload_certificate(stored: &Resource) -> Option<Expiry> {
     })
 }
 
-/// Whether such a certificate is invalid at this time, and not just about to be replaced in its insight.
+/// The certificates of all gateways.
+pub fn list_gateway_expiries(state: &State) -> Vec<Expiry> {
+    let mut found = Vec::new();
+    for gateway in state.list_kind(MESH_GATEWAY) {
+        let secrets = gateway.spec::<MeshGateway>().into_iter().flat_map(|spec| spec.conf.list_certificates());
+        found.extend(secrets.filter_map(|secret| {
+            let key = Key::new(SECRET, &gateway.key.mesh, secret.name());
+            let (issued, expires) = validity_period(state.spec::<Secret>(&key)?.material(Material::Certificates)?)?;
+            let remedy = "store a new one in this Secret; with ACME or cert-manager, find out why it was not renewed";
+            Some(Expiry { key, credential: "gateway certificate", not_before: Some(issued), issued, expires, remedy })
+        }));
+    }
+    found
+}
+
+/// Whether a workload certificate is invalid at this time, and not just about to be replaced in its insight.
 pub fn is_invalid_at(certificate: &Expiry, time: Timestamp) -> bool {
     /// The insight with a renewed certificate may take this many seconds to arrive.
     const INSIGHT_DELAY_S: i64 = 120;

@@ -17,6 +17,8 @@ fn list_features() -> Vec<Feature> {
     vec![
         Feature::for_kind(registry::ACCESS_ROLE),
         Feature::for_kind(registry::ACCESS_ROLE_BINDING),
+        Feature::for_kind(registry::MESH_EXTERNAL_AUTHORIZATION),
+        Feature::for_kind(registry::MESH_GATEWAY),
         Feature::for_kind(registry::MESH_REQUEST_AUTHENTICATION),
         Feature::for_kind(registry::MESH_ROLLOUT),
         Feature {

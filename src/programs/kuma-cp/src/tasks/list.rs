@@ -92,6 +92,8 @@ fn start_leader_tasks(
             issuer_keys::run(&*store, now.term).await;
         });
     }
+    // After changes, every minute, and every 2 seconds while an order waits for an instance of its gateway.
+    tasks.on_leader("ACME", Arc::clone(status), |status, now| async move { acme::run(&status, now.term).await });
     // Every 0.5 to 5 seconds while a stage of a new CA is pending.
     tasks.on_leader(
         "CA stages",

@@ -8,6 +8,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use caps::Capability::CAP_NET_RAW;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::Pid;
@@ -16,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::{environment, log};
-use crate::machine::net_raw;
+use crate::machine::capabilities;
 
 /// How long Envoy may take to stop before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -172,7 +173,11 @@ pub(crate) fn exec_tied_to_parent(parent: i32, has_net_raw: bool, command: &[OsS
     let Some((program, arguments)) = command.split_first() else {
         return anyhow::anyhow!("no command given");
     };
-    if let Err(error) = if has_net_raw { net_raw::pass_on().map_err(Into::into) } else { net_raw::withhold() } {
+    if let Err(error) = if has_net_raw {
+        capabilities::pass_on(CAP_NET_RAW).map_err(Into::into)
+    } else {
+        capabilities::withhold_net_raw()
+    } {
         return error.context("could not set the capabilities of Envoy");
     }
     if let Err(error) = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL) {

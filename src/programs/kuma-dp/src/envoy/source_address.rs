@@ -4,10 +4,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use caps::Capability::CAP_NET_RAW;
 use serde_json::Value;
 use socket2::{Domain, Socket, Type};
 
-use crate::machine::{net_raw, source_for};
+use crate::machine::{capabilities, source_for};
 use crate::settings::TransparentProxy;
 
 /// Documentation addresses (RFC 5737, RFC 3849) that stand for a caller.
@@ -31,7 +32,7 @@ pub(crate) fn prepare(settings: &TransparentProxy) -> Result<()> {
     if !settings.preserve_source_address {
         return Ok(());
     }
-    net_raw::pass_on().context(NO_CAPABILITY)?;
+    capabilities::pass_on(CAP_NET_RAW).context(NO_CAPABILITY)?;
     let ipv6 = (settings.ip_family_mode != "ipv4").then_some(CALLER_V6.into());
     for caller in [IpAddr::from(CALLER_V4)].into_iter().chain(ipv6) {
         // Without a route to the caller, the kernel would send no reply.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use caps::Capability::{CAP_NET_BIND_SERVICE, CAP_NET_RAW};
 use join::Membership;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
@@ -23,7 +24,7 @@ use super::systemd::SystemdUnit;
 use super::{account, network, rule_updates};
 use crate::credentials::command_line::JOIN_TOKEN_VARIABLE;
 use crate::generation::Generation;
-use crate::machine::net_raw;
+use crate::machine::capabilities;
 use crate::machine::private_files::PRIVATE;
 use crate::run::RenewalLink;
 use crate::settings::flags::RunFlags;
@@ -46,7 +47,14 @@ pub(crate) async fn run(directory: &Path, flags: RunFlags, log_level: &str) -> R
             rule_updates::start(&state, &proxy, &user, log_level).await?;
         }
         let switch_user = || account::switch_to(&user);
-        if proxy.flags.preserve_source_address { net_raw::keep_during(switch_user) } else { switch_user() }?;
+        if proxy.flags.preserve_source_address {
+            capabilities::keep_during(CAP_NET_RAW, switch_user)?;
+        } else if proxy.grant.gateway().is_some() {
+            capabilities::keep_during(CAP_NET_BIND_SERVICE, switch_user)?;
+            capabilities::pass_on(CAP_NET_BIND_SERVICE)?;
+        } else {
+            switch_user()?;
+        }
     }
     let arguments: Vec<OsString> = match flags.state_dir {
         Some(_) => std::env::args_os().skip(1).collect(),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
 use join::JoinGrant;
-use model::labels::{DISPLAY_NAME, NAMESPACE, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
+use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, ORIGIN, ORIGIN_ZONE, WORKLOAD, ZONE};
 use model::registry::DATAPLANE;
 use model::{Document, Labels};
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,7 @@ impl JoinedProxy {
         let default = match self.grant {
             JoinGrant::ZoneIngress { .. } => 10001,
             JoinGrant::ZoneEgress { .. } => 10002,
+            JoinGrant::Gateway { .. } => return None,
             JoinGrant::Workload { .. } | JoinGrant::Zone { .. } => match self.flags.service_port?.get() {
                 port if self.flags.transparent_proxy => port,
                 8080 => 18080,
@@ -103,6 +104,10 @@ impl JoinedProxy {
             );
         }
         ensure!(
+            flags.port.is_none() || self.grant.gateway().is_none(),
+            "--port: a gateway gets its ports from its MeshGateway"
+        );
+        ensure!(
             flags.port.is_none() || self.port().is_some(),
             "--port needs --service-port, the port of the application"
         );
@@ -126,9 +131,10 @@ impl JoinedProxy {
 
     /// The Dataplane in its REST form.
     pub(super) fn dataplane(&self) -> Value {
+        let labels = [(WORKLOAD, self.workload())].into_iter().chain(self.grant.gateway().map(|name| (GATEWAY, name)));
         json!({
             "type": "Dataplane", "mesh": self.mesh(), "name": self.name,
-            "labels": {WORKLOAD: self.workload()}, "networking": self.networking(),
+            "labels": Value::from_iter(labels), "networking": self.networking(),
         })
     }
 

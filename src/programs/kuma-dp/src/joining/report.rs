@@ -15,6 +15,8 @@ use super::state::{StateDir, read_json};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::health::readiness::bind_address;
 
+/// The port follows.
+const GATEWAY_LISTENER: &str = "self_gateway_dp_";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,6 +24,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// What is known about a proxy that is ready.
 struct EnvoyFacts {
     listeners: Vec<SocketAddr>,
+    gateway_ports: Vec<String>,
     spiffe_id: Option<String>,
     /// What does not work, or could not be verified.
     limits: Vec<String>,
@@ -62,6 +65,9 @@ pub(super) async fn when_ready(state: &StateDir, proxy: &JoinedProxy, timeout: D
         limits.extend(describe_application(proxy, application, port, envoy.is_application_up).await);
     } else if proxy.port().is_some_and(|port| !envoy.listeners.contains(&(proxy.address, port).into())) {
         limits.push("its port opens only when the mesh has a MeshIdentity and a service for it".to_owned());
+    }
+    if let Some(gateway) = proxy.grant.gateway() {
+        line("Gateway", &format!("{gateway} listens on port {}", envoy.gateway_ports.join(", ")));
     }
     for outbound in &proxy.flags.outbound {
         let location = outbound.location.as_ref().map(|location| format!("@{location}")).unwrap_or_default();
@@ -142,6 +148,14 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
     }
     // Lines are `name::address`.
     let listeners = admin.get("/listeners").await?.text().await?;
+    let of_gateway = listeners.lines().filter_map(|line| line.strip_prefix(GATEWAY_LISTENER)?.split_once("::"));
+    let gateway_ports = Vec::from_iter(of_gateway.map(|(port, _)| printable(port)));
+    if proxy.grant.gateway().is_some() {
+        ensure!(
+            !gateway_ports.is_empty(),
+            "Envoy does not listen on any port of the gateway: see `kumactl check`. For ports below 1024, join with sudo"
+        );
+    }
     let listeners: Vec<_> = listeners.lines().filter_map(|line| line.split_once("::")?.1.parse().ok()).collect();
     if let Some(port) = proxy.port().filter(|_| proxy.application().is_some()) {
         let remedy = format!("see `kumactl inspect dataplane {} --type faults`", proxy.name);
@@ -160,6 +174,9 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         None => false,
     };
     let mut limits = Vec::from_iter(outage);
+    if !gateway_ports.is_empty() && statistic(&admin, "listener_manager.lds.update_rejected").await? > 0 {
+        limits.push("Envoy has refused another port; see `kumactl check`".to_owned());
+    }
     // `/ready` has not waited for this if the application has started after the proxy.
     if is_application_up {
         let answer = client.get(format!("http://{readiness}/in-service")).send().await?;
@@ -167,7 +184,7 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         ensure!(status != StatusCode::SERVICE_UNAVAILABLE, why);
         limits.extend((status == StatusCode::NOT_IMPLEMENTED).then_some(why));
     }
-    Ok(EnvoyFacts { listeners, spiffe_id, limits, is_application_up })
+    Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, is_application_up })
 }
 
 /// The value of a counter or gauge; 0 if Envoy has none of this name.

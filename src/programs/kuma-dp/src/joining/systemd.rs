@@ -140,7 +140,10 @@ pub(super) fn drop_in(state: &StateDir, proxy: &JoinedProxy, user: &User) -> Res
         optional
             .push_str(&format!("ExecStartPost=+setsid --fork {program} redirect --follow --state-dir {directory}\n"));
     }
-    if proxy.readiness_port < 1024 || proxy.sockets().iter().any(|(socket, _)| socket.port() < 1024) {
+    if proxy.grant.gateway().is_some()
+        || proxy.readiness_port < 1024
+        || proxy.sockets().iter().any(|(socket, _)| socket.port() < 1024)
+    {
         optional.push_str("AmbientCapabilities=CAP_NET_BIND_SERVICE\n");
     }
     if proxy.flags.preserve_source_address {

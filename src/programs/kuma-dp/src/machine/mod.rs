@@ -1,7 +1,7 @@
 //! The machine that kuma-dp runs on: what it offers, and files that its other users must not read.
 
+pub(crate) mod capabilities;
 mod facts;
-pub(crate) mod net_raw;
 pub(crate) mod private_files;
 mod programs;
 mod work_dir;

@@ -19,6 +19,9 @@ pub(crate) struct JoinTokenFlags {
     /// for a machine that runs this workload; ask the control plane of its zone
     #[arg(long, group = "grant")]
     pub(crate) workload: Option<String>,
+    /// for an instance of this MeshGateway
+    #[arg(long, group = "grant")]
+    pub(crate) gateway: Option<String>,
     /// for a zone ingress
     #[arg(long, group = "grant")]
     pub(crate) zone_ingress: bool,
@@ -26,7 +29,7 @@ pub(crate) struct JoinTokenFlags {
     #[arg(long, group = "grant")]
     pub(crate) zone_egress: bool,
     /// run the zone ingress with a non-voting replica on its own machine
-    #[arg(long, conflicts_with_all = ["zone", "workload", "zone_egress"])]
+    #[arg(long, conflicts_with_all = ["zone", "workload", "gateway", "zone_egress"])]
     pub(crate) replica: bool,
     /// mesh of the proxy
     #[arg(short = 'm', long, default_value = "default")]

@@ -20,12 +20,13 @@ use crate::resources;
 /// If the flags name no grant, or the control plane returns an error.
 pub(crate) async fn generate(flags: JoinTokenFlags, client: &Client) -> Result<()> {
     let JoinTokenFlags { mesh, replica, uses, .. } = flags;
-    let grant = match (flags.zone, flags.workload) {
-        (Some(zone), _) => JoinGrant::Zone { zone },
-        (_, Some(workload)) => JoinGrant::Workload { mesh, workload },
+    let grant = match (flags.zone, flags.workload, flags.gateway) {
+        (Some(zone), ..) => JoinGrant::Zone { zone },
+        (.., Some(gateway)) => JoinGrant::Gateway { mesh, gateway },
+        (_, Some(workload), _) => JoinGrant::Workload { mesh, workload },
         _ if flags.zone_ingress => JoinGrant::ZoneIngress { mesh, replica },
         _ if flags.zone_egress => JoinGrant::ZoneEgress { mesh },
-        _ => bail!("one of --zone NAME, --workload NAME, --zone-ingress and --zone-egress is required"),
+        _ => bail!("one of --zone NAME, --workload NAME, --gateway NAME, --zone-ingress and --zone-egress is required"),
     };
     let seconds = |duration: Duration| u32::try_from(duration.as_secs());
     let request = JoinTokenRequest {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{GatewayConf, GatewayListener, GatewayProtocol, GatewayTlsMode, MeshGateway, hostname};
 use crate::identifiers::names::dns_1123_subdomain;
+use crate::kinds::references::is_reserved_for_tokens;
 use crate::kinds::registered::SpecType;
 use crate::labels;
 use crate::schema::derive_schema;
@@ -38,9 +39,34 @@ impl GatewayConf {
             } else if !hostnames.insert((port, listener.hostname())) {
                 own.add("port", "is used by another listener with the same hostname: change the port or the hostname");
             }
+            self.explain_unusable_acme(listener).into_iter().for_each(|why| own.add("tls.acme", why));
             violations.nest(&format!("listeners[{index}]"), own);
         }
         violations
+    }
+
+    fn explain_unusable_acme(&self, listener: &GatewayListener) -> Option<&'static str> {
+        let tls = listener.tls.as_ref().filter(|tls| tls.acme)?;
+        let answers_challenge = |it: &GatewayListener| {
+            it.protocol == GatewayProtocol::Http && hostname::covers(it.hostname(), listener.hostname())
+        };
+        let is_writable = |name: &str| dns_1123_subdomain(name).is_empty() && !is_reserved_for_tokens(name);
+        let needs = [
+            (
+                self.acme.as_ref().is_some_and(|it| it.accept_terms_of_service),
+                "needs spec.conf.acme with acceptTermsOfService: true",
+            ),
+            (
+                tls.certificates.first().is_some_and(|it| is_writable(it.name())),
+                "needs a valid name for a new Secret in certificates",
+            ),
+            (!listener.hostname().starts_with('*'), "needs a hostname without a wildcard"),
+            (
+                self.listeners.iter().any(answers_challenge),
+                "needs an HTTP listener for the hostname, which the CA reaches on port 80",
+            ),
+        ];
+        needs.into_iter().find_map(|(is_met, message)| (!is_met).then_some(message))
     }
 }
 

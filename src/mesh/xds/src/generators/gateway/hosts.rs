@@ -2,9 +2,15 @@
 
 use model::kinds::mesh_gateway::GatewayListener;
 
+use super::http::CHECKS_FILTER;
+use crate::envoy::pack;
 use crate::envoy::route::redirect_action::SchemeRewriteSpecifier;
-use crate::envoy::route::{DirectResponseAction, RedirectAction, Route, VirtualHost, route::Action};
+use crate::envoy::route::route_match::PathSpecifier;
+use crate::envoy::route::{
+    DirectResponseAction, FilterConfig, RedirectAction, Route, RouteMatch, VirtualHost, route::Action,
+};
 use crate::generators::envoy_builders::prefix_match;
+use crate::generators::tls::inline_bytes;
 use crate::names::part_of;
 use crate::resource_set::FilterStage;
 
@@ -40,6 +46,19 @@ pub(crate) fn build_misdirected_host(other: &GatewayListener) -> VirtualHost {
         other.hostname(),
         vec![Route { r#match: Some(prefix_match("/")), action: Some(action), ..Default::default() }],
     )
+}
+
+/// Answers the challenge HTTP-01 of ACME (RFC 8555, section 8.3). The CA has no token for the listener.
+pub(crate) fn build_challenge_route(token: &str, response: &str) -> Route {
+    let path_specifier = Some(PathSpecifier::Path(format!("/.well-known/acme-challenge/{token}")));
+    let body = Some(inline_bytes(response.as_bytes()));
+    let disable = |filter: &str| (filter.to_owned(), pack(&FilterConfig { disabled: true, ..Default::default() }));
+    Route {
+        r#match: Some(RouteMatch { path_specifier, ..Default::default() }),
+        action: Some(Action::DirectResponse(DirectResponseAction { status: 200, body, ..Default::default() })),
+        typed_per_filter_config: [CHECKS_FILTER, FilterStage::RateLimit.name()].map(disable).into(),
+        ..Default::default()
+    }
 }
 
 /// The default is the port of a new scheme, or else that of the listener, as in the Gateway API. With 0, Envoy writes no port after

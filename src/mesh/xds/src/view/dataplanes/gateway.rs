@@ -6,7 +6,7 @@ use std::sync::Arc;
 use identity::gateway_certificate::{GatewayCertificate, GatewayCertificateError, read_certificates};
 use model::kinds::data_source::NamedSecret;
 use model::kinds::dataplane::ProxyRole;
-use model::kinds::mesh_gateway::MeshGateway;
+use model::kinds::mesh_gateway::{MeshGateway, MeshGatewayStatus};
 use model::kri::display_name;
 use model::labels::{GATEWAY, NAMESPACE, ZONE};
 use model::{Labels, Resource, registry};
@@ -23,6 +23,7 @@ use crate::view::MeshView;
 pub struct GatewayEntry {
     pub resource: Arc<Resource>,
     pub spec: Arc<MeshGateway>,
+    pub status: MeshGatewayStatus,
     /// By the name of the Secret.
     pub certificates: BTreeMap<String, Result<Arc<GatewayCertificate>, GatewayCertificateError>>,
     /// The CAs of clients in PEM, by the name of the Secret.
@@ -50,8 +51,10 @@ impl GatewayEntry {
         let names = spec.conf.list_client_cas().map(NamedSecret::name);
         let client_cas =
             BTreeMap::from_iter(names.map(|name| (name.to_owned(), read(name).and_then(read_certificates))));
-        let hash = digest((&resource.key, &resource.meta.labels, resource.spec.json(), &certificates, &client_cas));
-        Ok(Self { resource: Arc::clone(resource), spec, certificates, client_cas, hash })
+        let status = resource.status::<MeshGatewayStatus>().cloned().unwrap_or_default();
+        let hash =
+            digest((&resource.key, &resource.meta.labels, resource.spec.json(), &status, &certificates, &client_cas));
+        Ok(Self { resource: Arc::clone(resource), spec, status, certificates, client_cas, hash })
     }
 
     /// Its display name, which its instances have in a label.

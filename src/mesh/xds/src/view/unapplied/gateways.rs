@@ -1,7 +1,7 @@
 //! Finds the certificates, instances and routes of gateways that have no effect.
 
 use identity::gateway_certificate::GatewayCertificateError;
-use model::UnappliedReason::{InvalidCertificate, MissingSecret, NoMatch, UnresolvedReference};
+use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, NoMatch, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
 use model::labels::NAMESPACE;
 use model::{Unapplied, input};
@@ -9,7 +9,7 @@ use policy::Shadow;
 use policy::warnings::list_hidden_routes;
 
 use crate::view::policies::ROUTES;
-use crate::view::{DataplaneEntry, MeshView};
+use crate::view::{DataplaneEntry, GatewayEntry, MeshView};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     found.extend(view.dataplanes().filter_map(|entry| find_missing_gateway(view, entry)));
@@ -19,12 +19,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         if instance.is_none() && !gateway.resource.is_local() {
             continue;
         }
-        let of_certificates = gateway.certificates.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
-        let of_cas = gateway.client_cas.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
-        for (name, why) in of_certificates.chain(of_cas) {
-            let reason = if *why == GatewayCertificateError::Missing { MissingSecret } else { InvalidCertificate };
-            found.push(Unapplied::new(key, reason, format!("TLS handshakes fail, because the Secret {name:?} {why}")));
-        }
+        check_secrets(gateway, found);
         let Some(instance) = instance else {
             found.push(Unapplied::new(key, NoMatch, "it has no instance, so nothing listens on its ports"));
             continue;
@@ -34,6 +29,26 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
                 list_hidden_routes(&gateway.spec.conf, &all.rules(&instance.subject, Shadow::Excluded).policies);
             found.extend(hidden.into_iter().map(|(route, message)| Unapplied::new(&route, NoMatch, message)));
         }
+    }
+}
+
+fn check_secrets(gateway: &GatewayEntry, found: &mut Vec<Unapplied>) {
+    let (key, ordered) = (&gateway.resource.key, gateway.spec.conf.list_acme_certificates());
+    let of_certificates = gateway.certificates.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
+    let of_cas = gateway.client_cas.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
+    for (name, why) in of_certificates.chain(of_cas) {
+        let reason = if *why == GatewayCertificateError::Missing { MissingSecret } else { InvalidCertificate };
+        let by_acme = reason == MissingSecret && ordered.contains_key(name.as_str());
+        let next =
+            if by_acme { " yet; the control plane orders it by ACME while an instance is connected" } else { "" };
+        found.push(Unapplied::new(
+            key,
+            reason,
+            format!("TLS handshakes fail, because the Secret {name:?} {why}{next}"),
+        ));
+    }
+    for (name, why) in &gateway.status.acme_errors {
+        found.push(Unapplied::new(key, AcmeFailed, format!("no new certificate for the Secret {name:?}: {why}")));
     }
 }
 

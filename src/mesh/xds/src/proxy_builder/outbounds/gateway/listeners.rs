@@ -14,8 +14,8 @@ use super::routes::{GatewayRoute, RouteItem};
 use crate::envoy::accesslog::AccessLog;
 use crate::envoy::route::{Route, VirtualHost};
 use crate::generators::gateway::{
-    ServerTls, build_connection_manager, build_host, build_listener, build_misdirected_host, match_server_name,
-    name_host,
+    ServerTls, build_challenge_route, build_connection_manager, build_host, build_listener, build_misdirected_host,
+    match_server_name, name_host,
 };
 use crate::generators::identity::certificate_secret;
 use crate::names::{self, BACKEND_CERTIFICATE, part_of};
@@ -77,14 +77,22 @@ impl<'a> GatewayListeners<'a> {
     /// The filter chains of a port. One without filters closes the connections for its name, so that no other chain gets them.
     fn build_chains(&self, sections: &[Section<'_>], set: &mut ResourceSet) -> Vec<Chain> {
         if sections[0].listener.protocol == GatewayProtocol::Http {
-            return vec![build_http_chain(sections, hostname::ANY, Vec::new())];
+            let mut hosts = Vec::from_iter(sections.iter().flat_map(Section::build_hosts));
+            for (token, response) in &self.gateway.status.acme_challenges {
+                hosts.iter_mut().for_each(|host| host.routes.insert(0, build_challenge_route(token, response)));
+            }
+            return vec![build_http_chain(sections, hostname::ANY, hosts)];
         }
         let mut by_name = BTreeMap::new();
         for section @ Section { listener, hosts, .. } in sections {
             if listener.is_http() {
                 let others =
                     sections.iter().map(|it| it.listener).filter(|it| it != listener).map(build_misdirected_host);
-                let chain = build_http_chain(std::slice::from_ref(section), listener.hostname(), others.collect());
+                let chain = build_http_chain(
+                    std::slice::from_ref(section),
+                    listener.hostname(),
+                    section.build_hosts().chain(others).collect(),
+                );
                 by_name.insert(listener.hostname(), (*listener, chain));
             } else {
                 by_name.extend(hosts.iter().map(|(name, items)| (*name, (*listener, section.build_tcp_chain(items)))));
@@ -151,8 +159,7 @@ fn name_routes(listener: &GatewayListener, server_name: &str) -> String {
 }
 
 /// The chain that these listeners share.
-fn build_http_chain(sections: &[Section<'_>], server_name: &str, mut hosts: Vec<VirtualHost>) -> Chain {
-    hosts.extend(sections.iter().flat_map(Section::build_hosts));
+fn build_http_chain(sections: &[Section<'_>], server_name: &str, hosts: Vec<VirtualHost>) -> Chain {
     // The listeners of a port cannot have their own limits of connections.
     let first = sections.iter().find(|it| !it.rules.network_filters.is_empty()).unwrap_or(&sections[0]);
     let mut hcm = build_connection_manager(&name_routes(first.listener, server_name), first.listener, hosts);

@@ -1,0 +1,12 @@
+//! Obtains and renews the certificates of gateways by ACME (RFC 8555).
+//!
+//! The leader of the control plane at which a MeshGateway was created places the orders. The responses to challenges are in the
+//! status of the MeshGateway, so each instance in each zone can answer the CA. Certificates and accounts are Secrets.
+
+mod error;
+mod order;
+mod task;
+mod transport;
+mod wanted;
+
+pub use task::run;

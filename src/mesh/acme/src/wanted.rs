@@ -1,0 +1,73 @@
+//! Which certificates are needed, and when.
+
+use std::collections::BTreeSet;
+
+use identity::gateway_certificate::GatewayCertificate;
+use identity::token::short_hash;
+use model::kinds::mesh_gateway::{AcmeIssuer, MeshGateway};
+use model::kinds::secret::Secret;
+use model::kri::display_name;
+use model::labels::GATEWAY;
+use model::registry::{DATAPLANE, SECRET};
+use model::{Key, Labels, Resource, Timestamp};
+use store::State;
+
+/// On a Secret, a hash of the directory that its certificate came from. A certificate of a staging CA is thus replaced.
+const DIRECTORY_LABEL: &str = "gateways.kuma.io/acme-directory";
+
+/// A certificate that a MeshGateway asks for.
+pub(crate) struct WantedCertificate<'a> {
+    pub(crate) gateway: &'a Resource,
+    pub(crate) issuer: &'a AcmeIssuer,
+    pub(crate) secret: Key,
+    pub(crate) hostnames: BTreeSet<&'a str>,
+}
+
+pub(crate) fn list_wanted(gateway: &Resource) -> Vec<WantedCertificate<'_>> {
+    let conf = gateway.spec::<MeshGateway>().map(|spec| &spec.conf);
+    let Some((conf, issuer)) = conf.and_then(|conf| Some((conf, conf.acme.as_ref()?))) else { return Vec::new() };
+    let describe = |(name, hostnames)| WantedCertificate {
+        gateway,
+        issuer,
+        secret: Key::new(SECRET, &gateway.key.mesh, name),
+        hostnames,
+    };
+    conf.list_acme_certificates().into_iter().map(describe).collect()
+}
+
+impl WantedCertificate<'_> {
+    /// The labels that mark its Secret.
+    pub(crate) fn build_labels(&self) -> Labels {
+        let name = display_name(self.gateway).to_owned();
+        [(GATEWAY.to_owned(), name), (DIRECTORY_LABEL.to_owned(), short_hash(self.issuer.directory()))].into()
+    }
+
+    /// Whether its Secret belongs to somebody else, and must not be replaced.
+    pub(crate) fn is_taken(&self, state: &State) -> bool {
+        state.get(&self.secret).is_some_and(|it| it.label(DIRECTORY_LABEL).is_none() || !self.names_gateway(it))
+    }
+
+    /// Without an instance the challenge would fail, and CAs allow only a few failures in an hour.
+    pub(crate) fn has_instance(&self, state: &State) -> bool {
+        state.in_mesh(DATAPLANE, &self.secret.mesh).any(|it| self.names_gateway(it) && state.is_proxy_online(&it.key))
+    }
+
+    /// When the next order is due; in the past if no suitable certificate is stored.
+    pub(crate) fn find_due_time(&self, state: &State) -> Timestamp {
+        let is_own = |it: &Resource| self.build_labels().iter().all(|(key, value)| it.label(key) == Some(value));
+        let stored = state.get(&self.secret).filter(|it| is_own(it)).and_then(|it| it.spec::<Secret>());
+        let certificate = stored.and_then(|secret| GatewayCertificate::parse(secret.bytes()).ok());
+        certificate.map_or(Timestamp::UNIX_EPOCH, |it| self.choose_renewal_time(&it))
+    }
+
+    /// After two thirds of the lifetime, as Let's Encrypt recommends.
+    pub(crate) fn choose_renewal_time(&self, it: &GatewayCertificate) -> Timestamp {
+        let has_all = self.hostnames.iter().all(|name| it.hostnames.iter().any(|own| own == name));
+        let renewal = it.not_after.checked_sub(it.not_after.duration_since(it.not_before) / 3);
+        renewal.ok().filter(|_| has_all).unwrap_or(Timestamp::UNIX_EPOCH)
+    }
+
+    fn names_gateway(&self, resource: &Resource) -> bool {
+        resource.label(GATEWAY) == Some(display_name(self.gateway))
+    }
+}
