@@ -57,7 +57,7 @@ impl Authorization for GrpcService {
 }
 
 /// Starts a server for both protocols.
-async fn start_authorizer() -> Result<u16> {
+pub(crate) async fn start_authorizer() -> Result<u16> {
     let answer = async |uri: Uri, headers: HeaderMap, body: String| {
         let caller = headers.get("x-kuma-caller-id").and_then(|it| it.to_str().ok()).unwrap_or_default();
         let (status, user) = decide(uri.path().strip_prefix("/check").unwrap_or("/deny"), caller, &body).await;

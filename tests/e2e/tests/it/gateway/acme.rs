@@ -1,0 +1,83 @@
+//! A certificate from Pebble, the ACME server of Let's Encrypt for tests, for a gateway with an instance in each of two zones.
+
+use anyhow::{Result, ensure};
+use sandbox::{ControlPlaneProcess, JoinRole, Process, Proxy, Sandbox, TwoZones, free_ports, global_settings};
+use serde_json::{Value, json};
+use test_support::{has_program, poll, skip};
+
+use super::edge::{TestCa, curl, https, route, rule, target};
+use crate::request_permissions::Issuer;
+use crate::status::resource;
+use crate::world::{SOON, allow};
+
+/// Starts Pebble and its DNS server, which leads all names to `127.0.0.5`. `curl` then trusts only its CA. Returns `conf.acme`.
+async fn start_pebble(sandbox: &Sandbox, http_port: u16) -> Result<(Value, [Process; 2])> {
+    let ([api, management, dns, dns_management], ca) =
+        (free_ports()?.map(|port| format!("127.0.0.1:{port}")), TestCa::new(sandbox)?);
+    ca.issue("pebble", "127.0.0.1")?;
+    let file = |name: &str| sandbox.dir().join(name);
+    let config = json!({"pebble": {"listenAddress": api, "managementListenAddress": management, "httpPort": http_port,
+        "certificate": file("pebble.pem"), "privateKey": file("pebble.pem"), "certificateValidityPeriod": 30}});
+    std::fs::write(file("pebble.json"), config.to_string())?;
+    let start = |name: &str, flags: String| {
+        let variables = [("PEBBLE_VA_NOSLEEP", "1".to_owned()), ("PEBBLE_WFE_NONCEREJECT", "0".to_owned())];
+        Process::start(name, name.as_ref(), &Vec::from_iter(flags.split(' ')), &variables, file(&format!("{name}.log")))
+    };
+    let only_dns = "-http01= -https01= -tlsalpn01= -defaultIPv6= -defaultIPv4=127.0.0.5";
+    let processes = [
+        start("pebble-challtestsrv", format!("{only_dns} -dns01={dns} -management={dns_management}"))?,
+        start("pebble", format!("-config={} -dnsserver={dns}", file("pebble.json").display()))?,
+    ];
+    let fetch_root = async || curl(sandbox, &format!("https://{management}/roots/0 -o ca.pem")).await;
+    poll("Pebble has a CA", SOON, fetch_root, |output| output.contains(" 200 ")).await?;
+    let directory = format!("https://{api}/dir");
+    Ok((
+        json!({"acceptTermsOfService": true, "directory": directory, "email": "ops@shop.test", "caCertificates": ca.pem()}),
+        processes,
+    ))
+}
+
+#[tokio::test]
+async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
+    if !has_program("pebble") {
+        skip("pebble is not installed");
+        return Ok(());
+    }
+    let (sandbox, [plain, secure]) = (Sandbox::new().await?, free_ports()?);
+    let (acme, _pebble) = start_pebble(&sandbox, plain).await?;
+    let global = ControlPlaneProcess::start(&sandbox, "global", global_settings()).await?;
+    let mut listener = https(secure, "shop.test", &["shop"]);
+    listener["tls"]["acme"] = json!(true);
+    let conf = json!({"acme": acme, "listeners": [{"port": plain, "protocol": "HTTP", "name": "plain"}, listener]});
+    let mut tokens = Issuer::new()?.policy(false);
+    tokens["targetRef"] = target("plain");
+    for it in [
+        resource("MeshGateway", "edge", json!({"conf": conf})),
+        resource("MeshRequestAuthentication", "login", tokens),
+        allow("Prefix", "spiffe://default"),
+    ] {
+        global.apply(&it).await?;
+    }
+    let mut zones = Box::pin(TwoZones::start(&sandbox, &global, global.zone_port(), "24h", |_| {})).await?;
+    let backend = |kind: &str, labels| json!({"backendRefs": [{"kind": kind, "labels": labels, "port": zones.orders.inbound_port()}]});
+    let rules = [
+        rule("/", backend("MeshMultiZoneService", json!({"kuma.io/display-name": "backend"}))),
+        rule("/orders", backend("MeshService", json!({"kuma.io/display-name": "orders", "kuma.io/zone": "west"}))),
+    ];
+    global.apply(&resource("MeshHTTPRoute", "shop", route(&[], &rules))).await?;
+    // The CA reaches one instance, and clients the other.
+    let _west = Proxy::join(&sandbox, &zones.west.control_plane, "west-edge", JoinRole::Gateway("127.0.0.5")).await?;
+    let _east = Proxy::join(&sandbox, &zones.east.control_plane, "east-edge", JoinRole::Gateway("127.0.0.1")).await?;
+    let call = async |path: &str| curl(&sandbox, &format!("https://shop.test:{secure}{path}")).await;
+    let first =
+        poll("the other zone answers", SOON, async || call("/orders").await, |it| it.contains("orders in west"))
+            .await?;
+    ensure!(call("/").await?.contains("backend in east"));
+
+    zones.backends[0].process().stop().await?;
+    let read_expiry = |output: &str| output.lines().find(|line| line.contains("expire date")).map(str::to_owned);
+    let has_changed = |it: &String| read_expiry(it) != read_expiry(&first) || !it.contains("backend in west");
+    let last = poll("the certificate is renewed", 2 * SOON, async || call("/").await, has_changed).await?;
+    ensure!(last.contains("backend in west"), last);
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! Gateways on machines, with real Envoys and `curl`.
+
+mod acme;
+mod certificates;
+mod changes;
+pub(crate) mod edge;
+mod policies;
+mod routing;
