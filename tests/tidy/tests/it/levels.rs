@@ -29,7 +29,7 @@ const ABSENT: &[(&str, &[&str])] = &[
     ("model", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("policy", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
     ("kuma-2", &["tokio", "rand", "envoy-types", "tonic", "axum", "reqwest"]),
-    ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store", "xxhash-rust"]),
+    ("xds", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
     ("answers", &["tokio", "rand", "tonic", "axum", "reqwest", "store"]),
     ("store", &["openraft", "sled", "axum", "envoy-types"]),
     ("kubernetes-client", &["model", "store", "axum"]),
@@ -145,4 +145,12 @@ fn only_one_module_speaks_bincode_and_yaml() {
         }
     }
     assert!(found.is_empty(), "{found:#?}");
+}
+
+/// Versions and the keys of shared parts need a hash whose collisions nobody can construct.
+#[test]
+fn xds_uses_xxhash_only_where_envoy_does() {
+    let files = files_in(&["src/mesh/xds"], &["rs"]);
+    let users = files.iter().filter(|file| std::fs::read_to_string(file).unwrap().contains("xxhash_rust"));
+    assert_eq!(Vec::from_iter(users.map(|file| shown(file))), ["src/mesh/xds/src/proxy_config/grants.rs"]);
 }

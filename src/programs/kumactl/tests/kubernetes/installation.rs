@@ -107,5 +107,17 @@ async fn serve_webhooks(api: &KubernetesApi, dir: &std::path::Path, stop: &Cance
         ControlPlaneWebhooks::bind(api, &tree, site, |kind, document| (kind.codec.validate)(document), dir, None, None)
             .await
             .unwrap();
+    webhooks.replicas.set(Box::new(EarlierReplica)).unwrap();
     (webhooks.address().unwrap().port(), tokio::spawn(webhooks.run(stop.clone())))
+}
+
+/// It supports every resource but those named `too-new`.
+#[derive(Debug)]
+struct EarlierReplica;
+
+#[async_trait::async_trait]
+impl webhooks::ReplicaSupport for EarlierReplica {
+    async fn explain_unsupported(&self, resource: &model::Resource) -> Option<String> {
+        resource.key.name.starts_with("too-new").then(|| "upgrade all replicas".to_owned())
+    }
 }

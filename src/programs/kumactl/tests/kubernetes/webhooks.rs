@@ -53,6 +53,10 @@ async fn resources_and_pods_pass_the_webhooks_of_an_installed_control_plane() {
     let error = post(&namespace_path("shop", "meshtimeouts"), timeout("-1h")).await.unwrap_err();
     assert!(error.contains("spec.to[0].default.idleTimeout: "), "{error}");
 
+    let mut too_new = timeout("1h");
+    too_new["metadata"]["name"] = json!("too-new");
+    assert!(post(&namespace_path("shop", "meshtimeouts"), too_new).await.unwrap_err().contains("upgrade all replicas"));
+
     // The API server does not prune unknown fields, and the successor of a removed value is named.
     for (field, value, expected) in [
         ("spec", json!({"to": [{"default": {"idelTimeout": "1s"}}]}), "spec.to[0].default.idelTimeout: unknown field"),
