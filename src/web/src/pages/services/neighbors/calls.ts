@@ -84,5 +84,9 @@ export function describe(call: Call): { tone: Tone; traffic: string; rule: strin
     policy && access !== "Mixed" ? `${label} by ${policy}` : access === "Unknown" ? "permission unknown" : label;
   if (!call.traffic) return { tone: "neutral", traffic: "", rule };
   const tone = trafficTone(call.traffic);
-  return { tone: tone === "ok" && (audited || access !== "Allowed") ? "neutral" : tone, traffic: outcome(call.traffic), rule };
+  return {
+    tone: tone === "ok" && (audited || access !== "Allowed") ? "neutral" : tone,
+    traffic: outcome(call.traffic),
+    rule,
+  };
 }
