@@ -235,6 +235,8 @@ pub struct ProxyConfig {
     types: [TypeConfig; ResourceType::ALL.len()],
     /// What the runtime keys stand for; `None` for whole listeners.
     pub(crate) grants: Option<Arc<[Arc<ChainGrants>]>>,
+    /// The names of the clusters of authorization services.
+    pub(crate) authorizers: Vec<String>,
     /// What could not be applied. The rest is in force.
     pub unapplied: Vec<Unapplied>,
 }
@@ -275,6 +277,7 @@ impl ProxyConfig {
     pub(crate) fn shares_all(&self, other: &Self) -> bool {
         self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b))
             && self.grants == other.grants
+            && self.authorizers == other.authorizers
             && self.unapplied == other.unapplied
     }
 

@@ -150,9 +150,7 @@ impl Session {
         }
         if let Some(former) = former.filter(|former| !former.resources(Cluster).is_same(next.resources(Cluster))) {
             self.postpone_endpoints(&former, &next);
-            if self.retains_clusters {
-                self.type_state(Cluster).retain_removed(former.resources(Cluster), next.resources(Cluster));
-            }
+            self.retain_removed_clusters(&former.config, next.resources(Cluster));
             // Listeners have not waited for new clusters yet.
             if self.type_state(Cluster).difference(next.resources(Cluster)).may_bring_new() {
                 self.hurries = Default::default();

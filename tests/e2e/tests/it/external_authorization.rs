@@ -11,6 +11,8 @@ use envoy_types::pb::google::rpc;
 use sandbox::{Proxy, ProxySettings, free_port};
 use serde_json::{Value, json};
 use test_support::poll;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpListener;
 use tonic::{Code, Request, Response, Status};
 
 use crate::application::{Application, echo, exchange, start_router, upgrade};
@@ -123,17 +125,34 @@ async fn a_service_in_the_mesh_decides_for_the_whole_mesh() -> Result<()> {
     assert_eq!(explain().await?["verdict"], "Unknown");
 
     let only_client = rules(json!({"allow": [{"spiffeID": {"type": "Exact", "value": CLIENT}}]}));
-    mesh.apply("MeshTrafficPermission", "allow", only_client).await?;
-    expect(&mesh, 503, "GET", "/", "").await?;
+    mesh.control_plane.apply(&status::resource("MeshTrafficPermission", "allow", only_client)).await?;
+    mesh.client.call_until(SOON, |status, _| status == 503).await?;
     assert_eq!(explain().await?["verdict"], "Denied");
     status::expect(&kumactl, &["check"], &Value::Null, 1, "workload/app call the service").await?;
 
+    mesh.apply(KIND, "all", rules(json!({"protocol": "GRPC", "localPort": 1, "failOpen": true}))).await?;
+    expect(&mesh, 200, "GET", "/", "").await?;
     let typo = rules(json!({"protocol": "GRPC", "backendRef": service("auth"), "failOpen": true}));
-    let policy = status::resource(KIND, "all", typo.clone());
+    let policy = status::resource(KIND, "all", typo);
     status::expect(&kumactl, &["apply", "-f", "-"], &policy, 0, "all requests fail").await?;
-    mesh.apply(KIND, "all", typo).await?;
-    expect(&mesh, 503, "GET", "/", "").await?;
+    mesh.client.call_until(SOON, |status, _| status == 503).await?;
     status::expect(&kumactl, &["check"], &Value::Null, 1, "NoAuthorizationService").await
+}
+
+#[tokio::test]
+async fn a_running_check_outlives_its_rule() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::start(&[("app", &application)]).await?;
+    let slow = TcpListener::bind("127.0.0.1:0").await?;
+    let ask = |port: u16| rules(json!({"protocol": "HTTP", "localPort": port, "timeout": "1m"}));
+    mesh.apply(KIND, "agent", ask(slow.local_addr()?.port())).await?;
+    let answer_after_change = async {
+        let (mut check, _) = slow.accept().await?;
+        mesh.apply(KIND, "agent", ask(1)).await?;
+        check.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await?;
+        Ok(check)
+    };
+    tokio::try_join!(expect(&mesh, 200, "GET", "/", ""), answer_after_change).map(drop)
 }
 
 /// Returns when a call fails.
@@ -150,8 +169,10 @@ async fn a_local_agent_gets_the_start_of_a_large_body() -> Result<()> {
     let router = Router::new().fallback(answer).layer(axum::extract::DefaultBodyLimit::disable());
     let mesh = Services::with_protocol("http", &[("app", start_router(router).await?)]).await?;
     let port = start_authorizer().await?;
-    for (forwarded, start) in [(Value::Null, ""), (json!({"maxSize": 4}), "aaaa")] {
-        for conf in build_confs(&json!({"localPort": port, "forwardBody": forwarded})) {
+    for (fields, start) in
+        [(json!({"localPort": port}), ""), (json!({"localPort": port, "forwardBody": {"maxSize": 4}}), "aaaa")]
+    {
+        for conf in build_confs(&fields) {
             mesh.apply(KIND, "agent", rules(conf)).await?;
             let head =
                 format!("POST /user HTTP/1.1\r\nhost: app\r\nconnection: close\r\ncontent-length: {LEN}\r\n\r\n");
@@ -184,32 +205,5 @@ async fn observe_outage(fail_open: bool, status: u16, code: &str) -> Result<()> 
         expect(&mesh, status, "GET", &"/hang ".repeat(20), "").await?;
         kumactl.run(&["check"], "").await
     };
-    let r = poll(code, SOON, check, |(exit, out, _): &(_, String, _)| *exit == Some(1) && out.contains(code)).await?;
-    println!("{} {}", r.1, kumactl.ok(&["top"], "").await?);
-    Ok(())
-}
-
-// TEMP
-#[tokio::test]
-#[ignore = "x"]
-async fn by_hand() -> Result<()> {
-    let app = start_router(Router::new().fallback(async |h: HeaderMap, u: Uri| {
-        if u.path() == "/slow" {
-            tokio::time::sleep(std::time::Duration::from_millis(700)).await;
-        }
-        format!("{h:?}")
-    }))
-    .await?;
-    let mesh = Services::with_protocol("http", &[("orders", app), ("authz", 19872)]).await?;
-    let i = crate::request_permissions::Issuer::new()?;
-    let v = json!({"api":mesh.control_plane.api(),"port":mesh.port(0)?,"agent":start_authorizer().await?,"jwt":i.policy(false),"token":i.sign(json!({"sub":"ann"}))?});
-    let pid = mesh.proxies[0].envoy_pid().await?;
-    tokio::process::Command::new("python3").arg("/tmp/az/hand.py").arg(v.to_string()).status().await?;
-    assert_eq!(pid, mesh.proxies[0].envoy_pid().await?);
-    let k = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
-    for c in std::fs::read_to_string("/tmp/az/cmds")?.lines() {
-        let r = k.run(&Vec::from_iter(c.split(' ')), "").await?;
-        println!("{c}\n{}{}", r.1, r.2);
-    }
-    Ok(())
+    poll(code, SOON, check, |(exit, out, _): &(_, String, _)| *exit == Some(1) && out.contains(code)).await.map(drop)
 }

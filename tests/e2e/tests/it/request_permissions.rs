@@ -168,7 +168,7 @@ async fn wait_ends_when_proxies_have_the_keys_of_a_corrected_issuer() -> Result<
     let keys =
         issuer.policy(false)["rules"][0]["default"]["jwtRules"][0]["jwks"].as_str().context("no keys")?.to_owned();
     let port = start_router(axum::Router::new().route("/keys", axum::routing::get(keys))).await?;
-    for (path, code, text, status) in [("typo", 1, "NoIssuerKeys", 401), ("keys", 0, "has reached", 200)] {
+    for (path, code, text, status) in [("typo", 2, "NoIssuerKeys", 401), ("keys", 0, "has reached", 200)] {
         let rule =
             json!({"issuer": "login", "audiences": ["app"], "jwksUri": format!("http://127.0.0.1:{port}/{path}")});
         let policy = status::resource("MeshRequestAuthentication", "login", rules(json!({"jwtRules": [rule]})));

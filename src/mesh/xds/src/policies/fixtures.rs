@@ -21,6 +21,7 @@ use crate::json::to_json;
 use crate::protocol::Protocol;
 use crate::proxy_config::ProxyValues;
 use crate::resource_set::{Origin, ResourceSet};
+use crate::view::{AuthorizationCheck, AuthorizerError};
 
 /// A proxy `web` in the mesh `m`. It has an HTTP inbound on port 80, a TCP inbound `db` on port 81, and
 /// outbounds to the services `api` (HTTP) and `store` (TCP).
@@ -198,7 +199,7 @@ impl World {
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
             metadata: &shared.metadata,
-            authorization_checks: &[],
+            authorization_checks: &shared.authorization_checks,
             otel_backends: &shared.otel_backends,
         };
         ProxyTraits { values: shared.values.get_or_init(|| traits.own_values()).texts(), ..traits }
@@ -206,6 +207,7 @@ impl World {
 }
 
 struct Shared {
+    authorization_checks: Vec<Vec<AuthorizationCheck>>,
     values: OnceCell<ProxyValues>,
     trust_domains: BTreeSet<String>,
     passthrough: transparent_proxy::TransparentProxyInputs,
@@ -217,6 +219,7 @@ struct Shared {
 
 fn shared_traits() -> Shared {
     Shared {
+        authorization_checks: vec![vec![AuthorizationCheck { rule: 0, authorizer: Err(AuthorizerError::NoPort) }]],
         values: OnceCell::new(),
         trust_domains: ["td.local".to_owned()].into(),
         passthrough: passthrough(),

@@ -132,6 +132,7 @@ impl ProxyParts {
             .map(|(ty, own)| (ty, if let Some(former) = former { own.or_same(former.resources(ty)) } else { own }));
         let mut config = ProxyConfig::new(types, Vec::new());
         config.grants = access.map(|part| Arc::clone(&part.grants));
+        config.authorizers = proxy.list_authorizers().iter().map(|it| it.name_cluster()).collect();
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }

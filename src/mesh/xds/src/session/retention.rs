@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Offer, Session};
+use crate::names::is_service_in_mesh;
 use crate::proxy_config::ResourceType::{Cluster, Runtime};
-use crate::proxy_config::{ProxyConfig, VersionedResource, encode_grants};
+use crate::proxy_config::{ProxyConfig, TypeConfig, VersionedResource, encode_grants};
 
 /// The time between two calls of [`Session::tick_retained`].
 pub const RETENTION_TICK: Duration = Duration::from_secs(10);
@@ -24,6 +25,14 @@ impl Session {
     /// From now on, the cluster of a service in the mesh stays for longer than the default drain time of its listeners.
     pub fn retain_clusters(&mut self) {
         self.retains_clusters = true;
+    }
+
+    /// Calls of an external service end at once. A request that waits for an authorization service would fail without its cluster.
+    pub(super) fn retain_removed_clusters(&mut self, former: &ProxyConfig, clusters: &TypeConfig) {
+        let retains_services = self.retains_clusters;
+        let is_needed =
+            |name: &str| retains_services && is_service_in_mesh(name) || former.authorizers.iter().any(|it| it == name);
+        self.type_state(Cluster).retain_removed(former.resources(Cluster), clusters, is_needed);
     }
 
     /// Whether anything waits for [`Self::tick_retained`].

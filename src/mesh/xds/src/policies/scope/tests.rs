@@ -31,6 +31,7 @@ fn confs() -> Vec<Value> {
         json!({"rules": [{"default": timeouts}], "to": [all(&timeouts)]}),
         json!({"rules": [{"default": {"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]}}]}),
         json!({"rules": [{"default": {"allow": [{"spiffeID": {"type": "Prefix", "value": "spiffe://td/"}}]}}]}),
+        json!({"rules": [{"default": {"protocol": "GRPC", "localPort": 9191}}]}),
         json!({"to": [all(&json!({"interval": "7s", "http": {"path": "/up"}, "tcp": {}}))]}),
         json!({"rules": [{"default": limits}], "to": [all(&limits)]}),
         json!({"to": [all(&json!({"http": {"numRetries": 9}, "tcp": {"maxConnectAttempt": 9}}))]}),

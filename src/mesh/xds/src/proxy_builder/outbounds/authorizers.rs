@@ -13,7 +13,7 @@ use crate::resource_set::ResourceSet;
 use crate::view::Authorizer;
 
 impl ProxyContext<'_> {
-    pub(super) fn list_authorizers(&self) -> BTreeSet<&Authorizer> {
+    pub(in crate::proxy_builder) fn list_authorizers(&self) -> BTreeSet<&Authorizer> {
         self.authorization_checks.iter().flatten().flat_map(|check| &check.authorizer).collect()
     }
 

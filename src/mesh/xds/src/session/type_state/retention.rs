@@ -18,16 +18,19 @@ const RETAINED_LEN_MAX: usize = 256;
 const TICKS: u8 = 5;
 
 impl TypeState {
-    /// Retains the clusters that only `former` has. Access to an external service ends at once, and a cluster that is rejected
-    /// or may be warming would delay others.
-    pub(in crate::session) fn retain_removed(&mut self, former: &TypeConfig, config: &TypeConfig) {
+    /// Retains the needed clusters that only `former` has. A cluster that is rejected or may be warming would delay others.
+    pub(in crate::session) fn retain_removed(
+        &mut self,
+        former: &TypeConfig,
+        config: &TypeConfig,
+        is_needed: impl Fn(&str) -> bool,
+    ) {
         self.retained.retain(|name, _| config.get(name).is_none());
         let unanswered = self.in_flight.upserted();
         let names = self.known.differences().keys();
         let removed = names.filter(|name| config.get(name).is_none() && former.get(name).is_some());
-        let usable = removed.filter(|name| {
-            is_service_in_mesh(name) && !self.rejected.contains_key(*name) && !unanswered.contains(name)
-        });
+        let usable =
+            removed.filter(|name| is_needed(name) && !self.rejected.contains_key(*name) && !unanswered.contains(name));
         let room = RETAINED_LEN_MAX - self.retained.len();
         self.retained.extend(usable.take(room).map(|name| (Arc::clone(name), TICKS)));
         self.difference = None;
