@@ -29,6 +29,10 @@ async fn decide(path: &str, caller: &str, body: &str) -> (StatusCode, Option<Str
     match path {
         "/deny" => (StatusCode::FORBIDDEN, None),
         "/fail" => (StatusCode::INTERNAL_SERVER_ERROR, None),
+        "/slow" => {
+            tokio::time::sleep(std::time::Duration::from_millis(400)).await;
+            (StatusCode::OK, None)
+        }
         "/hang" => std::future::pending().await,
         _ => (StatusCode::OK, (path == "/user").then(|| format!("{caller}[{body}]"))),
     }
@@ -100,7 +104,7 @@ async fn a_service_in_the_mesh_decides_for_the_whole_mesh() -> Result<()> {
     let mut mesh = Services::start(&[("app", &application)]).await?;
     add_authorizer(&mut mesh).await?;
     let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
-    let confs = build_confs(&json!({"backendRef": service("authz"), "forwardBody": {"maxSize": 4}}));
+    let confs = build_confs(&json!({"backendRef": service("authz"), "timeout": "10s", "forwardBody": {"maxSize": 4}}));
     let policy = status::resource(KIND, "all", rules(confs[0].clone()));
     status::expect(&kumactl, &["diff", "-f", "-"], &policy, 1, "the authorization service denies").await?;
     for conf in confs {
@@ -108,6 +112,7 @@ async fn a_service_in_the_mesh_decides_for_the_whole_mesh() -> Result<()> {
             applied = mesh.apply(KIND, "all", rules(conf)) => applied?,
             failed = keep_calling(&mesh) => failed?,
         }
+        expect(&mesh, 200, "GET", "/slow", "").await?;
         expect(&mesh, 403, "GET", "/deny", "").await?;
         expect(&mesh, 503, "GET", "/fail", "").await?;
         for path in ["/", "/user"].repeat(5) {

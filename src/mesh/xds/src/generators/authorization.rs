@@ -98,7 +98,7 @@ fn build_grpc_service(cluster: &str, timeout: Duration) -> Services {
     Services::GrpcService(GrpcService {
         target_specifier: Some(TargetSpecifier::EnvoyGrpc(target)),
         timeout: Some(duration(timeout)),
-        retry_policy: Some(build_retries()),
+        retry_policy: Some(build_retries(timeout)),
         ..Default::default()
     })
 }
@@ -118,13 +118,13 @@ fn build_http_service(conf: &ExternalAuthorizationConf, cluster: &str, timeout: 
             allowed_upstream_headers: match_names(http.allowed_response_headers.iter()),
             ..Default::default()
         }),
-        retry_policy: Some(build_retries()),
+        retry_policy: Some(build_retries(timeout)),
         ..Default::default()
     })
 }
 
 /// A check changes nothing, so it is repeated at another instance. The timeout covers all attempts.
-fn build_retries() -> RetryPolicy {
+fn build_retries(timeout: Duration) -> RetryPolicy {
     let other_hosts = RetryHostPredicate {
         name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
         config_type: Some(retry_host_predicate::ConfigType::TypedConfig(pack(&PreviousHostsPredicate {}))),
@@ -132,7 +132,11 @@ fn build_retries() -> RetryPolicy {
     RetryPolicy {
         retry_on: "gateway-error,reset,connect-failure,refused-stream,unavailable".to_owned(),
         num_retries: Some(UInt32Value { value: RETRIES }),
-        retry_back_off: Some(BackoffStrategy { base_interval: Some(duration(RETRY_BACKOFF)), max_interval: None }),
+        retry_back_off: Some(BackoffStrategy {
+            base_interval: Some(duration(RETRY_BACKOFF)),
+            // Envoy also takes it as the timeout of each attempt.
+            max_interval: Some(duration(timeout.max(RETRY_BACKOFF))),
+        }),
         retry_host_predicate: vec![other_hosts],
         host_selection_retry_max_attempts: HOST_PICKS,
         ..Default::default()
