@@ -12,11 +12,13 @@ fn each_kind_that_may_deny_is_evaluated_or_named_as_not_evaluated() {
     let tls = |mode| inbound("MeshTLS", "p", json!({"mode": mode}));
     let plaintext = vec![identity(json!({"kuma.io/workload": "api"})), tls("Permissive")];
     let patch = json!({"appendModifications": [{"httpFilter": {"operation": "Remove", "match": {"name": "a"}}}]});
+    let unknown_service = json!({"protocol": "GRPC", "backendRef": {"kind": "MeshService", "labels": {"a": "b"}}});
     let issuers = json!({"jwtRules": [{"issuer": "https://login.example", "audiences": ["a"]}]});
     // The mesh in which the call is allowed, the policy, the destination, and the verdict if the kind is evaluated.
     let cases = [
         (vec![], permission("p", "deny", ""), "api", Some("Denied")),
         (vec![], inbound("MeshRequestAuthentication", "p", issuers), "api", Some("Denied")),
+        (vec![], inbound("MeshExternalAuthorization", "p", unknown_service), "api", Some("Denied")),
         (plaintext, tls("Strict"), "api", Some("Denied")),
         (vec![], default("MeshScope", json!({"mode": "Matched"})), "api", Some("OutOfScope")),
         (vec![], addresses::passthrough("None", &[]), "192.0.2.1:80", Some("Denied")),
