@@ -3,6 +3,7 @@
 mod bad_change;
 mod demo;
 mod explore;
+mod gateway;
 mod incident;
 mod one_zone;
 mod resources;
@@ -16,7 +17,7 @@ use clap::Parser;
 use one_zone::OneZone;
 use two_zones::Federation;
 
-/// Starts a control plane, two services and a client behind real Envoys, and shows identities, mTLS
+/// Starts a control plane, two services, a client and a gateway behind real Envoys, and shows identities, mTLS
 /// and a permission at work. Everything runs on loopback, without root, in one temporary directory.
 #[derive(Debug, Parser)]
 #[command(name = "quickstart")]

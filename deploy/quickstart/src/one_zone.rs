@@ -1,4 +1,4 @@
-//! One control plane with two services and a client.
+//! One control plane with two services, a client and a gateway.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::demo::{CHANGE_LIMIT, Demo, Steps, ms};
 use crate::explore::RunningMesh;
 use crate::resources::{MESH, is_ready, permission};
-use crate::{bad_change, incident};
+use crate::{bad_change, gateway, incident};
 
 /// The identity of the client.
 const CLIENT: &str = "spiffe://default.default.mesh.local/workload/client";
@@ -21,6 +21,8 @@ pub(crate) struct OneZone {
     backend: Proxy,
     orders: Proxy,
     client: Proxy,
+    gateway: Proxy,
+    gateway_port: u16,
     _workloads: [RunningWorkload; 2],
 }
 
@@ -77,12 +79,13 @@ impl Demo for OneZone {
             calls: vec![
                 ("client -> backend", self.client.outbound_port(0)),
                 ("orders -> backend, denied", self.orders.outbound_port(0)),
+                ("gateway -> orders", Some(self.gateway_port)),
             ],
         }
     }
 
     async fn stop(mut self) -> Result<()> {
-        for proxy in [&mut self.client, &mut self.backend, &mut self.orders] {
+        for proxy in [&mut self.gateway, &mut self.client, &mut self.backend, &mut self.orders] {
             proxy.process().stop().await?;
         }
         self.control_plane.process().stop().await?;
@@ -106,5 +109,6 @@ async fn join(sandbox: &Sandbox, control_plane: ControlPlaneProcess, steps: &Ste
     steps.say("joining the client");
     let client = ProxySettings::client(MESH, "client-1", "client", outbounds);
     let client = Proxy::start(sandbox, &control_plane, &client).await?;
-    Ok(OneZone { control_plane, backend, orders, client, _workloads: workloads })
+    let (gateway, gateway_port) = gateway::start(sandbox, &control_plane, steps).await?;
+    Ok(OneZone { control_plane, backend, orders, client, gateway, gateway_port, _workloads: workloads })
 }

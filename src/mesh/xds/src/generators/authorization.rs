@@ -7,7 +7,7 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3 as mutation;
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, ExternalAuthorizationConf};
 
-use super::envoy_builders::{static_cluster, workload_http_options};
+use super::envoy_builders::{remove_headers, static_cluster, workload_http_options};
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::core::http_uri::HttpUpstreamType;
 use crate::envoy::core::retry_policy::{RetryHostPredicate, retry_host_predicate};
@@ -18,7 +18,7 @@ use crate::envoy::http::ext_authz::v3::{
 };
 use crate::envoy::http::header_mutation::v3::{HeaderMutation, Mutations};
 use crate::envoy::matcher::string_matcher::MatchPattern;
-use crate::envoy::matcher::{ListStringMatcher, RegexMatcher, StringMatcher};
+use crate::envoy::matcher::{ListStringMatcher, StringMatcher};
 use crate::envoy::types::{HttpStatus, StatusCode};
 use crate::envoy::{Any, UInt32Value, duration, pack, socket_address};
 use crate::protocol::Protocol;
@@ -151,9 +151,5 @@ fn match_names<'a>(names: impl Iterator<Item = &'a String>) -> Option<ListString
 
 /// CGI, WSGI and PHP servers take `x_user` or `x.user` for `x-user`.
 fn remove_spellings(name: &str) -> mutation::HeaderMutation {
-    use mutation::header_mutation::{Action, RemoveOnMatch};
-
-    let regex = RegexMatcher { regex: name.to_ascii_lowercase().replace(['-', '_'], "[-_.]"), ..Default::default() };
-    let key_matcher = Some(StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ..Default::default() });
-    mutation::HeaderMutation { action: Some(Action::RemoveOnMatch(RemoveOnMatch { key_matcher })) }
+    remove_headers(name.to_ascii_lowercase().replace(['-', '_'], "[-_.]"))
 }

@@ -10,10 +10,11 @@ use sandbox::{JoinRole, Proxy, Sandbox};
 use serde_json::{Value, json};
 
 use crate::services::{Services, service};
+use crate::status::resource;
 
 /// Creates the gateway, and joins an instance at `127.0.0.1`. It is the last proxy of the mesh.
 pub(crate) async fn start_gateway(mesh: &mut Services, listeners: &Value) -> Result<()> {
-    set_listeners(mesh, listeners).await?;
+    mesh.control_plane.apply(&resource("MeshGateway", "edge", json!({"conf": {"listeners": listeners}}))).await?;
     mesh.proxies.push(Proxy::join(&mesh.sandbox, &mesh.control_plane, "edge-1", JoinRole::Gateway("127.0.0.1")).await?);
     Ok(())
 }

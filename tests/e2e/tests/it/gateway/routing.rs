@@ -10,6 +10,7 @@ use test_support::poll;
 use super::edge::{curl, expect, forward, route, rule, start_gateway};
 use crate::application::{Application, echo, exchange, request, start_router, upgrade};
 use crate::services::{Services, service};
+use crate::status::resource;
 use crate::world::{SOON, allow};
 
 const ROUTE: &str = "MeshHTTPRoute";
@@ -37,8 +38,10 @@ async fn hosts_paths_and_filters_decide() -> Result<()> {
             json!({"filters": [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https", "hostname": "new.test"}}]}),
         ),
         rule("/blog/shop", forward("shop")),
-        rule("/typo", forward("shpo")),
     ];
+    mesh.control_plane
+        .apply(&resource(ROUTE, "typo", route(&["*.shop.test"], &[rule("/typo", forward("shpo"))])))
+        .await?;
     mesh.apply(ROUTE, "shop", route(&["*.shop.test"], &rules)).await?;
     for (host, rest, text) in [
         ("eu.shop.test", "/api/a?b", "shop: GET /v2/a?b "),

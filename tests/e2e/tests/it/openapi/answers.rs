@@ -13,6 +13,7 @@ use crate::world::{SOON, World};
 
 /// Resources of the kinds that neither the manual's tasks nor the control plane create.
 const OTHER_KINDS: &str = "
+- {type: MeshGateway, mesh: default, name: other, spec: {conf: {listeners: [{port: 80, protocol: HTTP}]}}}
 - {type: MeshOpenTelemetryBackend, mesh: default, name: other, spec: {endpoint: {address: 10.0.0.1}}}
 - {type: MeshRollout, mesh: default, name: other, spec: {strategy: {stages: [{proxies: 1, manual: true}, {proxies: all}]},
    policies: [{type: MeshTimeout, name: staged, spec: {rules: [{default: {idleTimeout: 7h}}]}}]}}
