@@ -57,7 +57,8 @@ impl<'a> Right<'a> {
             target_ref: TargetRef,
         }
         let policy = key.kind.is_policy.then(|| serde_json::from_str::<Targeted>(spec.json()).ok()).flatten();
-        let target = policy.map(|it| it.target_ref).filter(|it| it.kind == RefKind::Dataplane).and_then(|it| it.labels);
+        let target = policy.map(|it| it.target_ref.with_gateway_as_dataplanes());
+        let target = target.filter(|it| it.kind == RefKind::Dataplane).and_then(|it| it.labels);
         Self { target: target.unwrap_or_default(), ..Self::on_key(verb, key) }
     }
 

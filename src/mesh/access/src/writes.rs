@@ -1,6 +1,8 @@
 //! The rights that a write needs, so that nobody grants more than they have.
 
 use model::kinds::access_role::{AccessRole, AccessRoleBinding, AccessRule, AccessVerb};
+use model::kinds::mesh_external_authorization::{AuthorizationProtocol, MeshExternalAuthorization};
+use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
 use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
@@ -53,7 +55,13 @@ impl Permissions {
         // The verb tells whether the resource exists, so it is only named to those who may write it in some way.
         self.check_some_verb(if new.is_some() { &PUT_VERBS } else { &[AccessVerb::Delete] }, key)?;
         let check_version = |spec: &Spec| {
-            self.check_with_implied(&Right::on_version(verb.clone(), key, spec))?;
+            let right = Right::on_version(verb.clone(), key, spec);
+            self.check_with_implied(&right)?;
+            if forwards_to_local_port(spec) {
+                let why = "because localPort with the protocol HTTP can send requests to any program on the machines of the proxies";
+                self.check_with_implied(&Right { kind: Some(MESH_PROXY_PATCH), ..right })
+                    .map_err(|denied| denied.explain(why))?;
+            }
             self.check_granted(state, spec)
                 .map_err(|denied| denied.explain("because nobody may grant more than they have"))?;
             let mut policies = spec.get::<MeshRollout>().into_iter().flat_map(|rollout| &rollout.policies);
@@ -106,6 +114,12 @@ impl Permissions {
             Err(_) => self.check_administrator(),
         }
     }
+}
+
+fn forwards_to_local_port(spec: &Spec) -> bool {
+    let of_policy = spec.get::<MeshExternalAuthorization>().into_iter().flat_map(|it| &it.rules).map(|it| &it.default);
+    let mut all = of_policy.chain(spec.get().into_iter().flat_map(MeshHttpRoute::list_authorizations));
+    all.any(|conf| conf.local_port.is_some() && conf.protocol == AuthorizationProtocol::Http)
 }
 
 /// Whether the control plane may need the name of a Secret for itself or for another mesh. On Kubernetes, also in a zone, all Secrets and

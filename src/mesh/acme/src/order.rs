@@ -45,6 +45,9 @@ impl Orders<'_> {
             return Err(OrderError::ForeignSecret);
         }
         let if_unchanged = Txn::new().require_as_in(&state, wanted.secret.clone());
+        // Labels of the operator say which zones may get the key.
+        let mut labels = state.get(&wanted.secret).map(|stored| stored.meta.labels.clone()).unwrap_or_default();
+        labels.extend(wanted.build_labels());
         drop(state);
         let names = Vec::from_iter(wanted.hostnames.iter().map(|name| Identifier::Dns((*name).to_owned())));
         let mut order = self.open_account(wanted).await?.new_order(&NewOrder::new(&names)).await?;
@@ -58,7 +61,7 @@ impl Orders<'_> {
         if wanted.choose_renewal_time(&GatewayCertificate::parse(pem.as_bytes())?) <= Timestamp::now() {
             return Err(OrderError::Unusable);
         }
-        self.store_secret(if_unchanged, &wanted.secret, wanted.build_labels(), pem.into()).await
+        self.store_secret(if_unchanged, &wanted.secret, labels, pem.into()).await
     }
 
     /// Writes nothing if the status stays the same.

@@ -51,8 +51,10 @@ impl Inspector {
             return Ok(answer);
         }
         // What is hidden confirms a guess. So a global control plane hides no values of its Secrets in what a zone has written.
-        let services = state.in_mesh(registry::MESH_EXTERNAL_SERVICE, &key.mesh).filter(|_| self.envoy_admin.is_some());
-        let secrets = Redactor::for_resources(services, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
+        let kinds = Redactor::KINDS.into_iter().filter(|_| self.envoy_admin.is_some());
+        let referring = kinds.flat_map(|kind| state.in_mesh(kind, &key.mesh));
+        let secrets =
+            Redactor::for_resources(referring, |name| state.get(&Key::new(registry::SECRET, &key.mesh, name)));
         let masked = tokio::task::spawn_blocking(move || redacted(&answer, &secrets));
         Ok(masked.await??)
     }

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use model::Resource;
 use model::envoy::quotes::{REDACTED, without_secrets};
 use model::kinds::references::source_fields;
 use model::kinds::secret::Secret;
+use model::{Kind, Resource, registry};
 use serde_json::{Value, json};
 
 /// Minimum length of a line to search for: shorter ones also occur in harmless texts.
@@ -34,6 +34,9 @@ impl std::fmt::Debug for Redactor {
 }
 
 impl Redactor {
+    /// The kinds whose Secrets are sent to proxies.
+    pub const KINDS: [Kind; 2] = [registry::MESH_EXTERNAL_SERVICE, registry::MESH_GATEWAY];
+
     /// The Secrets that these resources refer to. `secret` returns a Secret by its name.
     pub fn for_resources<'a>(
         resources: impl IntoIterator<Item = &'a Arc<Resource>>,

@@ -123,6 +123,9 @@ async fn a_service_in_the_mesh_decides_for_the_whole_mesh() -> Result<()> {
                 "{seen}"
             );
         }
+        let hidden = "POST /hidden HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\ncontent-length: 3\r\n\r\nabc";
+        let response = tokio::time::timeout(SOON, exchange(mesh.port(0)?, hidden)).await??;
+        ensure!(response.starts_with("HTTP/1.1 400"), response);
         ensure!(upgrade(mesh.port(0)?, "/deny", "websocket").await.is_err());
         echo(&mut upgrade(mesh.port(0)?, "/", "websocket").await?, "hello").await?;
     }

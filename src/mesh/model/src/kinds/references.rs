@@ -358,7 +358,7 @@ mod tests {
     /// Who asks only the kinds in the list must miss nothing.
     #[test]
     fn no_other_kind_has_data_sources() {
-        let has_sources = |kind: &&Kind| format!("{:?}", (kind.codec.shape)()).contains("secretRef");
+        let has_sources = |kind: &&Kind| format!("{:?}", (kind.codec.shape)()).contains("\"secret");
         let kinds: Vec<_> = crate::registry::KINDS.iter().filter(has_sources).copied().collect();
         assert_eq!(kinds, REFERRING_KINDS);
     }

@@ -7,7 +7,7 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3 as mutation;
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, ExternalAuthorizationConf};
 
-use super::envoy_builders::{remove_headers, static_cluster, workload_http_options};
+use super::envoy_builders::{match_header, mutation_filter, remove_headers, static_cluster, workload_http_options};
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::core::http_uri::HttpUpstreamType;
 use crate::envoy::core::retry_policy::{RetryHostPredicate, retry_host_predicate};
@@ -16,10 +16,10 @@ use crate::envoy::http::ext_authz::v3::ext_authz::Services;
 use crate::envoy::http::ext_authz::v3::{
     AuthorizationRequest, AuthorizationResponse, BufferSettings, ExtAuthz, HttpService,
 };
-use crate::envoy::http::header_mutation::v3::{HeaderMutation, Mutations};
+use crate::envoy::http::fault::v3::{FaultAbort, HttpFault, fault_abort::ErrorType};
 use crate::envoy::matcher::string_matcher::MatchPattern;
 use crate::envoy::matcher::{ListStringMatcher, StringMatcher};
-use crate::envoy::types::{HttpStatus, StatusCode};
+use crate::envoy::types::{FractionalPercent, HttpStatus, StatusCode};
 use crate::envoy::{Any, UInt32Value, duration, pack, socket_address};
 use crate::protocol::Protocol;
 use crate::resource_set::{ClusterResource, Origin};
@@ -35,15 +35,28 @@ const MISSING_CLUSTER: &str = "system_authorization_missing";
 /// An HTTP service cannot use `x-forwarded-client-cert`, which its own proxy replaces. Envoy leaves out an empty value.
 const CALLER_HEADER: (&str, &str) = ("x-kuma-caller-id", "%DOWNSTREAM_PEER_URI_SAN%");
 
-/// The HTTP filters, in order, that ask the service in each of these clusters.
-pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)]) -> Vec<Any> {
+/// The HTTP filters, in order, that ask the service in each of these clusters. `names_caller` must be false where client
+/// certificates are not those of the mesh.
+pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)], names_caller: bool) -> Vec<Any> {
+    if services.is_empty() {
+        return Vec::new();
+    }
     let protected = services.iter().flat_map(|(conf, _)| conf.list_protected_headers()).map(String::as_str);
-    let fails_open = services.iter().any(|(conf, _)| conf.fail_open == Some(true));
-    let removals = protected.chain(fails_open.then_some(traffic::FAIL_OPEN_HEADER)).map(remove_spellings);
-    let mutations = Mutations { request_mutations: removals.collect(), ..Default::default() };
-    let removal = (!mutations.request_mutations.is_empty())
-        .then(|| pack(&HeaderMutation { mutations: Some(mutations), ..Default::default() }));
-    removal.into_iter().chain(services.iter().map(|(conf, cluster)| pack(&build_check(conf, cluster)))).collect()
+    let removals = protected.chain([CALLER_HEADER.0, traffic::FAIL_OPEN_HEADER]).map(remove_spellings);
+    let mut filters = vec![mutation_filter(removals.collect())];
+    filters.extend(services.iter().any(|(conf, _)| conf.forward_body.is_some()).then(refuse_upgrades_with_body));
+    filters.extend(services.iter().map(|(conf, cluster)| pack(&build_check(conf, cluster, names_caller))));
+    filters
+}
+
+/// Envoy sends no body of such a request to the service, but the application would read it.
+fn refuse_upgrades_with_body() -> Any {
+    let percentage = Some(FractionalPercent { numerator: 100, ..Default::default() });
+    pack(&HttpFault {
+        headers: vec![match_header("upgrade", r"\C*"), match_header("content-length", r"0*[^0]\C*")],
+        abort: Some(FaultAbort { percentage, error_type: Some(ErrorType::HttpStatus(400)), ..Default::default() }),
+        ..Default::default()
+    })
 }
 
 /// The filter for a service that does not exist. All requests fail as in an outage.
@@ -63,10 +76,10 @@ pub(crate) fn build_local_cluster(port: u16, protocol: &AuthorizationProtocol) -
     ClusterResource { origin: Origin::Outbound, destination: None, protocol, cluster, http_options }
 }
 
-fn build_check(conf: &ExternalAuthorizationConf, cluster: &str) -> ExtAuthz {
+fn build_check(conf: &ExternalAuthorizationConf, cluster: &str, names_caller: bool) -> ExtAuthz {
     let timeout = conf.timeout.map_or(DEFAULT_TIMEOUT, |it| it.to_std());
     let service = if conf.protocol == AuthorizationProtocol::Http {
-        build_http_service(conf, cluster, timeout)
+        build_http_service(conf, cluster, timeout, names_caller)
     } else {
         build_grpc_service(cluster, timeout)
     };
@@ -103,7 +116,12 @@ fn build_grpc_service(cluster: &str, timeout: Duration) -> Services {
     })
 }
 
-fn build_http_service(conf: &ExternalAuthorizationConf, cluster: &str, timeout: Duration) -> Services {
+fn build_http_service(
+    conf: &ExternalAuthorizationConf,
+    cluster: &str,
+    timeout: Duration,
+    names_caller: bool,
+) -> Services {
     let (http, (key, value)) = (conf.http.clone().unwrap_or_default(), CALLER_HEADER);
     let caller = HeaderValue { key: key.to_owned(), value: value.to_owned(), ..Default::default() };
     Services::HttpService(HttpService {
@@ -113,7 +131,10 @@ fn build_http_service(conf: &ExternalAuthorizationConf, cluster: &str, timeout: 
             http_upstream_type: Some(HttpUpstreamType::Cluster(cluster.to_owned())),
         }),
         path_prefix: http.path.unwrap_or_default(),
-        authorization_request: Some(AuthorizationRequest { headers_to_add: vec![caller], ..Default::default() }),
+        authorization_request: Some(AuthorizationRequest {
+            headers_to_add: Vec::from_iter(names_caller.then_some(caller)),
+            ..Default::default()
+        }),
         authorization_response: Some(AuthorizationResponse {
             allowed_upstream_headers: match_names(http.allowed_response_headers.iter()),
             ..Default::default()
@@ -151,5 +172,5 @@ fn match_names<'a>(names: impl Iterator<Item = &'a String>) -> Option<ListString
 
 /// CGI, WSGI and PHP servers take `x_user` or `x.user` for `x-user`.
 fn remove_spellings(name: &str) -> mutation::HeaderMutation {
-    remove_headers(name.to_ascii_lowercase().replace(['-', '_'], "[-_.]"))
+    remove_headers(name.to_ascii_lowercase().replace(['-', '_'], r"[\W_]"))
 }

@@ -29,8 +29,8 @@ use crate::envoy::http::router::v3::Router;
 use crate::envoy::listener::listener_filter_chain_match_predicate::{MatchSet, Rule};
 use crate::envoy::listener::{ListenerFilter, ListenerFilterChainMatchPredicate, listener_filter};
 use crate::envoy::route::{
-    Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route::Action, route_action::ClusterSpecifier,
-    route_match::PathSpecifier,
+    HeaderMatcher, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost,
+    header_matcher::HeaderMatchSpecifier, route::Action, route_action::ClusterSpecifier, route_match::PathSpecifier,
 };
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::upstream_http::HttpProtocolOptions;
@@ -173,12 +173,28 @@ pub fn added_header(name: &str, value: &str) -> HeaderValueOption {
 
 /// Removes the headers whose whole name, in lower case, matches an expression.
 pub(crate) fn remove_headers(regex: String) -> HeaderMutation {
-    let pattern =
-        matcher::string_matcher::MatchPattern::SafeRegex(matcher::RegexMatcher { regex, ..Default::default() });
-    let key_matcher = Some(matcher::StringMatcher { match_pattern: Some(pattern), ..Default::default() });
+    let key_matcher = Some(match_regex(regex));
     HeaderMutation {
         action: Some(header_mutation::Action::RemoveOnMatch(header_mutation::RemoveOnMatch { key_matcher })),
     }
+}
+
+/// An HTTP filter that changes the headers of requests.
+pub(crate) fn mutation_filter(request_mutations: Vec<HeaderMutation>) -> Any {
+    use crate::envoy::http::header_mutation::v3::{HeaderMutation as Filter, Mutations};
+    pack(&Filter { mutations: Some(Mutations { request_mutations, ..Default::default() }), ..Default::default() })
+}
+
+/// Matches a header whose whole value matches an expression.
+pub(crate) fn match_header(name: &str, regex: &str) -> HeaderMatcher {
+    let header_match_specifier = Some(HeaderMatchSpecifier::StringMatch(match_regex(regex.to_owned())));
+    HeaderMatcher { name: name.to_owned(), header_match_specifier, ..Default::default() }
+}
+
+fn match_regex(regex: String) -> matcher::StringMatcher {
+    let pattern =
+        matcher::string_matcher::MatchPattern::SafeRegex(matcher::RegexMatcher { regex, ..Default::default() });
+    matcher::StringMatcher { match_pattern: Some(pattern), ..Default::default() }
 }
 
 /// Matches all paths with this prefix.

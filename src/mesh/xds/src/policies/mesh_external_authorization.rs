@@ -25,8 +25,9 @@ fn edit(edit: &mut Edit<'_>) {
             let conf = own.rules.get(check.rule)?.conf.typed::<ExternalAuthorizationConf>().ok()?;
             Some((conf, check.authorizer.as_ref().ok()?.name_cluster()))
         });
-        let filters =
-            services.collect::<Option<Vec<_>>>().map_or_else(|| vec![build_failing_filter()], |it| build_filters(&it));
+        let filters = services
+            .collect::<Option<Vec<_>>>()
+            .map_or_else(|| vec![build_failing_filter()], |it| build_filters(&it, edit.proxy.identity.is_some()));
         for hcm in listener.hcms_mut() {
             for (index, filter) in filters.iter().enumerate() {
                 add_http_filter(hcm, FilterStage::Authorization, filter.clone()).name += &format!(".{index}");

@@ -3,6 +3,7 @@
 mod cost;
 mod egress;
 mod equivalence;
+mod gateway;
 mod guards;
 mod large_mesh;
 mod mesh_wide;

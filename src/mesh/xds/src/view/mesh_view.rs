@@ -249,7 +249,7 @@ impl MeshView {
 
     /// Hides the values of Secrets that the configurations of the mesh's proxies may contain.
     pub fn redactor(&self) -> Redactor {
-        let referring = self.list_kind(registry::MESH_EXTERNAL_SERVICE).chain(self.list_kind(registry::MESH_GATEWAY));
+        let referring = Redactor::KINDS.into_iter().flat_map(|kind| self.list_kind(kind));
         Redactor::for_resources(referring, |name| self.secret(name))
     }
 

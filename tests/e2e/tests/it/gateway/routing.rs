@@ -57,6 +57,9 @@ async fn hosts_paths_and_filters_decide() -> Result<()> {
         ("eu.shop.test", "/typo", " 500 "),
         ("eu.shop.test", "/apis", " 404 "),
         ("eu.shop.test", "/blog/..%2fsecret", " 307 "),
+        ("eu.shop.test", "/blog/%2e%2e\\;a", " 400 "),
+        ("eu.shop.test", "/blog\\;a/shop", " 400 "),
+        ("own.test", "/blog -H host:own.test:1:2", " 400 "),
         ("shop.test", "/api", " 404 "),
         ("own.test", "/blog", " 404 "),
     ] {

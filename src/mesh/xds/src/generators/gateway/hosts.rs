@@ -7,13 +7,18 @@ use crate::envoy::pack;
 use crate::envoy::route::redirect_action::SchemeRewriteSpecifier;
 use crate::envoy::route::route_match::PathSpecifier;
 use crate::envoy::route::{
-    DirectResponseAction, FilterConfig, RedirectAction, Route, RouteMatch, VirtualHost, route::Action,
+    DirectResponseAction, FilterConfig, HeaderMatcher, RedirectAction, Route, RouteMatch, VirtualHost, route::Action,
 };
-use crate::generators::envoy_builders::prefix_match;
+use crate::generators::envoy_builders::{match_header, prefix_match};
 use crate::generators::tls::inline_bytes;
 use crate::names::part_of;
 use crate::resource_set::FilterStage;
 
+/// Applications may take other spellings, such as `a.com:1:2`, for a name whose own listener or routes they have escaped.
+const HOST: &str = r"(?:[\w-]+(?:\.[\w-]+)*|\[[0-9a-fA-F:.]+\])(?::\d+)?";
+/// Servlet containers remove the parameters of each segment. `/public/..;/admin` and `/;a/admin` are then `/admin`.
+const AMBIGUOUS_PATH: &str = r"[^?]*(?:/\.\.?(?:;|%3[bB])|;[^?]*/)\C*";
+const BAD_REQUEST: u32 = 400;
 /// Asks the client for another connection (RFC 9110, section 15.5.20).
 const MISDIRECTED_REQUEST: u32 = 421;
 
@@ -30,6 +35,10 @@ pub(crate) fn build_host(listener: &GatewayListener, hostname: &str, mut routes:
             redirect.port_redirect = choose_redirect_port(redirect, listener);
         }
     }
+    let malformed_host =
+        hostname.starts_with('*').then(|| HeaderMatcher { invert_match: true, ..match_header(":authority", HOST) });
+    let ambiguous = malformed_host.into_iter().chain([match_header(":path", AMBIGUOUS_PATH)]);
+    routes.splice(..0, ambiguous.map(|header| build_refusal(BAD_REQUEST, vec![header])));
     VirtualHost {
         name: name_host(listener, hostname),
         domains: vec![hostname.to_owned()],
@@ -40,12 +49,12 @@ pub(crate) fn build_host(listener: &GatewayListener, hostname: &str, mut routes:
 
 /// For the hostname of another listener on the port. Browsers use one connection for all names of its certificate.
 pub(crate) fn build_misdirected_host(other: &GatewayListener) -> VirtualHost {
-    let action = Action::DirectResponse(DirectResponseAction { status: MISDIRECTED_REQUEST, ..Default::default() });
-    build_host(
-        other,
-        other.hostname(),
-        vec![Route { r#match: Some(prefix_match("/")), action: Some(action), ..Default::default() }],
-    )
+    build_host(other, other.hostname(), vec![build_refusal(MISDIRECTED_REQUEST, Vec::new())])
+}
+
+fn build_refusal(status: u32, headers: Vec<HeaderMatcher>) -> Route {
+    let action = Action::DirectResponse(DirectResponseAction { status, ..Default::default() });
+    Route { r#match: Some(RouteMatch { headers, ..prefix_match("/") }), action: Some(action), ..Default::default() }
 }
 
 /// Answers the challenge HTTP-01 of ACME (RFC 8555, section 8.3). The CA has no token for the listener.

@@ -22,7 +22,7 @@ use crate::envoy::http::router::v3::Router;
 use crate::envoy::route::{RouteConfiguration, VirtualHost};
 use crate::envoy::{Any, BoolValue, UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::{
-    header_option, remove_headers, route_configuration, workload_connection_manager,
+    header_option, mutation_filter, remove_headers, route_configuration, workload_connection_manager,
 };
 use crate::generators::internal_addresses::InternalAddresses;
 use crate::names;
@@ -64,14 +64,11 @@ pub(crate) fn build_connection_manager(
     listener: &GatewayListener,
     hosts: Vec<VirtualHost>,
 ) -> HttpConnectionManager {
-    let set_address = |name| header_option(name, "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", OverwriteIfExistsOrAdd);
     let routes = RouteConfiguration {
         virtual_hosts: hosts,
         ignore_port_in_host_matching: true,
         // Servlet containers ignore them too, so `/admin;a` must not escape the route for `/admin`.
         ignore_path_parameters_in_path_matching: true,
-        most_specific_header_mutations_wins: true,
-        request_headers_to_add: ADDRESS_HEADERS.map(set_address).into(),
         ..route_configuration(name, name, Vec::new())
     };
     let number = |value| Some(UInt32Value { value });
@@ -119,13 +116,16 @@ fn replace_untrusted_headers(listener: &GatewayListener) -> TypedExtensionConfig
     let mut mutations = vec![remove_headers(format!("{UNTRUSTED_HEADERS}|{forwarded}"))];
     let validation = listener.tls.as_ref().and_then(|tls| tls.client_validation.as_ref());
     if validation.is_some_and(|it| it.mode != Some(ClientValidationMode::InsecureAllowAny)) {
-        let headers = CERTIFICATE_HEADERS.map(|(name, value)| header_option(name, value, OverwriteIfExistsOrAdd));
-        mutations.extend(headers.map(|header| HeaderMutation { action: Some(Action::Append(header)) }));
+        mutations.extend(CERTIFICATE_HEADERS.map(|(name, value)| set_header(name, value)));
     }
     TypedExtensionConfig {
         name: "untrusted_headers".to_owned(),
         typed_config: Some(pack(&EarlyMutation { mutations })),
     }
+}
+
+fn set_header(name: &str, value: &str) -> HeaderMutation {
+    HeaderMutation { action: Some(Action::Append(header_option(name, value, OverwriteIfExistsOrAdd))) }
 }
 
 /// A CORS preflight request has no token, and a limited request should cost no check.
@@ -142,7 +142,9 @@ fn build_filters() -> Vec<HttpFilter> {
         remove: true,
         ..Default::default()
     };
+    let addresses = ADDRESS_HEADERS.map(|name| set_header(name, "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"));
     vec![
+        named("kuma.filters.http.client_address", mutation_filter(addresses.into())),
         named(
             "envoy.filters.http.header_to_metadata",
             pack(&HeaderToMetadata { response_rules: vec![hide_failure], ..Default::default() }),

@@ -98,7 +98,7 @@ impl MeshView {
 
     /// The checks of the inbound with this port and these rules.
     ///
-    /// The port of an authorization service does not ask itself. It also skips the other policies with the same target, or
+    /// The port of an authorization service does not ask itself. It also skips the other policies with the same origin and target, or
     /// two services for the whole mesh would ask each other without end.
     pub fn list_authorization_checks(
         &self,
@@ -114,7 +114,7 @@ impl MeshView {
         let mut checks = Vec::from_iter(checks.map(|(rule, authorizer)| AuthorizationCheck { rule, authorizer }));
         let target = |check: &AuthorizationCheck| {
             let policy = &rules.rules[check.rule].origin.policy;
-            (&policy.kri.namespace, &policy.spec.target_ref)
+            (policy.origin, &policy.kri.namespace, &policy.spec.target_ref)
         };
         let own = checks
             .iter()

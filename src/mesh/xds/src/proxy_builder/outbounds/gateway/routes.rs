@@ -142,7 +142,7 @@ impl ProxyContext<'_> {
         match self.view.resolve_authorizer(&policy.kri.namespace, conf) {
             Ok(authorizer) => {
                 self.add_authorizer_cluster(&authorizer, &mut all.set);
-                build_filters(&[(Arc::new(conf.clone()), authorizer.name_cluster())])
+                build_filters(&[(Arc::new(conf.clone()), authorizer.name_cluster())], false)
             }
             Err(why) => {
                 let message = format!("externalAuth: requests fail: {why}");
