@@ -16,6 +16,10 @@ global:
 namespaceAllowList: []
 # Whether roles and their bindings are made by somebody else.
 skipRBAC: false
+gateways:
+  # Whether the control plane runs Gateways of the Gateway API. For them it may get Secrets by name, and write Deployments, Services
+  # and ServiceAccounts, in the namespaces of namespaceAllowList. Routes of Services work without it.
+  enabled: true
 # Whether a change of the configuration restarts the control plane.
 restartOnSecretChange: true
 # Turns the Job off that updates the CustomResourceDefinitions before an upgrade.

@@ -64,6 +64,8 @@ impl Catalog {
             files.add_program(&self.envoy, "/usr/bin/envoy")?;
             // Kubernetes tells a sidecar with it that its Pod is about to end.
             files.add_program(&find_program("killall", "psmisc")?, "/usr/bin/killall")?;
+            // Delays the end of a gateway.
+            files.add_program(&find_program("sleep", "coreutils")?, "/usr/bin/sleep")?;
         }
         if name == "kuma-init" {
             add_iptables(&mut files)?;

@@ -49,7 +49,8 @@ sections:
     insertRedirectInsteadOfAppend]
   values: [nameOverride, global, namespaceAllowList, skipRBAC, restartOnSecretChange, noHelmHooks, installCrdsOnUpgrade,
     controlPlane, injector, dataPlane, transparentProxy, meshes, meshZoneProxyDefaults, zoneProxyImage, kumactl,
-    hooks, cni, postgres, enabled]
+    hooks, cni, postgres, gateways, enabled]
+  values.gateways: [enabled]
   values.postgres: [port, tls]
   values.postgres.tls: [mode, disableSSLSNI, caSecretName, secretName]
   values.cni: [enabled, chained, netDir, binDir, confName, logLevel, namespace, nodeSelector, tolerations, affinity,
@@ -145,7 +146,7 @@ successors:
   controlPlane.globalZoneSyncService: use controlPlane.service
   controlPlane.madsServer: set KUMA_MONITORING_ASSIGNMENT_SERVER_ENABLED in controlPlane.envVars
   controlPlane.runtime: the control plane has no Go runtime
-  controlPlane.supportGatewaySecretsInAllNamespaces: there is no built-in gateway
+  controlPlane.supportGatewaySecretsInAllNamespaces: use gateways.enabled
   controlPlane.tls.apiServer.clientCertsSecretName: use user tokens
   controlPlane.tls.kdsGlobalServer: use controlPlane.tls.general
   dataPlane.dnsLogging: kuma-dp has its own DNS server instead of CoreDNS

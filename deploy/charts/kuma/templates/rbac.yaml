@@ -2,6 +2,7 @@
 {{- if not (or .Values.skipRBAC $isUniversal) }}
 {{- $name := include "kuma.controlPlane.name" . }}
 {{- $namespace := .Release.Namespace }}
+{{- $hasGateways := and (.Values.gateways).enabled (ne .Values.controlPlane.mode "global") }}
 {{- $subject := printf "{kind: ServiceAccount, name: %s, namespace: %s}" $name $namespace }}
 {{- if not .Values.controlPlane.skipClusterRoleCreation }}
 # What it reads everywhere, and its own resources.
@@ -25,6 +26,23 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [grpcroutes, httproutes, referencegrants]
     verbs: [get, list, watch]
+  {{- if $hasGateways }}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [backendtlspolicies, gateways, listenersets, tcproutes, tlsroutes]
+    verbs: [list, watch]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses]
+    verbs: [list, watch, create]
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [gatewayclasses/status]
+    verbs: [patch]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, list, watch]
+  - apiGroups: [""]
+    resources: [serviceaccounts]
+    verbs: [get, list, watch]
+  {{- end }}
   - apiGroups: [kuma.io]
     resources:
       {{- include "kuma.resources" . | nindent 6 }}
@@ -128,6 +146,22 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [grpcroutes/status, httproutes/status]
     verbs: [update, patch]
+  {{- if $hasGateways }}
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [backendtlspolicies/status, gateways/status, listenersets/status, tcproutes/status, tlsroutes/status]
+    verbs: [patch]
+  # The certificates and CAs that Gateways name.
+  - apiGroups: [""]
+    resources: [configmaps, secrets]
+    verbs: [get]
+  # What runs a Gateway.
+  - apiGroups: [""]
+    resources: [serviceaccounts, services]
+    verbs: [create, patch, delete]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [create, patch, delete]
+  {{- end }}
 {{- if .Values.namespaceAllowList }}
 {{- range .Values.namespaceAllowList }}
 ---

@@ -65,6 +65,20 @@ webhooks:
         - {key: kuma.io/sidecar-injection, operator: In, values: [enabled]}
         - {key: kuma.io/mesh, operator: Exists}
         - {key: k8s.kuma.io/zone-proxy-type, operator: Exists}
+  # The Pod of a gateway is nothing without its proxy, and its namespace needs no label.
+  - name: gateway-kuma-injector.kuma.io
+    {{- include "kuma.webhooks.common" (dict "root" . "path" "/inject-sidecar" "service" (include "kuma.injector.service" .)) | nindent 4 }}
+    failurePolicy: Fail
+    rules:
+      - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
+    {{- with .Values.namespaceAllowList }}
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+    {{- end }}
+    objectSelector:
+      matchExpressions:
+        - {key: gateways.kuma.io/name, operator: Exists}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration

@@ -26,12 +26,14 @@ pub struct Collection {
     pub path: String,
     /// Which objects of it are meant, as `type=Opaque`; all when empty.
     pub field_selector: String,
+    /// A label that they must have; none when empty.
+    label: String,
 }
 
 impl Collection {
     /// All objects at a path.
     pub fn new(path: impl Into<String>) -> Self {
-        Self { path: path.into(), field_selector: String::new() }
+        Self { path: path.into(), field_selector: String::new(), label: String::new() }
     }
 
     /// Only objects with a value in a field. Few fields can be chosen.
@@ -39,6 +41,12 @@ impl Collection {
     pub fn with_field(mut self, field: &str, value: &str) -> Self {
         self.field_selector = format!("{field}={value}");
         self
+    }
+
+    /// Only objects that have this label, with any value.
+    #[must_use]
+    pub fn with_label(self, key: &str) -> Self {
+        Self { label: key.to_owned(), ..self }
     }
 
     /// The request of a part of the list; the first one when `next` is empty.
@@ -56,10 +64,9 @@ impl Collection {
     }
 
     fn selector(&self) -> String {
-        if self.field_selector.is_empty() {
-            return String::new();
-        }
-        format!("&fieldSelector={}", escaped(&self.field_selector))
+        let selectors =
+            [("field", &self.field_selector), ("label", &self.label)].into_iter().filter(|(_, it)| !it.is_empty());
+        selectors.map(|(kind, it)| format!("&{kind}Selector={}", escaped(it))).collect()
     }
 }
 

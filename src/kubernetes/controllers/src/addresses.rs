@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use kubernetes_convert::annotations::GATEWAY_BACKEND;
 use kubernetes_convert::objects::{PodView, ServiceView};
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus};
@@ -175,7 +176,7 @@ impl Addresses {
 
 /// The addresses of a generated resource that Kubernetes gives out, each with the Pod or Service that must have it.
 fn addresses_of(resource: &Resource) -> Vec<(Work, Key, String)> {
-    if !is_generated(resource) {
+    if !is_generated(resource) || resource.label(GATEWAY_BACKEND).is_some() {
         return Vec::new();
     }
     let (source, addresses) = if let Some(dataplane) = resource.spec::<Dataplane>() {

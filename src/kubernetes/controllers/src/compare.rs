@@ -135,10 +135,10 @@ impl Wanted {
         object["metadata"]["managedFields"] = json!([{}]);
     }
 
-    /// Whether a controller created an object. That holds for all Dataplanes of Pods; a MeshHTTPRoute needs the label that names
-    /// its HTTPRoute.
+    /// Whether a controller created an object. That holds for all Dataplanes of Pods; a policy needs the label that names
+    /// its route.
     fn is_ours(&self, object: &Value, owners: &[OwnerReference]) -> bool {
-        if self.object.kind == model::registry::MESH_HTTP_ROUTE {
+        if self.object.kind.is_policy {
             let owner = self.object.labels.get(labels::HTTP_ROUTE_OWNER);
             return owner.is_some_and(|owner| object["metadata"]["labels"][labels::HTTP_ROUTE_OWNER] == owner.as_str());
         }

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes_client::{Collection, KubernetesApi, WatchEvent, Watched, Watcher};
+use kubernetes_convert::controllers::gateway_api::gateways::{
+    BackendTlsPolicyView, DeploymentView, GatewayClassView, GatewayView,
+};
 use kubernetes_convert::controllers::gateway_api::{HttpRouteView, ReferenceGrantView};
 use kubernetes_convert::injector::INJECTED_CONTAINERS;
 use kubernetes_convert::objects::{
@@ -40,8 +43,12 @@ macro_rules! has_metadata {
     };
 }
 
+has_metadata!(BackendTlsPolicyView, untyped: false);
 has_metadata!(CallerView, untyped: false, drop_annotations);
+has_metadata!(DeploymentView, untyped: false);
 has_metadata!(EndpointSliceView, untyped: false);
+has_metadata!(GatewayClassView, untyped: false);
+has_metadata!(GatewayView, untyped: false);
 has_metadata!(HttpRouteView, untyped: true);
 has_metadata!(MetadataView, untyped: false);
 has_metadata!(NodeView, untyped: false);
@@ -149,6 +156,11 @@ pub(crate) struct Replaced<T> {
 }
 
 impl<T> Replaced<T> {
+    /// The object before and after the change, where it existed.
+    pub(crate) fn versions(&self) -> impl Iterator<Item = &T> {
+        self.before.iter().chain(&self.after).map(AsRef::as_ref)
+    }
+
     /// Whether a part of it has changed.
     pub(crate) fn differs_in<P: PartialEq>(&self, part: impl Fn(&T) -> P) -> bool {
         self.before.as_deref().map(&part) != self.after.as_deref().map(&part)
@@ -168,6 +180,10 @@ impl<T: HasMetadata> Known<T> {
 
     pub(crate) fn get(&self, id: &ObjectId) -> Option<&Arc<T>> {
         self.objects.get(id)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<T>> {
+        self.objects.values()
     }
 
     pub(crate) fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&ObjectId, &Arc<T>)> {

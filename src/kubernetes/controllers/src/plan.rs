@@ -6,6 +6,7 @@ mod service_warnings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kubernetes_convert::annotations::GATEWAY_BACKEND;
 use kubernetes_convert::controllers::{
     DataplaneFacts, DataplaneSettings, Derived, DerivedObject, MeshServiceFacts, MeshServices, MeshZoneAddressFacts,
     ObjectWarning, WorkloadOutcome, dataplane, is_only_sidecar_left, mesh_services, mesh_zone_address,
@@ -289,20 +290,21 @@ impl Planner<'_> {
             plan.changes.extend(self.exactly(Vec::new(), &addresses).changes);
             return plan;
         };
+        let stored = services.iter().find(|it| short_name(&it.key) == name && it.label(GATEWAY_BACKEND).is_none());
         let facts = MeshServiceFacts {
-            retained_in: self.retained_in(namespace, name, &services),
-            stored_endpoints: services
-                .iter()
-                .find(|it| short_name(&it.key) == name)
-                .and_then(|it| ServiceEndpoints::from_service(it)),
+            retained_in: stored.and_then(|it| self.retained_in(namespace, it)),
+            stored_endpoints: stored.and_then(|it| ServiceEndpoints::from_service(it)),
             namespace: metadata,
             meshes: &self.meshes(),
             endpoint_slices: &space.slices,
             pods: &self.view.addresses.current_holders(&space.pods),
         };
-        let wanted = mesh_services(service, &facts);
+        let mut wanted = mesh_services(service, &facts);
         let newest = self.newest_meshed_pod(space, service);
         let warnings = self.service_warnings(space, service, &wanted, newest);
+        if let Some(mesh) = self.view.gateway_backends.find_mesh(namespace, name) {
+            wanted.add_gateway_backend(service, &facts, mesh);
+        }
         let mut plan = Plan {
             warnings,
             refusals: self.service_refusals(service, newest),
@@ -334,8 +336,8 @@ impl Planner<'_> {
 
     /// The mesh in which a Service that leaves keeps its MeshService: callers would close their connections with its listeners.
     /// Where plaintext is forbidden, it would only block calls.
-    fn retained_in<'r>(&self, namespace: &str, name: &str, stored: &[&'r Arc<Resource>]) -> Option<&'r str> {
-        let mesh = &*stored.iter().find(|it| short_name(&it.key) == name)?.key.mesh;
+    fn retained_in<'r>(&self, namespace: &str, stored: &'r Resource) -> Option<&'r str> {
+        let mesh = &*stored.key.mesh;
         let policies = PolicySet::new(MESH_TLS, self.state.in_mesh(MESH_TLS, mesh));
         forbidding_policy(&policies, self.zone, namespace).is_none().then_some(mesh)
     }

@@ -12,6 +12,7 @@ use background::Backoff;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::{FuturesUnordered, StreamExt};
 use kubernetes_client::{API_BACKOFF, KubernetesApi};
+use kubernetes_convert::controllers::gateway_api::gateways::GatewayPodSettings;
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::KubernetesStore;
 use model::kinds::dataplane::Dataplane;
@@ -34,6 +35,7 @@ use crate::objects::ClusterNews;
 use crate::plan::{Plan, Planner, is_generated};
 use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
+use crate::view::gateway_backends::ROUTES;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
 
@@ -61,6 +63,8 @@ pub struct KubernetesControllerSettings {
     pub has_cni_plugin: bool,
     /// The Pods without which a node takes no others. `None` leaves nodes alone.
     pub cni_pods: Option<CniPods>,
+    /// How Gateways are run.
+    pub gateway_pods: GatewayPodSettings,
     /// Where errors are reported.
     pub errors: errors::GenerationErrors,
 }
@@ -151,7 +155,7 @@ impl Runner<'_> {
         let (sender, mut news) = mpsc::channel(NEWS_MAX);
         let watches = watches(self.context.api.clone(), sender);
         tokio::pin!(watches);
-        let kinds = GENERATED.into_iter().chain(DECIDING_MTLS).chain([MESH]).collect();
+        let kinds = GENERATED.into_iter().chain(DECIDING_MTLS).chain(ROUTES).chain([MESH]).collect();
         let mut stored = self.store.watch(None, KindFilter::Only(kinds));
         let mut tasks = FuturesUnordered::new();
         // Nothing is decided before everything is known: what is not there yet would be deleted.
@@ -302,6 +306,10 @@ impl Runner<'_> {
             Event::Snapshot(state) => {
                 self.view.everything(&mut self.work);
                 self.view.addresses.clear_stored();
+                self.view.gateway_backends = Default::default();
+                for route in ROUTES.into_iter().flat_map(|kind| state.list_kind(kind)) {
+                    self.view.gateway_backends.take(&route.key, None, Some(route));
+                }
                 for dataplane in state.list_kind(DATAPLANE) {
                     self.view.callers.take_dataplane(&dataplane.key, Some(dataplane));
                 }
@@ -325,6 +333,10 @@ impl Runner<'_> {
                 self.view.mesh_changed(&change.key.name, &mut self.work);
             }
             return;
+        }
+        if ROUTES.contains(&change.key.kind) {
+            let services = self.view.gateway_backends.take(&change.key, change.before.as_ref(), change.after.as_ref());
+            return self.work.extend(services.iter().map(|(namespace, name)| Work::service(namespace, name)));
         }
         if change.key.kind == MESH_TLS {
             // It decides whether a Service without sidecars keeps its MeshService.

@@ -1,6 +1,7 @@
 //! The objects of the cluster, by namespace.
 
 mod callers;
+pub(crate) mod gateway_backends;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, Obj
 use model::Change;
 
 use self::callers::Callers;
+use self::gateway_backends::GatewayBackends;
 use crate::addresses::Addresses;
 use crate::objects::{Arriving, ClusterNews, HasMetadata};
 use crate::work::{self, Unsearched, Work};
@@ -45,6 +47,7 @@ pub(crate) struct ClusterView {
     pub(crate) nodes: Vec<NodeView>,
     pub(crate) addresses: Addresses,
     pub(crate) callers: Callers,
+    pub(crate) gateway_backends: GatewayBackends,
     /// `injector.ignoredServiceSelectorLabels`.
     ignored_selector_labels: Vec<String>,
     /// Without them, nodes have no taint.

@@ -3,7 +3,7 @@
 use kubernetes_client::{ApiError, KubernetesApi};
 use serde_json::{Value, json};
 
-use crate::compare::{NotOwned, Wanted, directory, path};
+use crate::compare::{InvalidObject, NotOwned, Wanted, directory, path};
 use crate::plan::Change;
 
 /// How often an object is read again because somebody else has written it.
@@ -24,6 +24,12 @@ pub(crate) enum WriteError {
     NotOwned(#[from] NotOwned),
     #[error(transparent)]
     Api(#[from] ApiError),
+    #[error("{0} exists and does not belong to this Gateway: delete it, or rename the Gateway")]
+    NameTaken(String),
+    #[error(transparent)]
+    Invalid(#[from] InvalidObject),
+    #[error("mesh {0:?} does not exist")]
+    NoMesh(String),
     #[error("others changed {0} again and again")]
     Contended(String),
     #[error("its CRD is outdated, so the API server has dropped the field {0}: run `kumactl install crds --apply`")]
@@ -48,7 +54,7 @@ pub(crate) async fn write(api: &KubernetesApi, change: &Change) -> Result<Writte
     }
 }
 
-async fn delete(api: &KubernetesApi, path: &str) -> Result<Written, ApiError> {
+pub(crate) async fn delete(api: &KubernetesApi, path: &str) -> Result<Written, ApiError> {
     match api.delete(path, json!({})).await {
         Err(error) if !error.is_not_found() => Err(error),
         _ => Ok(Written::Deleted),

@@ -13,6 +13,8 @@ pub const SIDECAR_INJECTED: &str = "kuma.io/sidecar-injected";
 pub const TRANSPARENT_PROXY_CONFIG: &str = "traffic.kuma.io/transparent-proxy-config";
 /// Type of the zone proxy behind a Service: `ingress` or `egress`. A label.
 pub const ZONE_PROXY_TYPE: &str = "k8s.kuma.io/zone-proxy-type";
+/// Label of a MeshService that exists only because a gateway has a route to its Service.
+pub const GATEWAY_BACKEND: &str = "gateways.kuma.io/backend";
 /// Ports of a Pod whose traffic bypasses its proxy.
 pub const EXCLUDE_INBOUND_PORTS: &str = "traffic.kuma.io/exclude-inbound-ports";
 /// Whether a Service is left alone.

@@ -9,7 +9,8 @@
 //! | `admission` | answers to admission reviews: permissions, default labels, owners, validation |
 //! | `controllers` | the Kuma resources for Pods, Services and zone ingresses: Dataplanes, MeshServices, Workloads, MeshZoneAddresses |
 //! | `controllers/endpoints` | from EndpointSlices to `status.endpoints` of a MeshService, and the handover to newly selected Pods |
-//! | `controllers/gateway_api` | converts HTTPRoutes and GRPCRoutes of Services to MeshHTTPRoutes, and computes their status |
+//! | `controllers/gateway_api` | converts the routes of the Gateway API to MeshHTTPRoutes and MeshTCPRoutes, and computes their status |
+//! | `controllers/gateway_api/gateways` | converts a Gateway to a MeshGateway, its Secrets, and the objects that run it |
 //! | `controllers/service_fields` | protocols of ports, labels for affinity and traffic policies, and warnings about the fields of a Service and about callers that mTLS refuses |
 //! | `injector` | adds the sidecar to a Pod, or rejects the Pod with a reason |
 //! | `objects` | the fields of Kubernetes objects that the code uses |

@@ -1,28 +1,33 @@
-//! What one HTTPRoute is converted from, and the writes that follow from it.
+//! What one route is converted from, and the writes that follow from it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kubernetes_convert::annotations::mesh_of;
+use kubernetes_convert::annotations::{GATEWAY_BACKEND, mesh_of};
 use kubernetes_convert::controllers::DataplaneSettings;
+use kubernetes_convert::controllers::gateway_api::gateways::{BackendTlsPolicy, ListenerParent};
 use kubernetes_convert::controllers::gateway_api::{
     HttpRouteOutcome, HttpRouteView, MeshServiceView, ParentObject, ReferenceGrantView, RouteFacts, RouteReport,
     http_route, read_by_routes,
 };
-use kubernetes_convert::objects::{MetadataView, ObjectMeta, ServiceView};
+use kubernetes_convert::objects::{ObjectMeta, ServiceView};
 use model::kinds::mesh_service::MeshService;
 use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
-use model::registry::{MESH, MESH_HTTP_ROUTE, MESH_SERVICE};
+use model::registry::{MESH, MESH_SERVICE};
 use model::{Key, Labels, Resource};
+use policy::Policy;
 use store::State;
 
 use crate::compare::Wanted;
 use crate::plan::Change;
+use crate::view::gateway_backends::ROUTES;
 
 /// A route and the objects of the cluster that it depends on.
 pub(super) struct RouteInputs {
     pub(super) route: Arc<HttpRouteView>,
-    pub(super) namespace: Option<Arc<MetadataView>>,
+    pub(super) namespace_labels: Labels,
+    pub(super) gateways: Vec<Arc<ListenerParent>>,
+    pub(super) tls_policies: Vec<BackendTlsPolicy>,
     pub(super) services: Vec<Arc<ServiceView>>,
     pub(super) grants: Vec<Arc<ReferenceGrantView>>,
     pub(super) grpc_parents: Vec<ParentObject>,
@@ -36,8 +41,15 @@ pub(super) struct RoutePlan {
     pub(super) status: Option<(Arc<HttpRouteView>, RouteReport)>,
 }
 
-/// The writes for the route with this owner label; without inputs it is gone.
-pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, settings: &DataplaneSettings) -> RoutePlan {
+/// The writes for the route with this owner label; without inputs it is gone. Unless the control plane `knows_gateways`, their
+/// routes stay as they are.
+pub(super) fn plan(
+    owner: &str,
+    inputs: Option<RouteInputs>,
+    knows_gateways: bool,
+    state: &State,
+    settings: &DataplaneSettings,
+) -> RoutePlan {
     let (mut plan, mut names) = (RoutePlan::default(), BTreeSet::new());
     if let Some(inputs) = inputs {
         let HttpRouteOutcome { routes, mut report } = inputs.convert(state, &settings.system_namespace);
@@ -54,18 +66,20 @@ pub(super) fn plan(owner: &str, inputs: Option<RouteInputs>, state: &State, sett
         }
         plan.status = Some((route, report));
     }
-    let stored =
-        state.list_kind(MESH_HTTP_ROUTE).filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
+    let stored = ROUTES
+        .into_iter()
+        .flat_map(|kind| state.list_kind(kind))
+        .filter(|stored| owner_of(stored, &settings.system_namespace) == Some(owner));
     let surplus = stored.filter(|stored| !names.contains(&stored.key.name));
+    let surplus =
+        surplus.filter(|stored| knows_gateways || !Policy::read(stored).is_ok_and(|it| it.spec.is_gateway_route));
     plan.changes.extend(surplus.map(|stored| Change::Delete(stored.key.clone())));
     plan
 }
 
 impl RouteInputs {
     fn convert(&self, state: &State, system_namespace: &str) -> HttpRouteOutcome {
-        let none = Labels::new();
-        let labels = self.namespace.as_ref().map_or(&none, |namespace| &namespace.metadata.labels);
-        let mesh = mesh_of(&self.route.metadata.labels, labels);
+        let mesh = mesh_of(&self.route.metadata.labels, &self.namespace_labels);
         let mesh_service = |(namespace, name): (&str, &str)| {
             mesh_service_view(state.get(&Key::new(MESH_SERVICE, mesh, &format!("{name}.{namespace}")))?)
         };
@@ -75,12 +89,14 @@ impl RouteInputs {
             grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
             meshes: &state.list_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
             grpc_parents: &self.grpc_parents,
+            gateways: &self.gateways,
+            tls_policies: &self.tls_policies,
         };
-        http_route(&self.route, mesh, system_namespace, &facts)
+        http_route(&self.route, &self.namespace_labels, system_namespace, &facts)
     }
 }
 
-/// The owner label of a MeshHTTPRoute that was made of a route of this cluster. Anyone can write that label, so it counts
+/// The owner label of a policy that was made of a route of this cluster. Anyone can write that label, so it counts
 /// only in the namespace of the route and in the system namespace.
 pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Option<&'a str> {
     let (_, namespace) = stored.key.name.rsplit_once('.')?;
@@ -91,12 +107,13 @@ pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Opti
 /// A stored MeshService as routes refer to it.
 pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
     let (name, namespace) = service.key.name.rsplit_once('.')?;
-    let annotations = service.label(DISPLAY_NAME).map(|name| (DISPLAY_NAME.to_owned(), name.to_owned()));
+    let copy = |key: &str| Labels::from_iter(service.label(key).map(|value| (key.to_owned(), value.to_owned())));
     Some(MeshServiceView {
         metadata: ObjectMeta {
             name: name.to_owned(),
             namespace: namespace.to_owned(),
-            annotations: annotations.into_iter().collect(),
+            annotations: copy(DISPLAY_NAME),
+            labels: copy(GATEWAY_BACKEND),
             ..ObjectMeta::default()
         },
         spec: service.spec::<MeshService>()?.clone(),
@@ -105,6 +122,7 @@ pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
 
 #[cfg(test)]
 mod tests {
+    use model::registry::MESH_HTTP_ROUTE;
     use model::{Meta, Timestamp};
     use serde_json::json;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kubernetes_convert::objects::CallerKind;
-use model::registry::{DATAPLANE, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
+use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, WORKLOAD, ZONE};
 use model::{Key, Unapplied, UnappliedReason};
 
 use crate::plan::refusals::Refusals;
@@ -80,8 +80,13 @@ impl GenerationErrors {
         set_message(&mut self.lock().not_generated, Key::new(MESH_HTTP_ROUTE, "", owner), error);
     }
 
-    pub(crate) fn clear_routes(&self) {
-        self.lock().not_generated.retain(|key, _| key.kind != MESH_HTTP_ROUTE);
+    /// Sets or clears the error of the Gateway whose MeshGateway has this name.
+    pub(crate) fn set_gateway(&self, name: &str, error: Option<&str>) {
+        set_message(&mut self.lock().not_generated, Key::new(MESH_GATEWAY, "", name), error);
+    }
+
+    pub(crate) fn clear_gateway_api(&self) {
+        self.lock().not_generated.retain(|key, _| ![MESH_HTTP_ROUTE, MESH_GATEWAY].contains(&key.kind));
     }
 
     pub(super) fn clear(&self) {

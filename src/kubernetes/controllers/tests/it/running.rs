@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use http::Method;
 use kubernetes_client::KubernetesApi;
 use kubernetes_controllers::{KubernetesControllerSettings, SidecarAway, Sidecars};
+use kubernetes_convert::controllers::gateway_api::gateways::GatewayPodSettings;
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use kubernetes_store::{ElectionSettings, KubernetesStore};
 use model::Resource;
@@ -33,6 +34,7 @@ pub(crate) fn settings() -> KubernetesControllerSettings {
         zone: "east".to_owned(),
         concurrency: 10,
         instance: "test".to_owned(),
+        gateway_pods: GatewayPodSettings { image: "kuma-dp".to_owned(), reserved_ports: Vec::new() },
         has_cni_plugin: true,
         cni_pods: Some(CniPods { namespace: "shop".to_owned(), app: "kuma-cni".to_owned() }),
     }

@@ -204,6 +204,10 @@ fn networking(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> R
     annotations.check_size()?;
     let mut transparent_proxying = outbound_settings(annotations)?;
     let mut networking = Networking { address: pod.status.pod_ip.clone(), ..Networking::default() };
+    networking.admin = annotations.number(ENVOY_ADMIN_PORT)?.map(|port| EnvoyAdminPort { port });
+    if pod.is_gateway() {
+        return Ok(networking);
+    }
     let (zone_proxies, regular): (Vec<_>, Vec<_>) =
         services.iter().partition(|service| service.metadata.labels.contains_key(annotations::ZONE_PROXY_TYPE));
     networking.listeners = zone_proxies::listeners(pod, &zone_proxies)?;
@@ -219,7 +223,6 @@ fn networking(pod: &PodView, services: &[&ServiceView], former: &[Inbound]) -> R
         transparent_proxying.get_or_insert_default().excluded_inbound_ports = excluded;
     }
     networking.transparent_proxying = transparent_proxying;
-    networking.admin = annotations.number(ENVOY_ADMIN_PORT)?.map(|port| EnvoyAdminPort { port });
     Ok(networking)
 }
 

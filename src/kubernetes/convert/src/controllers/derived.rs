@@ -83,7 +83,8 @@ pub(super) fn owner(kind: &str, object: &ObjectMeta) -> OwnerReference {
 
 /// Labels by which certificates, services and policies find a resource. Whoever may create a Pod or a Service must not
 /// choose them.
-const COMPUTED: [&str; 11] = [
+const COMPUTED: [&str; 12] = [
+    crate::annotations::GATEWAY_BACKEND,
     labels::DISPLAY_NAME,
     labels::MESH,
     labels::ORIGIN,
@@ -103,7 +104,7 @@ pub(super) fn without_computed(labels: &Labels) -> Labels {
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
-/// Labels of everything that controllers make of Services.
+/// Labels of everything that controllers make of Services and Gateways.
 pub(super) fn set_managed(labels: &mut Labels, mesh: &str) {
     for (key, value) in [(labels::MESH, mesh), (labels::MANAGED_BY, "k8s-controller"), (labels::ENV, "kubernetes")] {
         labels.insert(key.to_owned(), value.to_owned());

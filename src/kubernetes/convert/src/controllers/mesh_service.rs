@@ -13,7 +13,7 @@ use super::endpoints::slices::{Listed, Pods, within_limit};
 use super::headless_names::headless_name;
 use super::service_fields::protocol::protocol_of;
 use super::service_fields::routing::set_service_labels;
-use crate::annotations::{self, Annotations, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
+use crate::annotations::{self, Annotations, GATEWAY_BACKEND, SIDECAR_INJECTION, ZONE_PROXY_TYPE};
 use crate::objects::{
     EndpointSliceView, ObjectMeta, OwnerReference, PodView, PortRef, ServiceView, SliceEndpoint, TargetObject,
 };
@@ -39,7 +39,7 @@ pub struct MeshServiceFacts<'a> {
     pub endpoint_slices: &'a [EndpointSliceView],
     /// Pods of the namespace.
     pub pods: &'a [PodView],
-    /// The endpoints in the stored MeshService with the name of the Service.
+    /// The endpoints in the stored MeshService with the name of the Service, unless that is only for gateways.
     pub stored_endpoints: Option<&'a ServiceEndpoints>,
     /// The mesh of that MeshService, if it should outlast the Service's labels and sidecars.
     pub retained_in: Option<&'a str>,
@@ -61,7 +61,8 @@ struct OwnFields {
     labels: Labels,
     owner: OwnerReference,
     selector: Value,
-    vips: Vec<String>,
+    /// `None` leaves them to the allocator of the mesh.
+    vips: Option<Vec<String>>,
     endpoints: ServiceEndpoints,
 }
 
@@ -71,9 +72,38 @@ impl MeshServices {
         self.own.iter().map(|own| own.name.as_str())
     }
 
+    /// Adds one with all Pods of the Service for a gateway of `mesh`, unless there is one. It does not get the cluster IP, so a
+    /// route changes nothing for callers with sidecars.
+    pub fn add_gateway_backend(&mut self, service: &ServiceView, facts: &MeshServiceFacts<'_>, mesh: &str) {
+        let meta = &service.metadata;
+        let is_excluded =
+            service.is_ignored() || service.spec.cluster_ip.is_empty() || meta.labels.contains_key(ZONE_PROXY_TYPE);
+        if is_excluded || self.names().any(|name| name == meta.name) {
+            return;
+        }
+        let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), pod)).collect();
+        let Listed { by_pod, foreign } = Listed::read(service, facts.endpoint_slices, &pods);
+        // The route then reports that the Service cannot be used.
+        if by_pod.is_empty() && !foreign.is_empty() {
+            return;
+        }
+        let has_selector = !service.spec.selector.is_empty();
+        let labels = [(GATEWAY_BACKEND, "true"), (labels::IS_HEADLESS_SERVICE, "false")];
+        self.shared.get_or_insert_with(|| common(service, mesh, "false"));
+        self.own.push_back(OwnFields {
+            name: meta.name.clone(),
+            labels: labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+            owner: owner("Service", meta),
+            selector: if has_selector { select_pods(service) } else { json!({}) },
+            // Removes the cluster IP of a Service that has left the mesh.
+            vips: facts.stored_endpoints.map(|_| Vec::new()),
+            endpoints: within_limit(by_pod.into_values().flatten().collect(), has_selector).0,
+        });
+    }
+
     /// Orders them by a key of their name and addresses.
     pub fn sort_by_key<K: Ord>(&mut self, key: impl Fn(&str, &[String]) -> K) {
-        self.own.make_contiguous().sort_by_cached_key(|own| key(&own.name, &own.vips));
+        self.own.make_contiguous().sort_by_cached_key(|own| key(&own.name, own.vips.as_deref().unwrap_or_default()));
     }
 }
 
@@ -82,14 +112,12 @@ impl Iterator for MeshServices {
 
     fn next(&mut self) -> Option<DerivedObject> {
         let OwnFields { name, labels, owner, selector, vips, endpoints } = self.own.pop_front()?;
-        let vips: Vec<_> = vips.iter().map(|ip| json!({"ip": ip})).collect();
+        let mut status = json!({"endpoints": endpoints});
+        if let Some(vips) = vips {
+            status["vips"] = vips.iter().map(|ip| json!({"ip": ip})).collect();
+        }
         let shared = if self.own.is_empty() { self.shared.take() } else { self.shared.clone() };
-        let mut object = DerivedObject {
-            name,
-            owner: Some(owner),
-            status: Some(json!({"vips": vips, "endpoints": endpoints})),
-            ..shared?
-        };
+        let mut object = DerivedObject { name, owner: Some(owner), status: Some(status), ..shared? };
         object.labels.extend(labels);
         object.spec["selector"] = selector;
         Some(object)
@@ -124,6 +152,12 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
     MeshServices { shared: Some(common(service, mesh, is_headless)), own, endpoints_warning }
 }
 
+fn select_pods(service: &ServiceView) -> Value {
+    let mut labels = service.spec.selector.clone();
+    labels.insert(labels::NAMESPACE.to_owned(), service.metadata.namespace.clone());
+    json!({"dataplaneLabels": {"matchLabels": labels}})
+}
+
 fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
     slices.iter().filter(|slice| slice.is_of(&service.metadata.name)).flat_map(|slice| &slice.endpoints).collect()
 }
@@ -144,11 +178,7 @@ fn with_address(
         return (VecDeque::new(), foreign.iter().any(|it| it.pod().is_some()).then_some(OTHER_NAMESPACE));
     }
     let selector = match &wanted[..] {
-        _ if has_selector => {
-            let mut labels = service.spec.selector.clone();
-            labels.insert(labels::NAMESPACE.to_owned(), service.metadata.namespace.clone());
-            json!({"dataplaneLabels": {"matchLabels": labels}})
-        }
+        _ if has_selector => select_pods(service),
         // For replicas that read no endpoints, during an upgrade.
         [only] => json!({"dataplaneRef": {"name": only.name}}),
         _ => json!({}),
@@ -159,7 +189,7 @@ fn with_address(
     let (endpoints, is_too_long) = within_limit(wanted, has_selector);
     let warning = is_too_long.then_some(TOO_MANY).or(foreign.first().map(|_| FOREIGN_LEFT_OUT));
     let (name, owner) = (service.metadata.name.clone(), owner("Service", &service.metadata));
-    let vips = service.spec.addresses().map(str::to_owned).collect();
+    let vips = Some(service.spec.addresses().map(str::to_owned).collect());
     ([OwnFields { name, labels: Labels::new(), owner, selector, vips, endpoints }].into(), warning)
 }
 
@@ -194,7 +224,7 @@ fn headless(
             labels: numbers.map(|(key, value)| (key.clone(), value.clone())).collect(),
             owner: owner("Pod", &pod),
             selector: json!({"dataplaneRef": {"name": format!("{}.{}", target.name, service.metadata.namespace)}}),
-            vips,
+            vips: Some(vips),
         }
     };
     targets.into_values().filter(|(_, vips)| !vips.is_empty()).map(of_pod).collect()

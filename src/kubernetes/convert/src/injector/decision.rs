@@ -59,6 +59,9 @@ pub(super) fn skip(
     namespace: &BTreeMap<String, String>,
     settings: &InjectorSettings,
 ) -> Result<Option<SkipReason>, InjectionError> {
+    if pod.is_gateway() {
+        return Ok(find_obstacle(pod).filter(|reason| *reason != SkipReason::HasSidecar));
+    }
     let labels = &pod.metadata.labels;
     let is_exception =
         |(key, value): (&String, &String)| labels.get(key).is_some_and(|own| value == "*" || own == value);

@@ -33,8 +33,9 @@ pub(super) fn variables(
         let paths: Vec<_> = probes.iter().map(String::as_str).collect();
         set("KUMA_APPLICATION_PROBES", &paths.join("\n"));
     }
-    set("KUMA_DNS_ENABLED", if settings.builtin_dns.enabled { "true" } else { "false" });
-    if settings.builtin_dns.enabled {
+    let has_dns = settings.builtin_dns.enabled && options.is_transparent;
+    set("KUMA_DNS_ENABLED", if has_dns { "true" } else { "false" });
+    if has_dns {
         set("KUMA_DNS_PROXY_PORT", &options.ports.dns.to_string());
     }
     if options.has_spire {

@@ -62,15 +62,19 @@ pub(super) fn validating(options: &PodOptions, settings: &InjectorSettings) -> V
 /// The flags that name the files with the settings of transparent proxying.
 pub(super) fn config_files(options: &PodOptions, flag: &str) -> Vec<String> {
     let custom = options.transparent_proxy_config_map.is_some().then_some(CUSTOM_DIR);
-    [Some(BASE_DIR), custom].into_iter().flatten().map(|dir| format!("{flag}={dir}/config.yaml")).collect()
+    [options.is_transparent.then_some(BASE_DIR), custom]
+        .into_iter()
+        .flatten()
+        .map(|dir| format!("{flag}={dir}/config.yaml"))
+        .collect()
 }
 
 /// A directory to write in, and those with the settings of transparent proxying.
 pub(super) fn volume_mounts(tmp: &str, options: &PodOptions) -> Vec<Value> {
-    let mut mounts = vec![
-        json!({"name": tmp, "mountPath": "/tmp"}),
-        json!({"name": BASE_VOLUME, "mountPath": BASE_DIR, "readOnly": true}),
-    ];
+    let mut mounts = vec![json!({"name": tmp, "mountPath": "/tmp"})];
+    if options.is_transparent {
+        mounts.push(json!({"name": BASE_VOLUME, "mountPath": BASE_DIR, "readOnly": true}));
+    }
     if options.transparent_proxy_config_map.is_some() {
         mounts.push(json!({"name": CUSTOM_VOLUME, "mountPath": CUSTOM_DIR, "readOnly": true}));
     }

@@ -8,7 +8,7 @@ use transparent_proxy::TproxySettings;
 use super::container_patch::{self, ContainerPatchSpec};
 use super::decision::{self, SkipReason};
 use super::error::InjectionError;
-use super::names::{BASE_VOLUME, CUSTOM_VOLUME, INIT_TMP_VOLUME, SIDECAR_TMP_VOLUME, SPIRE_VOLUME};
+use super::names::{BASE_VOLUME, CUSTOM_VOLUME, INIT_TMP_VOLUME, SIDECAR, SIDECAR_TMP_VOLUME, SPIRE_VOLUME};
 use super::options::PodOptions;
 use super::pod_fields::resources::ResourceConstraints;
 use super::pod_fields::{conflicts, copies, dns, warnings};
@@ -25,6 +25,8 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// Networks that Multus attaches.
 const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";
 const CNI_NETWORK: &str = "kuma-cni";
+/// How long a deleted gateway Pod goes on as before, because load balancers still send it new connections.
+const GATEWAY_STOP_DELAY_S: u64 = 10;
 
 /// What has to be known of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +73,9 @@ pub fn inject(
         return Ok(Injection::Skipped(reason));
     }
     let mut pod = pod.clone();
+    if view.is_gateway() {
+        return add_gateway_proxy(pod, &view, facts, settings, defaults).map(Injection::Injected);
+    }
     if !copies::is_copy(&view) {
         return add_sidecar(pod, &view, facts, settings, defaults).map(Injection::Injected);
     }
@@ -149,6 +154,37 @@ fn add_sidecar(
         sidecar["lifecycle"] = json!({"preStop": {"exec": {"command": ["killall", "-USR2", "kuma-dp"]}}});
     }
     place(&mut pod["spec"], sidecar, init, options.is_init_first, defaults.has_native_sidecars);
+    Ok(pod)
+}
+
+/// Replaces the placeholder in the Pod of a gateway, but keeps its resources. No traffic is redirected.
+fn add_gateway_proxy(
+    mut pod: Value,
+    view: &PodView,
+    facts: &InjectionFacts<'_>,
+    settings: &InjectorSettings,
+    defaults: &ProxyDefaults,
+) -> Result<Value, InjectionError> {
+    let mesh = decision::mesh(view, facts)?;
+    let mut options = PodOptions::read(view, settings, defaults)?;
+    (options.ports.probe_proxy, options.transparent_proxy_config_map) = (0, None);
+    let (patches, _) = container_patch::find(&options.container_patches, facts.container_patches)?;
+    let mut proxy = sidecar::container(view, mesh, &BTreeSet::new(), facts.constraints, &options, settings, defaults)?;
+    if let Some(own) = view.container(SIDECAR).filter(|it| it.resources.as_object().is_some_and(|it| !it.is_empty())) {
+        proxy["resources"] = own.resources.clone();
+    }
+    proxy["lifecycle"] = json!({"preStop": {"exec": {"command": ["sleep", GATEWAY_STOP_DELAY_S.to_string()]}}});
+    let mut proxy = patches.apply(restricted(proxy, &pod))?;
+
+    copies::remove_sidecar(&mut pod, settings);
+    pod["metadata"]["labels"][model::labels::MESH] = mesh.into();
+    pod["metadata"]["annotations"][SIDECAR_INJECTED] = "true".into();
+    pod["metadata"]["annotations"][ENVOY_ADMIN_PORT] = options.ports.admin.to_string().into();
+    let grace = &mut pod["spec"]["terminationGracePeriodSeconds"];
+    *grace = grace.as_u64().max(Some(GATEWAY_STOP_DELAY_S + options.drain_time.to_std().as_secs())).into();
+    let volumes = volumes(&options).into_iter().filter(|it| it["name"] != INIT_TMP_VOLUME && it["name"] != BASE_VOLUME);
+    append(&mut pod["spec"]["volumes"], volumes.chain(sidecar::mount_token(&mut proxy)).collect());
+    prepend(&mut pod["spec"]["containers"], vec![proxy]);
     Ok(pod)
 }
 

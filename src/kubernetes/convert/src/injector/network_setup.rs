@@ -47,6 +47,8 @@ pub fn network_setup(pod: &PodView) -> Result<NetworkSetup, BadPodNetwork> {
     let annotations = &pod.metadata.annotations;
     let reason = if pod.spec.host_network {
         "it uses the network of its node"
+    } else if pod.is_gateway() {
+        "it is a gateway"
     } else if has(&pod.spec.init_containers, INIT) {
         "an init container redirects its traffic"
     } else if !has(&pod.spec.containers, SIDECAR) && !has(&pod.spec.init_containers, SIDECAR) {

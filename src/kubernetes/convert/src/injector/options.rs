@@ -14,6 +14,8 @@ use crate::objects::PodView;
 #[derive(Clone, Debug)]
 pub(super) struct PodOptions {
     pub(super) ports: SidecarPorts,
+    /// False for a gateway, which has no application.
+    pub(super) is_transparent: bool,
     /// Threads of Envoy, when asked for; 0 leaves it to Envoy.
     pub(super) concurrency: Option<u32>,
     pub(super) drain_time: GoDuration,
@@ -44,6 +46,7 @@ impl PodOptions {
         let waits = annotations.enabled("kuma.io/wait-for-dataplane-ready")?;
         Ok(Self {
             ports: SidecarPorts::choose(pod, settings, defaults)?,
+            is_transparent: !pod.is_gateway(),
             concurrency: annotations.number("kuma.io/sidecar-proxy-concurrency")?,
             drain_time: annotations.duration("kuma.io/sidecar-drain-time")?.unwrap_or(sidecar.drain_time),
             env_vars: annotations.map("kuma.io/sidecar-env-vars")?,

@@ -237,6 +237,12 @@ impl PodView {
         self.spec.all_containers().find(|container| container.name == name)
     }
 
+    /// Whether it is an instance of a MeshGateway. The label does not make one of a Pod whose traffic is redirected.
+    pub fn is_gateway(&self) -> bool {
+        self.metadata.labels.contains_key(model::labels::GATEWAY)
+            && !self.metadata.annotations.contains_key(crate::annotations::TRANSPARENT_PROXY_CONFIG)
+    }
+
     /// False if it is being deleted, or its condition `Ready` is not true. The kubelet reports that together with the address.
     pub fn is_ready(&self) -> bool {
         self.metadata.deletion_timestamp.is_none() && self.ready_condition() != Some(false)

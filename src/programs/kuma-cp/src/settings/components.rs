@@ -6,6 +6,7 @@ use std::sync::Arc;
 use actors::{Authentication, TokenReviewer};
 use controllers::ControllerSettings;
 use kubernetes_controllers::KubernetesControllerSettings;
+use kubernetes_convert::controllers::gateway_api::gateways::GatewayPodSettings;
 use kubernetes_convert::controllers::{CniPods, DataplaneSettings};
 use model::version::VERSION;
 use settings::{Setting, SettingsError, keys};
@@ -204,6 +205,13 @@ impl Settings {
             zone: self.site_name().to_owned(),
             concurrency: self.tree.get(keys::KUBERNETES_CONTROLLERS_CONCURRENCY_POD_CONTROLLER).max(1),
             instance: instance.to_owned(),
+            gateway_pods: GatewayPodSettings {
+                image: self.tree.get(keys::SIDECAR_IMAGE).to_owned(),
+                reserved_ports: vec![
+                    self.tree.get(keys::BOOTSTRAP_ADMIN_PORT),
+                    self.tree.get(keys::BOOTSTRAP_READINESS_PORT),
+                ],
+            },
             has_cni_plugin: self.tree.get(keys::INJECTOR_CNI_ENABLED),
             cni_pods: self.tree.get(keys::NODE_TAINT_ENABLED).then(|| CniPods {
                 namespace: self.tree.get(keys::NODE_TAINT_CNI_NAMESPACE).to_owned(),

@@ -1,6 +1,7 @@
 //! The fields of an HTTPRoute that the conformance suite does not test for meshes.
 
 pub(crate) mod conformance;
+pub(super) mod edge;
 
 use anyhow::Result;
 use serde_json::Value;

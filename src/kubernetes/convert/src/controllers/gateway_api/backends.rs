@@ -1,11 +1,15 @@
 //! Destinations of rules: Services and MeshServices, as far as the route may use them.
 
+use std::sync::Arc;
+
 use model::kinds::protocol::Protocol;
 use model::labels;
 use serde_json::{Value, json};
 
+use super::conditions::ReferenceError;
+use super::gateways::{BackendTlsPolicy, ListenerParent};
 use super::route_objects::{
-    BackendObject, GATEWAY_GROUP, HttpRouteView, KUMA_GROUP, MeshServiceView, ParentObject, ReferenceGrantView,
+    BackendObject, HttpRouteView, KUMA_GROUP, MeshServiceView, ParentObject, ReferenceGrantView,
 };
 use crate::objects::{ObjectMeta, ServiceView};
 
@@ -13,7 +17,7 @@ use crate::objects::{ObjectMeta, ServiceView};
 const NO_BACKEND: &str = "see-the-status-of-the-route.invalid";
 
 /// The objects that a route refers to: at least those with the names of [`super::HttpRouteView::references`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RouteFacts<'a> {
     /// Services.
     pub services: &'a [ServiceView],
@@ -25,6 +29,10 @@ pub struct RouteFacts<'a> {
     pub meshes: &'a [&'a str],
     /// For an HTTPRoute: the parents that have accepted a GRPCRoute of its namespace.
     pub grpc_parents: &'a [ParentObject],
+    /// Our Gateways and ListenerSets.
+    pub gateways: &'a [Arc<ListenerParent>],
+    /// The BackendTLSPolicies of the Services.
+    pub tls_policies: &'a [BackendTlsPolicy],
 }
 
 /// Whose requests to a parent a route applies to.
@@ -34,6 +42,8 @@ pub(super) enum RouteRole {
     Producer,
     /// Those from the namespace of the route.
     Consumer,
+    /// Those of the clients of a Gateway.
+    Gateway,
 }
 
 impl RouteRole {
@@ -43,28 +53,6 @@ impl RouteRole {
         } else {
             Self::Consumer
         }
-    }
-}
-
-/// What is wrong with a reference.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ReferenceError {
-    pub(super) reason: &'static str,
-    pub(super) message: String,
-}
-
-impl ReferenceError {
-    pub(super) fn new(reason: &'static str, message: impl Into<String>) -> Self {
-        Self { reason, message: message.into() }
-    }
-
-    pub(super) fn unsupported(message: impl Into<String>) -> Self {
-        Self::new("UnsupportedValue", message)
-    }
-
-    pub(super) fn not_http(namespace: &str, name: &str) -> Self {
-        let remedy = "set its appProtocol to http, http2 or grpc";
-        Self::new("UnsupportedProtocol", format!("the port of \"{namespace}/{name}\" is proxied as TCP, {remedy}"))
     }
 }
 
@@ -124,8 +112,10 @@ impl<'a> RouteFacts<'a> {
         }
         let name = format!("{namespace}/{}", backend.name);
         // A producer would call the backend with the identities of its clients. A consumer uses only its own.
-        let needs_grant = role == RouteRole::Producer && namespace != route_namespace;
-        if needs_grant && !self.is_granted(route, namespace, group, kind, &backend.name) {
+        let is_granted = |grant: &ReferenceGrantView| {
+            grant.permits((route.kind.name(), route_namespace), (group, kind), (namespace, &backend.name))
+        };
+        if role != RouteRole::Consumer && namespace != route_namespace && !self.grants.iter().any(is_granted) {
             let kind = if group.is_empty() { kind.to_owned() } else { format!("{kind}.{group}") };
             let message = format!("backend reference to {kind} {name:?} is not permitted by any ReferenceGrant");
             return nothing(ReferenceError::new("RefNotPermitted", message));
@@ -154,18 +144,6 @@ impl<'a> RouteFacts<'a> {
             .is_none()
             .then(|| ReferenceError::new("BackendNotFound", format!("{kind} {name:?} does not have a port {port}")));
         (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), error)
-    }
-
-    fn is_granted(&self, from: &HttpRouteView, namespace: &str, group: &str, kind: &str, name: &str) -> bool {
-        let mut grants = self.grants.iter().filter(|grant| grant.metadata.namespace == namespace);
-        grants.any(|grant| {
-            let mut sources = grant.spec.from.iter();
-            let mut targets = grant.spec.to.iter();
-            sources.any(|own| {
-                own.group == GATEWAY_GROUP && own.kind == from.kind.name() && own.namespace == from.metadata.namespace
-            }) && targets
-                .any(|own| own.group == group && own.kind == kind && own.name.as_ref().is_none_or(|own| own == name))
-        })
     }
 }
 

@@ -1,8 +1,8 @@
 //! Edits and validates the untyped parts of a route. Its CRD may be newer than this code, so they can have any shape.
 
 use model::input::unknown_fields;
-use model::{DecodeError, Document, Labels, Violations, registry};
-use serde_json::{Map, Value, json};
+use model::{DecodeError, Document, Kind, Labels, Violations, labels, registry};
+use serde_json::{Value, json};
 
 use super::backends::mesh_service_ref;
 
@@ -32,22 +32,8 @@ pub(super) fn lower_name(header: &mut Value) {
     }
 }
 
-/// A violation for each of these fields of the object at `path`.
-pub(super) fn unsupported(path: &str, fields: &Map<String, Value>) -> Violations {
-    let mut violations = Violations::new();
-    for name in fields.keys() {
-        let remedy = match name.as_str() {
-            "sessionPersistence" => "use a MeshLoadBalancingStrategy with a hash policy instead",
-            _ => "remove it",
-        };
-        violations.add(format!("{path}.{name}"), format!("is not supported, {remedy}"));
-    }
-    violations
-}
-
-/// Validates a MeshHTTPRoute as if a user had written it. Envoy would refuse others.
-pub(super) fn validate_spec(spec: &Value) -> Violations {
-    let kind = registry::MESH_HTTP_ROUTE;
+/// Validates a policy as if a user had written it. Envoy would refuse others.
+pub(super) fn validate_spec(kind: Kind, spec: &Value) -> Violations {
     let mut document = json!({"spec": spec});
     let mut violations = unknown_fields(kind, &document);
     match kind.codec.admit(document["spec"].take()) {
@@ -65,10 +51,36 @@ pub(super) fn validate_spec(spec: &Value) -> Violations {
     violations
 }
 
-/// The same for one rule. The violations are relative to its field `part`.
+/// The spec of a route for a listener of a MeshGateway. Without the namespace of its instances, it would also apply to an
+/// operator's gateway with that name.
+pub(super) fn build_gateway_spec(
+    (gateway, namespace): (&str, &str),
+    section: &str,
+    hostnames: &[String],
+    rules: &[Value],
+) -> Value {
+    json!({
+        "targetRef": {"kind": "MeshGateway", "labels": {labels::DISPLAY_NAME: gateway, labels::NAMESPACE: namespace},
+            "sectionName": section},
+        "to": [{"targetRef": {"kind": "Mesh"}, "hostnames": hostnames, "rules": rules}],
+    })
+}
+
+/// Validates one rule for a Service. The violations are relative to its field `part`.
 pub(super) fn validate(rule: &Value, part: &str) -> Violations {
-    let mut violations =
-        validate_spec(&json!({"to": [{"targetRef": mesh_service_ref("any", "any", None), "rules": [rule]}]}));
+    let spec = json!({"to": [{"targetRef": mesh_service_ref("any", "any", None), "rules": [rule]}]});
+    make_relative(validate_spec(registry::MESH_HTTP_ROUTE, &spec), part)
+}
+
+/// Validates one rule for a Gateway. The violations are relative to its field `default`.
+pub(super) fn validate_for_gateway(kind: Kind, rule: &Value) -> Violations {
+    make_relative(
+        validate_spec(kind, &build_gateway_spec(("any", "any"), "any", &[], std::slice::from_ref(rule))),
+        "default",
+    )
+}
+
+fn make_relative(mut violations: Violations, part: &str) -> Violations {
     for violation in &mut violations.0 {
         let field = violation.field.split_once(part).map_or("", |(_, field)| field);
         violation.field = field.trim_start_matches('.').to_owned();

@@ -18,6 +18,19 @@ pub(super) fn mirror(own: &Value, backend: Value) -> Value {
     mirror
 }
 
+/// An authorization service. In the Gateway API, a size of 0 and an empty path mean none.
+pub(super) fn external_auth(own: &Value, backend: Value) -> Value {
+    let mut conf =
+        if own["forwardBody"]["maxSize"].as_u64() > Some(0) { object(own) } else { without(own, &["forwardBody"]) };
+    conf["backendRef"] = backend;
+    match own["http"]["path"].as_str().map(|path| path.trim_end_matches('/')) {
+        Some("") => conf["http"] = without(&own["http"], &["path"]),
+        Some(path) => conf["http"]["path"] = path.into(),
+        None => {}
+    }
+    conf
+}
+
 /// A header modifier; `None` if it is empty.
 pub(super) fn header_changes(own: &Value) -> Option<Value> {
     let mut changes = object(own);

@@ -1,18 +1,21 @@
-//! An HTTPRoute or GRPCRoute as MeshHTTPRoutes, one for each Service that it is attached to.
+//! A route as MeshHTTPRoutes or MeshTCPRoutes, one for each Service and each listener that it is attached to.
 
 use std::collections::BTreeMap;
 
 use model::kinds::protocol::Protocol;
-use model::{Labels, Timestamp, labels, registry};
+use model::{Labels, Timestamp, labels};
 use serde_json::{Value, json};
 
-use super::backends::{ReferenceError, RouteFacts, RouteRole, mesh_service_ref};
-use super::fields::validate_spec;
+use super::backends::{RouteFacts, RouteRole, mesh_service_ref};
+use super::conditions::ReferenceError;
+use super::fields::{build_gateway_spec, validate_spec};
 use super::filters::set_redirect_ports;
+use super::gateways::{ListenerParent, name_uniquely};
 use super::parents::{Attachment, attach};
 use super::route_objects::{GatewayRouteKind, HttpRouteView};
 use super::rules::{Translation, leave_namespace, translate};
 use super::status::{ParentStatus, RouteReport};
+use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
 use crate::objects::{ObjectMeta, stored_len};
 
@@ -36,7 +39,12 @@ pub fn owner_label(kind: GatewayRouteKind, namespace: &str, name: &str) -> (Stri
     let full = format!("{}_{name}", labels::short_namespace(namespace));
     let hash = hash(namespace, name);
     let cut = full.get(..labels::HTTP_ROUTE_OWNER_LEN_MAX).unwrap_or(&full);
-    let separator = if kind == GatewayRouteKind::Grpc { '.' } else { '-' };
+    let separator = match kind {
+        GatewayRouteKind::Http => '-',
+        GatewayRouteKind::Grpc => '.',
+        GatewayRouteKind::Tls => 'S',
+        GatewayRouteKind::Tcp => 'T',
+    };
     (labels::HTTP_ROUTE_OWNER.to_owned(), format!("{cut}{separator}{hash:08x}"))
 }
 
@@ -65,20 +73,33 @@ fn route_name(kind: GatewayRouteKind, meta: &ObjectMeta, parent: &str) -> String
     if is_of_owner { name } else { format!("{name}-{:08x}", hash(&meta.namespace, &meta.name)) }
 }
 
-/// Converts a route in `mesh` to MeshHTTPRoutes, and computes its status.
+/// Converts a route to policies, and computes its status.
 pub fn http_route(
     route: &HttpRouteView,
-    mesh: &str,
+    namespace_labels: &Labels,
     system_namespace: &str,
     facts: &RouteFacts<'_>,
 ) -> HttpRouteOutcome {
-    let namespace = &route.metadata.namespace;
-    let mut builder =
-        Builder { route, mesh, system_namespace, facts, objects: BTreeMap::new(), len_left: STORED_LEN_MAX };
+    let (namespace, mesh) = (&route.metadata.namespace, mesh_of(&route.metadata.labels, namespace_labels));
+    let mut builder = Builder {
+        route,
+        mesh,
+        namespace_labels,
+        system_namespace,
+        facts,
+        objects: BTreeMap::new(),
+        len_left: STORED_LEN_MAX,
+    };
     let (mut translations, mut statuses) = (BTreeMap::new(), Vec::new());
     for parent in &route.spec.parent_refs {
-        let Some(attachment) = attach(parent, namespace, facts) else { continue };
-        let role = RouteRole::for_parent(parent, namespace);
+        let gateway = facts.gateways.iter().find(|gateway| gateway.is_named(parent, namespace));
+        let (target, role) = match (gateway, attach(parent, namespace, facts)) {
+            (Some(gateway), _) => (Target::Gateway(gateway), RouteRole::Gateway),
+            (None, Some(service)) if route.kind.is_http() => {
+                (Target::Service(service), RouteRole::for_parent(parent, namespace))
+            }
+            (None, _) => continue,
+        };
         let translation = &*translations.entry(role).or_insert_with(|| translate(route, facts, role));
         let mut status = ParentStatus {
             parent: parent.clone(),
@@ -86,16 +107,25 @@ pub fn http_route(
             unresolved: translation.unresolved.clone(),
             ..ParentStatus::default()
         };
-        status.refusal = attachment.and_then(|parent| builder.accept(parent, translation, &mut status)).err();
+        status.refusal = match target {
+            Target::Service(found) => found.and_then(|parent| builder.accept(parent, translation, &mut status)).err(),
+            Target::Gateway(parent) => builder.accept_at_gateway(parent, translation, &mut status).err(),
+        };
         statuses.push(status);
     }
     HttpRouteOutcome { routes: builder.objects.into_values().collect(), report: RouteReport(statuses) }
 }
 
-/// Collects the MeshHTTPRoutes of a route.
+enum Target<'a> {
+    Service(Result<Attachment<'a>, ReferenceError>),
+    Gateway(&'a ListenerParent),
+}
+
+/// Collects the policies of a route.
 struct Builder<'a> {
     route: &'a HttpRouteView,
     mesh: &'a str,
+    namespace_labels: &'a Labels,
     system_namespace: &'a str,
     facts: &'a RouteFacts<'a>,
     /// By their names.
@@ -105,29 +135,22 @@ struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    /// Applies the rules to a parent. The error is why the route is not `Accepted`.
+    /// Applies the rules to a Service. The error is why the route is not `Accepted`.
     fn accept(
         &mut self,
         mut parent: Attachment<'_>,
         translation: &Translation,
         status: &mut ParentStatus,
     ) -> Result<(), ReferenceError> {
-        // The webhooks, which refuse other meshes, do not see what the control plane writes.
-        if !self.facts.meshes.contains(&self.mesh) {
-            return Err(ReferenceError::unsupported(format!("mesh {:?} does not exist", self.mesh)));
-        }
+        self.check_usable(translation)?;
         if let Some(conflict) = parent.yield_to_grpc(&self.route.metadata.namespace, self.facts) {
             if parent.ports.is_empty() {
                 return Err(ReferenceError::new("Conflicted", conflict));
             }
             status.notes.push(conflict);
         }
-        let invalid = &translation.invalid;
-        if !invalid.is_empty() && !translation.has_valid_rule && !translation.has_missing_filter {
-            return Err(ReferenceError::unsupported(format!("the route has no effect: {invalid}")));
-        }
         // Also for ports that proxies do not route yet, so that the rules apply from the first request that they do.
-        status.object = Some(self.add(&parent, &translation.rules)?);
+        status.objects.push(self.add(&parent, &translation.rules)?);
         let ports = parent.http_ports(self.facts)?;
         if ports.len() < parent.ports.len() {
             let numbers: Vec<_> = ports.iter().map(|(number, _)| number).collect();
@@ -136,13 +159,66 @@ impl Builder<'_> {
         if status.unresolved.is_none() && ports.iter().any(|(_, protocol)| *protocol == Protocol::Http) {
             status.unresolved.clone_from(&translation.tcp_backend);
         }
-        if !invalid.is_empty() {
-            let message = format!("Dropped Rule, requests that match it fail: {invalid}");
-            if !translation.has_valid_rule || translation.has_unknown_filter {
-                return Err(ReferenceError::unsupported(message));
-            }
-            status.dropped = Some(message);
+        report_dropped_rules(translation, status)
+    }
+
+    /// The same for a Gateway or ListenerSet, with a policy for each listener.
+    fn accept_at_gateway(
+        &mut self,
+        parent: &ListenerParent,
+        translation: &Translation,
+        status: &mut ParentStatus,
+    ) -> Result<(), ReferenceError> {
+        let HttpRouteView { kind, metadata, spec, .. } = self.route;
+        let listeners = parent.select_listeners(self.route, &status.parent, self.namespace_labels)?;
+        if parent.mesh != self.mesh {
+            let message = format!("the Gateway is in another mesh: label the route {}: {}", labels::MESH, parent.mesh);
+            return Err(ReferenceError::new("NotAllowedByListeners", message));
         }
+        self.check_usable(translation)?;
+        if translation.has_tls_backend && listeners.iter().any(|it| it.terminates_tls()) {
+            return Err(ReferenceError::unsupported(
+                "a TLSRoute cannot use a BackendTLSPolicy: use a listener with the mode Passthrough",
+            ));
+        }
+        let (gateway, mut policies) = (parent.name_mesh_gateway(), BTreeMap::new());
+        for listener in listeners {
+            let name = name_uniquely(
+                &format!("{}-{}-{}", metadata.name, metadata.namespace, listener.section),
+                &[kind.name(), &metadata.namespace, &metadata.name, &gateway, &listener.section],
+            );
+            let spec = build_gateway_spec(
+                (&gateway, &parent.gateway.0),
+                &listener.section,
+                &spec.hostnames,
+                &translation.rules,
+            );
+            self.reserve(stored_len(&spec))?;
+            policies.insert(name.clone(), self.build_policy(name, self.system_namespace, spec)?);
+        }
+        status.objects.extend(policies.keys().cloned());
+        self.objects.append(&mut policies);
+        status.unresolved = status.unresolved.take().or_else(|| translation.missing_mesh_service.clone());
+        report_dropped_rules(translation, status)
+    }
+
+    fn check_usable(&self, translation: &Translation) -> Result<(), ReferenceError> {
+        // The webhooks, which refuse other meshes, do not see what the control plane writes.
+        if !self.facts.meshes.contains(&self.mesh) {
+            return Err(ReferenceError::unsupported(format!("mesh {:?} does not exist", self.mesh)));
+        }
+        let invalid = &translation.invalid;
+        if !invalid.is_empty() && !translation.has_valid_rule && !translation.has_guarding_filter {
+            return Err(ReferenceError::unsupported(format!("the route has no effect: {invalid}")));
+        }
+        Ok(())
+    }
+
+    fn reserve(&mut self, len: usize) -> Result<(), ReferenceError> {
+        self.len_left = self.len_left.checked_sub(len).ok_or_else(|| {
+            let counted = "its rules count for each port or listener of each parent";
+            ReferenceError::unsupported(format!("a route may have {STORED_LEN_MAX} bytes: {counted}"))
+        })?;
         Ok(())
     }
 
@@ -150,11 +226,7 @@ impl Builder<'_> {
     fn add(&mut self, parent: &Attachment<'_>, rules: &[Value]) -> Result<String, ReferenceError> {
         let meta = &self.route.metadata;
         let name = route_name(self.route.kind, meta, &parent.id);
-        let len = parent.ports.len() * (TARGET_LEN + stored_len(&json!(rules)));
-        self.len_left = self.len_left.checked_sub(len).ok_or_else(|| {
-            let counted = "its rules count for each port of each parent";
-            ReferenceError::unsupported(format!("a route may have {STORED_LEN_MAX} bytes: {counted}"))
-        })?;
+        self.reserve(parent.ports.len() * (TARGET_LEN + stored_len(&json!(rules))))?;
         let mut to =
             self.objects.get(&name).and_then(|object| object.spec["to"].as_array()).cloned().unwrap_or_default();
         for (number, section) in &parent.ports {
@@ -165,26 +237,36 @@ impl Builder<'_> {
                 to.push(json!({"targetRef": target, "rules": rules}));
             }
         }
-        let target = match parent.role {
-            RouteRole::Producer => json!({"kind": "Mesh"}),
-            RouteRole::Consumer => json!({"kind": "Dataplane", "labels": {labels::NAMESPACE: meta.namespace}}),
+        let is_producer = parent.role == RouteRole::Producer;
+        let target = if is_producer {
+            json!({"kind": "Mesh"})
+        } else {
+            json!({"kind": "Dataplane", "labels": {labels::NAMESPACE: meta.namespace}})
         };
-        let spec = json!({"targetRef": target, "to": to});
-        // Valid rules can be too large together.
-        validate_spec(&spec).into_result().map_err(|why| ReferenceError::unsupported(why.to_string()))?;
         // Only in the system namespace does a policy prove that its ReferenceGrants were checked.
-        let is_beside_route = parent.role == RouteRole::Producer && !leave_namespace(rules, &meta.namespace);
-        let object = DerivedObject {
-            kind: registry::MESH_HTTP_ROUTE,
-            name: name.clone(),
-            namespace: if is_beside_route { meta.namespace.clone() } else { self.system_namespace.to_owned() },
-            mesh: self.mesh.to_owned(),
-            labels: labels_of(self.route, self.mesh),
-            owner: None,
-            spec,
-            status: None,
-        };
-        self.objects.insert(name.clone(), object);
+        let is_beside_route = is_producer && !leave_namespace(rules, &meta.namespace);
+        let namespace = if is_beside_route { &meta.namespace } else { self.system_namespace };
+        let policy = self.build_policy(name.clone(), namespace, json!({"targetRef": target, "to": to}))?;
+        self.objects.insert(name.clone(), policy);
         Ok(name)
     }
+
+    fn build_policy(&self, name: String, namespace: &str, spec: Value) -> Result<DerivedObject, ReferenceError> {
+        let (kind, labels) = (self.route.kind.policy_kind(), labels_of(self.route, self.mesh));
+        // Valid rules can be too large together.
+        validate_spec(kind, &spec).into_result().map_err(|why| ReferenceError::unsupported(why.to_string()))?;
+        let (namespace, mesh) = (namespace.to_owned(), self.mesh.to_owned());
+        Ok(DerivedObject { kind, name, namespace, mesh, labels, owner: None, spec, status: None })
+    }
+}
+
+fn report_dropped_rules(translation: &Translation, status: &mut ParentStatus) -> Result<(), ReferenceError> {
+    if !translation.invalid.is_empty() {
+        let message = format!("Dropped Rule, requests that match it fail: {}", translation.invalid);
+        if !translation.has_valid_rule || translation.has_unknown_filter {
+            return Err(ReferenceError::unsupported(message));
+        }
+        status.dropped = Some(message);
+    }
+    Ok(())
 }

@@ -1,8 +1,10 @@
-//! The Gateway API for meshes (GAMMA): HTTPRoutes and GRPCRoutes of Services are MeshHTTPRoutes.
+//! The Gateway API: routes of Services (GAMMA) and of Gateways become policies, and Gateways become MeshGateways.
 
 mod backends;
+mod conditions;
 mod fields;
 mod filters;
+pub mod gateways;
 mod http_route;
 mod matches;
 mod parents;

@@ -2,9 +2,9 @@
 
 use model::kinds::protocol::Protocol;
 
-use super::backends::{ReferenceError, RouteFacts, RouteRole};
-use super::fields::unsupported;
-use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, ParentObject};
+use super::backends::{RouteFacts, RouteRole};
+use super::conditions::{ReferenceError, refuse_fields};
+use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, MeshServiceView, ParentObject};
 
 /// A parent that a route is attached to.
 pub(super) struct Attachment<'a> {
@@ -30,6 +30,11 @@ impl Attachment<'_> {
 
     /// The ports on which the route has an effect, with their protocols. Fails if there is none.
     pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, ReferenceError> {
+        if facts.mesh_service(self.namespace, self.name).is_some_and(MeshServiceView::is_only_for_gateways) {
+            let message =
+                format!("\"{}/{}\" is not in the mesh, so only Gateways route to it", self.namespace, self.name);
+            return Err(ReferenceError::new("NoMatchingParent", message));
+        }
         let (mut found, mut error) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
         for (number, _) in &self.ports {
             match facts.protocol(self.namespace, self.name, Some(*number)) {
@@ -79,8 +84,8 @@ pub(super) fn attach<'a>(
     if ports.is_empty() {
         return refused(format!("{kind} {name:?} has no port matching the parentRef"));
     }
-    if !parent.other.is_empty() {
-        return Some(Err(ReferenceError::unsupported(unsupported("parentRef", &parent.other).to_string())));
+    if let Err(error) = refuse_fields("parentRef", &parent.other) {
+        return Some(Err(error));
     }
     let role = RouteRole::for_parent(parent, route_namespace);
     let infix = if kind == "Service" { "" } else { "meshservice-" };

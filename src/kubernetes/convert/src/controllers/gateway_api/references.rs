@@ -12,7 +12,7 @@ use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteTarget {
     display_name: String,
-    is_headless: bool,
+    lacks_cluster_ip: bool,
     /// Number and name of each port, and for a MeshService its protocol.
     ports: Vec<(u32, String, Option<Protocol>)>,
 }
@@ -20,13 +20,17 @@ pub struct RouteTarget {
 impl RouteTarget {
     pub fn from_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
         let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name(), None)).collect();
-        Self { display_name: metadata.name.clone(), is_headless: spec.cluster_ip == "None", ports }
+        Self { display_name: metadata.name.clone(), lacks_cluster_ip: spec.cluster_ip == "None", ports }
     }
 
     pub fn from_mesh_service(service: &MeshServiceView) -> Self {
         let ports =
             service.spec.ports.iter().map(|port| (port.number(), port.section_name(), Some(port.protocol()))).collect();
-        Self { display_name: service.display_name().to_owned(), is_headless: false, ports }
+        Self {
+            display_name: service.display_name().to_owned(),
+            lacks_cluster_ip: service.is_only_for_gateways(),
+            ports,
+        }
     }
 }
 
@@ -50,17 +54,17 @@ fn routed_ports(spec: &ServiceSpec) -> impl Iterator<Item = &ServicePortView> {
 }
 
 impl HttpRouteView {
-    /// Namespace and name of each parent, backend and mirror.
+    /// Namespace and name of each parent, backend, mirror and authorization service.
     pub fn references(&self) -> BTreeSet<(&str, &str)> {
         let parents = self.spec.parent_refs.iter().map(|parent| (parent.namespace.as_deref(), &*parent.name));
         let rules = || self.spec.rules.iter();
         let backends = rules().flat_map(|rule| &rule.backend_refs).map(|to| (to.namespace.as_deref(), &*to.name));
         let of_backends = rules().flat_map(|rule| &rule.backend_refs).flat_map(|backend| &backend.filters);
-        let mirrors = rules().flat_map(|rule| &rule.filters).chain(of_backends).filter_map(|filter| {
-            let backend = &filter["requestMirror"]["backendRef"];
+        let of_filters = rules().flat_map(|rule| &rule.filters).chain(of_backends).filter_map(|filter| {
+            let backend = &filter.get("requestMirror").or(filter.get("externalAuth"))?["backendRef"];
             Some((backend["namespace"].as_str(), backend["name"].as_str()?))
         });
-        let all = parents.chain(backends).chain(mirrors);
+        let all = parents.chain(backends).chain(of_filters);
         all.map(|(namespace, name)| (namespace.unwrap_or(&self.metadata.namespace), name)).collect()
     }
 }

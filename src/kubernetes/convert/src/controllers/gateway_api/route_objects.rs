@@ -1,6 +1,7 @@
 //! The objects of the Gateway API that are read, and MeshServices as Kubernetes stores them.
 
 use model::kinds::mesh_service::MeshService;
+use model::{Kind, registry};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -21,14 +22,33 @@ pub enum GatewayRouteKind {
     /// A GRPCRoute.
     #[serde(rename = "GRPCRoute")]
     Grpc,
+    /// A TLSRoute.
+    #[serde(rename = "TLSRoute")]
+    Tls,
+    /// A TCPRoute.
+    #[serde(rename = "TCPRoute")]
+    Tcp,
 }
 
 impl GatewayRouteKind {
+    pub const ALL: [Self; 4] = [Self::Http, Self::Grpc, Self::Tls, Self::Tcp];
+
+    /// Whether it routes requests. The others route connections, and only those of Gateways.
+    pub fn is_http(self) -> bool {
+        matches!(self, Self::Http | Self::Grpc)
+    }
+
+    pub(super) fn policy_kind(self) -> Kind {
+        if self.is_http() { registry::MESH_HTTP_ROUTE } else { registry::MESH_TCP_ROUTE }
+    }
+
     /// The value of `kind`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Http => "HTTPRoute",
             Self::Grpc => "GRPCRoute",
+            Self::Tls => "TLSRoute",
+            Self::Tcp => "TCPRoute",
         }
     }
 
@@ -37,11 +57,13 @@ impl GatewayRouteKind {
         match self {
             Self::Http => "httproutes",
             Self::Grpc => "grpcroutes",
+            Self::Tls => "tlsroutes",
+            Self::Tcp => "tcproutes",
         }
     }
 }
 
-/// An HTTPRoute or a GRPCRoute. They differ only in their matches.
+/// An HTTPRoute, or another route. A GRPCRoute differs in its matches, and the rules of the others have only backends.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct HttpRouteView {
@@ -98,6 +120,15 @@ pub struct ParentObject {
     /// Fields that are not known here.
     #[serde(flatten)]
     pub other: Map<String, Value>,
+}
+
+impl ParentObject {
+    /// Kind, namespace and name, if it is an object of the Gateway API.
+    pub fn resolve<'a>(&'a self, own_namespace: &'a str) -> Option<(&'a str, &'a str, &'a str)> {
+        let (kind, namespace) =
+            (self.kind.as_deref().unwrap_or("Gateway"), self.namespace.as_deref().unwrap_or(own_namespace));
+        self.group.as_deref().is_none_or(|group| group == GATEWAY_GROUP).then_some((kind, namespace, &self.name))
+    }
 }
 
 /// A rule of an HTTPRoute. Matches and filters look almost as in a MeshHTTPRoute.
@@ -165,6 +196,19 @@ pub struct ReferenceGrantView {
     pub spec: ReferenceGrantSpec,
 }
 
+impl ReferenceGrantView {
+    /// Whether objects of a kind and namespace may refer to the object with this group, kind, namespace and name.
+    pub(super) fn permits(&self, from: (&str, &str), kind: (&str, &str), (namespace, name): (&str, &str)) -> bool {
+        self.metadata.namespace == namespace
+            && self.spec.from.iter().any(|own| own.group == GATEWAY_GROUP && (&*own.kind, &*own.namespace) == from)
+            && self
+                .spec
+                .to
+                .iter()
+                .any(|own| (&*own.group, &*own.kind) == kind && own.name.as_ref().is_none_or(|own| own == name))
+    }
+}
+
 /// What a ReferenceGrant permits.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -210,6 +254,10 @@ pub struct MeshServiceView {
 }
 
 impl MeshServiceView {
+    pub(super) fn is_only_for_gateways(&self) -> bool {
+        self.metadata.labels.contains_key(crate::annotations::GATEWAY_BACKEND)
+    }
+
     /// Its name in Kuma, which an annotation can change.
     pub(super) fn display_name(&self) -> &str {
         self.metadata.annotations.get(model::labels::DISPLAY_NAME).unwrap_or(&self.metadata.name)

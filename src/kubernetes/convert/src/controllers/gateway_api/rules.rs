@@ -1,4 +1,4 @@
-//! Rules of an HTTPRoute or GRPCRoute as those of a MeshHTTPRoute. A rule is applied completely, or its requests fail:
+//! Rules of a route as those of a MeshHTTPRoute or MeshTCPRoute. A rule is applied completely, or its requests fail:
 //! passed to another rule, they could bypass a filter.
 
 use model::Violations;
@@ -6,8 +6,10 @@ use model::labels::NAMESPACE;
 use model::producer::unsafe_headers;
 use serde_json::{Value, json};
 
-use super::backends::{ReferenceError, RouteFacts, RouteRole, no_backend};
-use super::fields::{object, unsupported, validate, without};
+use super::backends::{RouteFacts, RouteRole, no_backend};
+use super::conditions::{ReferenceError, unsupported};
+use super::fields::{object, validate, validate_for_gateway, without};
+use super::gateways::find_tls_policy;
 use super::route_objects::{BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteView};
 use super::{filters, matches};
 use crate::objects::read;
@@ -19,14 +21,18 @@ pub(super) struct Translation {
     /// Why rules are not applied.
     pub(super) invalid: Violations,
     pub(super) has_valid_rule: bool,
-    /// Whether a filter is not implemented. Its requests must fail, even if no rule is valid.
-    pub(super) has_missing_filter: bool,
+    /// Whether a filter authorizes requests, or is not implemented. Its requests must fail, even if no rule is valid.
+    pub(super) has_guarding_filter: bool,
     /// Whether the type of a filter is not supported. The specification then forbids `Accepted`.
     pub(super) has_unknown_filter: bool,
     /// The first error of a reference.
     pub(super) unresolved: Option<ReferenceError>,
     /// The first backend with a TCP port. It cannot serve a parent that uses HTTP/1.
     pub(super) tcp_backend: Option<ReferenceError>,
+    /// For a Gateway, the first backend without a MeshService. It gets one only when the route is stored.
+    pub(super) missing_mesh_service: Option<ReferenceError>,
+    /// Whether a backend of a TLSRoute or TCPRoute has a BackendTLSPolicy.
+    pub(super) has_tls_backend: bool,
     /// What is valid, but may not do what the author expects.
     pub(super) notes: Vec<String>,
 }
@@ -35,14 +41,15 @@ pub(super) struct Translation {
 pub(super) fn translate(route: &HttpRouteView, facts: &RouteFacts<'_>, role: RouteRole) -> Translation {
     let mut translator =
         Translator { route, facts, role, result: Translation::default(), violations: Violations::new() };
-    if !route.spec.hostnames.is_empty() {
+    if role != RouteRole::Gateway && !route.spec.hostnames.is_empty() {
         translator.note("spec.hostnames", "applies only to Gateways, match the header Host instead");
     }
     if route.spec.rules.is_empty() {
         translator.note("spec.rules", "is empty, so the route has no effect");
     }
     for (index, rule) in route.spec.rules.iter().enumerate() {
-        translator.rule(rule, &format!("spec.rules[{index}]"));
+        let path = format!("spec.rules[{index}]");
+        if route.kind.is_http() { translator.rule(rule, &path) } else { translator.tcp_rule(rule, &path) }
     }
     let mut result = translator.result;
     result.invalid.append(unsupported("spec", &route.spec.other));
@@ -64,7 +71,11 @@ impl Translator<'_> {
         let matches = self.matches(own, path);
         let mut rule = json!({"matches": matches, "default": self.conf(own, path)});
         if self.violations.is_empty() {
-            self.violations.nest(path, validate(&rule, "default"));
+            let violations = match self.role {
+                RouteRole::Gateway => validate_for_gateway(self.route.kind.policy_kind(), &rule),
+                RouteRole::Producer | RouteRole::Consumer => validate(&rule, "default"),
+            };
+            self.violations.nest(path, violations);
         }
         if self.violations.is_empty() && self.route.spec.other.is_empty() {
             self.result.has_valid_rule = true;
@@ -75,15 +86,27 @@ impl Translator<'_> {
         self.result.rules.extend((!matches.is_empty()).then_some(rule));
     }
 
+    fn tcp_rule(&mut self, own: &HttpRouteRuleView, path: &str) {
+        self.violations = unsupported(path, &own.other);
+        let rule = json!({"default": object(&self.conf(own, path))});
+        self.violations.nest(path, validate_for_gateway(self.route.kind.policy_kind(), &rule));
+        if self.violations.is_empty() && self.route.spec.other.is_empty() {
+            self.result.has_valid_rule = true;
+            self.result.rules.push(rule);
+        }
+        self.result.invalid.append(std::mem::take(&mut self.violations));
+    }
+
     /// The valid matches of a rule.
     fn matches(&mut self, rule: &HttpRouteRuleView, path: &str) -> Vec<Value> {
         let all_requests = [json!({})];
         let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };
         let mut valid = Vec::new();
         for (index, own) in own.iter().enumerate() {
-            let found = match self.route.kind {
-                GatewayRouteKind::Http => matches::convert_http(own),
-                GatewayRouteKind::Grpc => matches::convert_grpc(own),
+            let found = if self.route.kind == GatewayRouteKind::Grpc {
+                matches::convert_grpc(own)
+            } else {
+                matches::convert_http(own)
             };
             let violations = validate(&json!({"matches": [found], "default": {}}), "matches[0]");
             valid.extend(violations.is_empty().then_some(found));
@@ -124,12 +147,13 @@ impl Translator<'_> {
         if rule.retry.as_ref().is_some_and(|retry| retry["backoff"].is_string()) {
             self.note(&format!("{path}.retry.backoff"), "is the base of a random delay, which can be shorter");
         }
-        let (cors, filters): (Vec<_>, Vec<_>) = filters.into_iter().partition(|(field, _)| *field == "cors");
-        if cors.len() > 1 {
-            self.violations.add(format!("{path}.filters"), "a rule and its backend can have only one CORS filter");
+        let mut conf = object(&json!({"timeouts": rule.timeouts, "retry": rule.retry}));
+        for (field, mut filter) in filters.extract_if(.., |(field, _)| ["cors", "externalAuth"].contains(field)) {
+            if !std::mem::replace(&mut conf[field], filter[field].take()).is_null() {
+                let message = format!("a rule and its backend can have only one {} filter", filter["type"]);
+                self.violations.add(format!("{path}.filters"), message);
+            }
         }
-        let cors = cors.first().map(|(_, filter)| &filter["cors"]);
-        let mut conf = object(&json!({"timeouts": rule.timeouts, "retry": rule.retry, "cors": cors}));
         conf["filters"] = filters.into_iter().map(|(_, filter)| filter).collect();
         conf["backendRefs"] = backends.into();
         conf
@@ -148,9 +172,12 @@ impl Translator<'_> {
                 _ => (json!({"filters": [filter]}), "filters[0]"),
             };
             let rule = json!({"matches": [matches::convert_http(&Value::Null)], "default": conf});
-            self.violations.nest(&path, validate(&rule, part));
+            // Only a whole rule can have it.
+            if field != "externalAuth" {
+                self.violations.nest(&path, validate(&rule, part));
+            }
             // The MeshHTTPRoute may be in the system namespace, but its author has only the rights of a producer.
-            if self.role == RouteRole::Producer {
+            if self.role != RouteRole::Consumer {
                 self.violations.append(unsafe_headers(&filter, &path));
             }
             found.push((field, filter));
@@ -169,9 +196,19 @@ impl Translator<'_> {
             "CORS" => unchanged("cors"),
             "RequestMirror" => {
                 let own = &filter["requestMirror"];
-                let backend: BackendObject = read(&own["backendRef"]).unwrap_or_default();
-                let (backend, exists) = self.backend(&backend, &format!("{path}.requestMirror.backendRef"));
+                let (backend, exists) = self.filter_backend(own, &format!("{path}.requestMirror"));
                 exists.then(|| ("requestMirror", filters::mirror(own, backend)))
+            }
+            "ExternalAuth" if self.role == RouteRole::Gateway => {
+                let (own, path) = (&filter["externalAuth"], format!("{path}.externalAuth"));
+                self.result.has_guarding_filter = true;
+                if own["protocol"] == "HTTP" && own["http"]["allowedResponseHeaders"][0].is_null() {
+                    self.note(
+                        &path,
+                        "the backend gets only the headers of the service that http.allowedResponseHeaders lists",
+                    );
+                }
+                Some(("externalAuth", filters::external_auth(own, self.filter_backend(own, &path).0)))
             }
             other => {
                 if other == "ExtensionRef" {
@@ -180,29 +217,65 @@ impl Translator<'_> {
                 } else {
                     self.result.has_unknown_filter = true;
                 }
-                self.result.has_missing_filter = true;
+                self.result.has_guarding_filter = true;
                 self.violations.add(format!("{path}.type"), format!("{other} is not supported, remove the filter"));
                 None
             }
         }
     }
 
+    /// Like [`Self::backend`], for the settings of a filter.
+    fn filter_backend(&mut self, settings: &Value, path: &str) -> (Value, bool) {
+        let path = format!("{path}.backendRef");
+        let (reference, exists) = self.backend(&read(&settings["backendRef"]).unwrap_or_default(), &path);
+        if reference["tls"].is_null() {
+            return (reference, exists);
+        }
+        self.refuse_backend(&path, "a filter cannot use a BackendTLSPolicy: give the service a sidecar instead")
+    }
+
+    fn refuse_backend(&mut self, path: &str, why: &str) -> (Value, bool) {
+        self.result.unresolved.get_or_insert(ReferenceError::new("UnsupportedProtocol", format!("{path}: {why}")));
+        (no_backend(self.route), false)
+    }
+
     /// The reference to a backend, and whether it exists and may be used.
     fn backend(&mut self, own: &BackendObject, path: &str) -> (Value, bool) {
         self.violations.append(unsupported(path, &own.other));
-        let (reference, error) = self.facts.resolve(self.route, self.role, own);
+        let (mut reference, error) = self.facts.resolve(self.route, self.role, own);
         let exists = error.is_none();
         let at_path = |error: ReferenceError| ReferenceError::new(error.reason, format!("{path}: {}", error.message));
         let namespace = own.namespace.as_deref().unwrap_or(&self.route.metadata.namespace);
         let protocol = error.map_or_else(|| self.facts.protocol(namespace, &own.name, own.port.map(u32::from)), Err);
         match protocol {
             Ok(protocol) if protocol.is_http() => {}
+            Err(mut error) if exists && self.role == RouteRole::Gateway => {
+                if self.facts.mesh_service(namespace, &own.name).is_none() {
+                    let needs = "it must lead to Pods of its namespace, and be neither ignored nor in another mesh";
+                    error.message = format!("\"{namespace}/{}\" has no MeshService yet: {needs}", own.name);
+                }
+                self.result.missing_mesh_service.get_or_insert(at_path(error));
+            }
             Ok(_) => {
                 self.result.tcp_backend.get_or_insert(at_path(ReferenceError::not_http(namespace, &own.name)));
             }
             Err(error) => {
                 self.result.unresolved.get_or_insert(at_path(error));
             }
+        }
+        let policy =
+            find_tls_policy(self.facts.tls_policies, (namespace, &own.name), reference["sectionName"].as_str());
+        match policy.filter(|_| exists && self.role == RouteRole::Gateway).map(|it| (&it.object.metadata.name, &it.tls))
+        {
+            Some(_) if !self.route.kind.is_http() => {
+                self.result.has_tls_backend = true;
+                self.note(path, "its BackendTLSPolicy does not apply, so clients must use TLS themselves");
+            }
+            Some((_, Ok(tls))) => reference["tls"] = json!(tls),
+            Some((name, Err(why))) => {
+                return self.refuse_backend(path, &format!("BackendTLSPolicy {name:?}: {}", why.message));
+            }
+            None => {}
         }
         (reference, exists)
     }

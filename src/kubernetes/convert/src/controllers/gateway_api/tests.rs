@@ -1,8 +1,9 @@
 //! Tests of HTTPRoutes. The results must pass the validation of MeshHTTPRoutes.
 
 mod conditions;
+mod gateways;
 
-use model::{Document, Labels, registry};
+use model::{Document, Labels};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -23,6 +24,11 @@ struct Converted {
 }
 
 fn outcome(route: &Value) -> Converted {
+    convert_with(route, RouteFacts::default())
+}
+
+/// `others` has the Gateways and BackendTLSPolicies.
+fn convert_with(route: &Value, others: RouteFacts<'_>) -> Converted {
     let mesh_service = |name: &str, namespace: &str, protocol: &str| {
         json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"ports": [
             {"name": "http", "port": 80, "appProtocol": protocol}, {"port": 81}, {"port": 90, "appProtocol": "http"}]}})
@@ -55,17 +61,16 @@ fn outcome(route: &Value) -> Converted {
             "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
             "to": [{"group": "", "kind": "Service", "name": "open"}]}}])),
         meshes: &["default"],
+        ..others
     };
-    let mesh = route["metadata"]["labels"]["kuma.io/mesh"].as_str().unwrap_or("default");
     let route = read(route).unwrap();
-    let outcome = http_route(&route, mesh, "kuma-system", &facts);
+    let outcome = http_route(&route, &Labels::from([("team".to_owned(), "shop".to_owned())]), "kuma-system", &facts);
     for route in &outcome.routes {
         let codec = route.kind.codec;
         let spec = codec.admit(route.spec.clone()).unwrap_or_else(|error| panic!("{error}: {}", route.spec));
         let document = Document { mesh: "default", name: &route.name, labels: &Labels::new(), spec: &spec };
         let violations = (codec.validate)(&document);
         assert!(violations.is_empty(), "{violations}: {}", route.spec);
-        assert_eq!(route.kind, registry::MESH_HTTP_ROUTE);
     }
     Converted { parents: outcome.report.parents(&route, NOW).unwrap_or_default(), routes: outcome.routes }
 }
@@ -198,13 +203,12 @@ fn routes_of_other_namespaces_do_not_take_names_of_the_owners_routes() {
     let service = json!([{"metadata": {"name": "s", "namespace": "shop-prod"},
         "spec": {"clusterIP": "10.0.0.1", "ports": [{"port": 80}]}}]);
     let services = objects(service);
-    let facts =
-        RouteFacts { services: &services, mesh_services: &[], grants: &[], meshes: &["default"], grpc_parents: &[] };
+    let facts = RouteFacts { services: &services, meshes: &["default"], ..RouteFacts::default() };
     let name = |namespace: &str, name: &str| {
         let parent = json!({"group": "", "kind": "Service", "name": "s", "namespace": "shop-prod"});
         let route = json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"parentRefs": [parent]}});
         let route = serde_json::from_value(route).unwrap();
-        http_route(&route, "default", "kuma-system", &facts).routes[0].name.clone()
+        http_route(&route, &Labels::new(), "kuma-system", &facts).routes[0].name.clone()
     };
     assert_eq!(name("shop-prod", "r"), "r-shop-prod-s.shop-prod");
     assert_ne!(name("prod", "r-shop"), name("shop-prod", "r"));

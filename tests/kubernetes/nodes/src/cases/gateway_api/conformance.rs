@@ -6,13 +6,20 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow};
 use images::{Files, Image};
 
-use crate::harness::{Cluster, Namespace, run_with};
+use crate::harness::{Cluster, Namespace, has_condition, run_with};
 
 const MODULE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../conformance");
-/// The image that the manifests of the suite name.
-const ECHO_IMAGE: &str = "registry.k8s.io/gateway-api/echo-advanced:v1.5.1";
-/// The number of mesh tests in the pinned version. A skipped test would not fail the suite.
+/// The images that the manifests of the suite name, each with the program that stands in for it. Only tests of UDP call CoreDNS.
+const IMAGES: [(&str, &str); 5] = [
+    ("gateway-api/echo-advanced:v1.5.1", "echo"),
+    ("gateway-api/echo-basic:v1.5.1", "echo-basic"),
+    ("gateway-api/echo-basic:v1.6.0-dev.2", "echo-basic"),
+    ("gateway-api/echo-basic:v1.6.0-dev.3", "echo-basic"),
+    ("coredns/coredns:v1.12.2", "echo-basic"),
+];
+/// The numbers of tests in the pinned version. A skipped test would not fail the suite.
 const MESH_TESTS: usize = 22;
+const GATEWAY_TESTS: usize = 122;
 
 async fn go(arguments: &[&str]) -> Result<String> {
     run_with(Path::new("env"), &[&["CGO_ENABLED=0", "go", "-C", MODULE], arguments].concat(), "").await
@@ -23,20 +30,22 @@ pub(crate) async fn download() -> Result<()> {
     go(&["mod", "download"]).await.map(drop).context("the Gateway API cases need Go 1.26 and a module proxy")
 }
 
-/// Installs the CRDs of routes, from the experimental channel, which has all fields.
+/// Installs the CRDs from the experimental channel, which has all fields.
 pub(super) async fn install_crds(cluster: &Cluster) -> Result<()> {
     let module = go(&["list", "-m", "-f", "{{.Dir}}", "sigs.k8s.io/gateway-api"]).await?;
-    for plural in ["referencegrants", "grpcroutes", "httproutes"] {
+    let plurals = "referencegrants grpcroutes httproutes tlsroutes tcproutes backendtlspolicies listenersets gateways gatewayclasses";
+    for plural in plurals.split(' ') {
         let file =
             format!("--filename={}/config/crd/experimental/gateway.networking.k8s.io_{plural}.yaml", module.trim());
         cluster.kubectl(&["apply", "--server-side", "--force-conflicts", &file], "").await?;
         let path = format!("/apis/gateway.networking.k8s.io/v1/{plural}");
         cluster.until("the CRD is served", &path, |_| true).await?;
     }
-    Ok(())
+    let class = "/apis/gateway.networking.k8s.io/v1/gatewayclasses/kuma";
+    cluster.until("the GatewayClass is accepted", class, |it| has_condition(it, "Accepted")).await.map(drop)
 }
 
-async fn import_echo_image(cluster: &Cluster) -> Result<()> {
+async fn import_images(cluster: &Cluster) -> Result<()> {
     let directory = tempfile::tempdir().context("could not create a directory")?;
     go(&["build", "-o", &directory.path().to_string_lossy(), "./echo", "tool"]).await?;
     let mut files = Files::default();
@@ -44,21 +53,40 @@ async fn import_echo_image(cluster: &Cluster) -> Result<()> {
         files.add_program(&directory.path().join(name), &format!("/usr/bin/{name}"))?;
     }
     files.add_link("/usr/bin/client", "echo");
-    let image = Image { files, command: vec!["/usr/bin/echo".to_owned()], user: "1000:1000".to_owned() };
-    let archive = directory.path().join("image.tar");
-    images::write(&image, ECHO_IMAGE, &archive)?;
-    cluster.import_image(&archive).await
+    let mut image = Image { files, command: Vec::new(), user: "1000:1000".to_owned() };
+    for (name, program) in IMAGES {
+        image.command = vec![format!("/usr/bin/{program}")];
+        let archive = directory.path().join("image.tar");
+        images::write(&image, &format!("registry.k8s.io/{name}"), &archive)?;
+        cluster.import_image(&archive).await?;
+    }
+    Ok(())
 }
 
 /// Runs the profiles MESH-HTTP and MESH-GRPC with all their features.
-pub(crate) async fn suite(ns: &Namespace) -> Result<()> {
+pub(crate) async fn mesh(ns: &Namespace) -> Result<()> {
+    run_suite(ns, "TestMesh", MESH_TESTS).await
+}
+
+/// Runs the profiles GATEWAY-HTTP, -GRPC, -TLS and -TCP. The backends have no sidecars.
+pub(crate) async fn gateway(ns: &Namespace) -> Result<()> {
+    run_suite(ns, "TestGateway", GATEWAY_TESTS).await
+}
+
+async fn run_suite(ns: &Namespace, test: &str, expected: usize) -> Result<()> {
     install_crds(&ns.cluster).await?;
-    import_echo_image(&ns.cluster).await?;
-    ns.cluster.say("running the suite; its first compilation takes some minutes");
-    let result = go(&["test", "-vet=off", "-count=1", "-timeout=30m", "-v", "."]).await;
-    let (has_passed, output) = (result.is_ok(), result.unwrap_or_else(|error| format!("{error:#}")));
-    let log = ns.cluster.directory.join("gateway-api-conformance.log");
-    std::fs::write(&log, &output).context("could not write the log of the suite")?;
+    import_images(&ns.cluster).await?;
+    let log = ns.cluster.directory.join(format!("{test}.log"));
+    ns.cluster
+        .say(format!("running the suite; its first compilation takes some minutes. Its log is {}", log.display()));
+    let script = format!(
+        "CGO_ENABLED=0 go -C '{MODULE}' test -vet=off -count=1 -timeout=45m -v -run={test} . -report-output=\"$0.yaml\" \
+         -organization=local -project=kuma -url=https://example.com -contact=none -version={} >\"$0\" 2>&1",
+        env!("CARGO_PKG_VERSION")
+    );
+    let has_passed = run_with(Path::new("sh"), &["-c", &script, &log.to_string_lossy()], "").await.is_ok();
+    let output =
+        String::from_utf8_lossy(&std::fs::read(&log).context("could not read the log of the suite")?).into_owned();
     let results: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("    --- ")).collect();
     results.iter().filter(|line| !line.starts_with("SKIP")).for_each(|line| ns.cluster.say(format!("  {line}")));
     if !has_passed {
@@ -66,6 +94,6 @@ pub(crate) async fn suite(ns: &Namespace) -> Result<()> {
         let setup = if results.is_empty() { end } else { "" };
         return Err(anyhow!("the suite failed; with --keep, its log stays in {}\n{setup}", log.display()));
     }
-    ns.expect("passed tests", results.iter().filter(|line| line.starts_with("PASS")).count(), MESH_TESTS);
+    ns.expect("passed tests", results.iter().filter(|line| line.starts_with("PASS")).count(), expected);
     Ok(())
 }
