@@ -9,7 +9,7 @@ use crate::running::{cluster, create_mesh, define, request, settings, start, sta
 
 async fn with_gateway_api() -> Option<TestCluster> {
     let cluster = cluster().await?;
-    for (kind, plural) in [("HTTPRoute", "httproutes"), ("ReferenceGrant", "referencegrants")] {
+    for (kind, plural) in [("HTTPRoute", "httproutes"), ("ReferenceGrant", "referencegrants"), ("Gateway", "gateways"), ("GatewayClass", "gatewayclasses")] {
         define(&cluster, "gateway.networking.k8s.io", "v1beta1", kind, plural).await;
     }
     create_mesh(&cluster).await;
@@ -21,6 +21,8 @@ fn http_routes_are_reconciled() {
     let Some(shared) = SharedCluster::start(with_gateway_api()) else { return };
     shared.run(an_http_route_of_a_service_is_a_mesh_http_route_with_a_status);
     shared.run(a_parent_whose_route_cannot_be_written_keeps_no_other_back);
+    shared.run(crate::gateway_api::a_gateway_is_run_with_its_certificate_and_its_routes);
+    shared.run(crate::gateway_api::without_the_rights_for_gateways_the_routes_of_services_work);
     // Last, because it changes a CRD.
     shared.run(a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused);
 }

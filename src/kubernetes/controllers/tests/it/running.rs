@@ -131,7 +131,7 @@ pub(crate) async fn define(cluster: &TestCluster, group: &str, version: &str, ki
         },
         "spec": {
             "group": group,
-            "scope": "Namespaced",
+            "scope": if kind == "GatewayClass" { "Cluster" } else { "Namespaced" },
             "names": {"kind": kind, "listKind": format!("{kind}List"), "plural": plural, "singular": kind.to_lowercase()},
             "versions": [{"name": version, "served": true, "storage": true, "subresources": {"status": {}},
                 "schema": {"openAPIV3Schema": anything}}],

@@ -4,7 +4,7 @@ use crate::injector::SIDECAR;
 use crate::objects::PodView;
 
 /// Whether all containers of a Pod have done their work, and only the sidecar still runs. Native sidecars are init
-/// containers: Kubernetes ends those.
+/// containers: Kubernetes ends those. A gateway has no other container.
 pub fn is_only_sidecar_left(pod: &PodView) -> bool {
     let is_last_try = |exit_code| match pod.spec.restart_policy.as_str() {
         "Never" => true,
@@ -16,5 +16,5 @@ pub fn is_only_sidecar_left(pod: &PodView) -> bool {
         Some(status.state.terminated.as_ref().map(|end| end.exit_code))
     };
     let mut others = pod.spec.containers.iter().filter(|container| container.name != SIDECAR);
-    end_of(SIDECAR) == Some(None) && others.all(|container| end_of(&container.name).flatten().is_some_and(is_last_try))
+    !pod.is_gateway() && end_of(SIDECAR) == Some(None) && others.all(|container| end_of(&container.name).flatten().is_some_and(is_last_try))
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::objects::{EndpointSliceView, MetadataView, ObjectMeta, ServiceView, read};
 
-fn settings() -> DataplaneSettings {
+pub(super) fn settings() -> DataplaneSettings {
     DataplaneSettings {
         site: Site::Zone { name: "east".to_owned(), federated: true, kubernetes: true },
         system_namespace: "kuma-system".to_owned(),

@@ -229,3 +229,17 @@ fn the_cni_plugin_redirects_what_the_injector_prepares_for_it() {
     with_plugin["metadata"]["annotations"] = json!({});
     assert_eq!(reason(&with_plugin), "its sidecar was not injected");
 }
+
+#[test]
+fn the_proxy_of_a_gateway_replaces_its_placeholder_and_redirects_nothing() {
+    let resources = json!({"limits": {"memory": "2Gi"}});
+    let pod = injected(&json!({
+        "metadata": {"labels": {"gateways.kuma.io/name": "edge.shop", "kuma.io/sidecar-injection": "disabled"}},
+        "spec": {"containers": [{"name": "kuma-sidecar", "resources": resources}]},
+    }));
+    assert_eq!(names(&pod["spec"]["containers"]), ["kuma-sidecar"]);
+    assert_eq!(pod["spec"]["containers"][0]["resources"], resources);
+    assert!(pod["spec"]["initContainers"].is_null() && !pod.to_string().contains("transparent"), "{pod}");
+    assert!(matches!(network_setup(&read(&pod).unwrap()), Ok(NetworkSetup::Untouched(_))));
+    assert_eq!(injected(&pod), pod, "two webhooks may select it");
+}
