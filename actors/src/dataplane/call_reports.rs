@@ -10,8 +10,9 @@ use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE};
 use model::spiffe::SpiffeId;
 use model::{Key, Kri, Timestamp};
 use traffic::{
-    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, OTHER_PORTS, PASSTHROUGH, PortSection, ReportEnvelope,
-    ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TrafficGap, TrafficTable, has_identity,
+    CURRENT_S, CallReport, CallRole, CallSide, CallingWorkload, GATEWAY_PORT_PREFIX, OTHER_PORTS, PASSTHROUGH,
+    PortSection, ReportEnvelope, ReportRequest, ReportedCaller, ReportedPort, ReportingProxy, TargetCalls, TrafficGap,
+    TrafficTable, has_identity,
 };
 use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
@@ -133,6 +134,19 @@ impl CallReports {
         }
     }
 
+    /// A gateway is the server of all its requests, also of those that reach no backend.
+    fn record_gateway_requests(&self, now: u32, own: &DataplaneEntry, proxy: &ReportingProxy, calls: &TargetCalls) {
+        if let Some((gateway, port)) = own.gateway.as_ref().zip(calls.port.strip_prefix(GATEWAY_PORT_PREFIX))
+            && gateway.spec.conf.listeners.iter().any(|it| it.port.to_string() == port)
+        {
+            let (service, mut received) = (Kri::from_resource(&gateway.resource).to_string(), calls.clone());
+            received.set_side(CallSide::Inbound);
+            let port =
+                self.table.add_port(ReportedPort { service, section: port.into(), mesh: Arc::clone(&self.id.mesh) });
+            self.table.record(now, proxy, &port, CallRole::Server, &received);
+        }
+    }
+
     /// Skips calls to ports that do not exist, and those that the Dataplane cannot have received.
     pub(super) fn record(&mut self, view: &MeshView, own: &DataplaneEntry, report: CallReport) {
         let (now, mesh, served) = (read_traffic_clock(), &self.id.mesh, view.list_served_ports(own));
@@ -151,6 +165,7 @@ impl CallReports {
         }
         let mut services: Vec<_> = served.iter().map(|(service, ..)| service.kri.to_string()).collect();
         services.dedup();
+        services.extend(own.gateway.iter().map(|it| Kri::from_resource(&it.resource).to_string()));
         let workload = Arc::new(CallingWorkload { name: name_workload(&own.labels, own.name()), services });
         let proxy = ReportingProxy {
             name: Arc::clone(&self.id.name),
@@ -169,6 +184,7 @@ impl CallReports {
             id => self.table.find_port(mesh, id).or_else(|| find_in_view(Kri::parse(id)?)),
         };
         for calls in &report.targets {
+            self.record_gateway_requests(now, own, &proxy, calls);
             let record = |port: Arc<_>, role| self.table.record(now, &proxy, &port, role, calls);
             match calls.side() {
                 CallSide::Outbound => match (find(&calls.port), find(&calls.backend)) {

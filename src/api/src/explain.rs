@@ -33,7 +33,7 @@ pub(crate) fn add(routes: &mut Routes) {
         .get_forwarded("/meshes/{mesh}/dataplanes/{name}/_explain/request", Needs::ViewMesh(AccessVerb::ViewConfigDump), request)
         .summary("Explain what happens to a request of a proxy, without sending it")
         .description(NAME)
-        .required_query::<String>("to", "A service, named as for `_explain`; `IP:port`; `pod.service:port`; or `https://`, `http://` or `tcp://` with a host.")
+        .required_query::<String>("to", "A service, named as for `_explain`; `IP:port`; `pod.service:port`; or `https://`, `http://` or `tcp://` with a host. For a gateway, the URL that a client requests; the `name` `-` stands for the gateway that serves it.")
         .query::<String>("method", "The HTTP method. Default: `GET`.")
         .query::<String>("path", "The path, with its query. Default: `/`.")
         .query::<Vec<String>>("header", "A header, as `name: value`. Repeat it for further headers.")

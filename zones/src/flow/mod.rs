@@ -5,6 +5,7 @@
 
 mod copy_name;
 mod direction;
+mod gateways;
 mod identities;
 mod origin;
 mod private;

@@ -6,7 +6,7 @@ use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::mesh_rollout::find_active;
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
-use model::kinds::target_ref::TargetRef;
+use model::kinds::target_ref::{RefKind, TargetRef};
 use model::labels::ZONE;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Resource, Spec};
@@ -34,7 +34,8 @@ pub(super) fn has_request_rules(resource: &Resource) -> bool {
 
 /// What such a zone does instead, with the remedy; `None` if the resource has no rules for requests in this zone.
 pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<String> {
-    let may_select = |target: &TargetRef| target.label(ZONE).is_none_or(|it| it == zone);
+    let may_select =
+        |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);
     let effect = if resource.key.kind == MESH_TRAFFIC_PERMISSION {
         "an allow with conditions allows nothing there, and a deny with conditions denies all calls of its callers"
     } else {

@@ -10,6 +10,7 @@ use model::{Key, Resource, Spec, registry};
 
 use super::copy_name::copy_name;
 use super::direction::{Direction, flows};
+use super::gateways::is_for_gateway;
 use super::origin::is_kept_back;
 use super::resource_copy::ResourceCopy;
 
@@ -19,12 +20,14 @@ pub struct ZoneIdentity {
     pub name: Arc<str>,
     /// Labels that begin with one of these are left out (`multizone.zone.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
+    /// Not to Kuma's global control plane, which has no gateways.
+    pub sends_gateways: bool,
 }
 
 impl ZoneIdentity {
     /// A zone that sends all labels.
     pub fn new(name: &str) -> Self {
-        Self { name: name.into(), skipped_labels: Arc::new([]) }
+        Self { name: name.into(), skipped_labels: Arc::new([]), sends_gateways: true }
     }
 }
 
@@ -32,7 +35,11 @@ impl ZoneIdentity {
 pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCopy> {
     let (key, kind) = (&resource.key, resource.key.kind);
     let is_local = matches!(resource.label(ORIGIN), None | Some(ORIGIN_ZONE));
-    if !flows(kind, Direction::ToGlobal) || !is_local || is_kept_back(resource) {
+    if !flows(kind, Direction::ToGlobal)
+        || !is_local
+        || is_kept_back(resource)
+        || !zone.sends_gateways && is_for_gateway(resource)
+    {
         return None;
     }
     let mut labels = resource.meta.labels.clone();

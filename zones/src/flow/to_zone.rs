@@ -13,6 +13,7 @@ use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, O
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
 use super::copy_name::{PUBLIC, copy_name};
+use super::gateways::is_for_gateway;
 use super::origin::{is_kept_back, is_of_global, zone_of};
 use super::private::is_private;
 use super::producer_policy::for_other_zones;
@@ -45,7 +46,7 @@ pub struct ZonePeer {
     pub takes_producer_policies: bool,
     /// Whether it understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
-    /// Whether it understands MeshRequestAuthentication, MeshExternalAuthorization, and the conditions of permissions.
+    /// Whether it understands MeshRequestAuthentication, MeshExternalAuthorization, the conditions of permissions, and gateways.
     pub checks_requests: bool,
     /// Which keys of dataplane tokens it needs.
     pub signing_keys: SigningKeys,
@@ -93,6 +94,11 @@ impl ZonePeer {
         labels
     }
 
+    /// Whether it can use resources of a kind, and so needs the Secrets that they refer to.
+    pub(crate) fn knows_kind(&self, kind: Kind) -> bool {
+        self.checks_requests || kind != registry::MESH_GATEWAY
+    }
+
     /// Whether it may get a copy of the resource.
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
@@ -133,6 +139,9 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
 /// The copy of a resource that a zone gets; `None` when it gets none.
 pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     let (name, mut labels) = name_in_zone(resource, zone)?;
+    if !zone.checks_requests && is_for_gateway(resource) {
+        return None;
+    }
     let (key, kind) = (&resource.key, resource.key.kind);
     let is_whole = !kind.is_policy || is_of_global(resource);
     let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };

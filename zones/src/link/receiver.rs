@@ -47,7 +47,8 @@ impl Receiver {
         let Self::Zone(peer) = self else { return };
         let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
-        let referring = REFERRING_KINDS.into_iter().flat_map(|kind| state.list_kind(kind));
+        let referring =
+            REFERRING_KINDS.into_iter().filter(|kind| peer.knows_kind(*kind)).flat_map(|kind| state.list_kind(kind));
         peer.secrets = SecretReferences::from_resources(referring.map(Arc::as_ref));
         let kinds = registry::KINDS.iter().copied().filter(|kind| kind.kds.has(KdsFlags::SYNCED_ACROSS_ZONES));
         let resources = kinds.flat_map(|kind| state.list_kind(kind));
@@ -58,7 +59,9 @@ impl Receiver {
     pub(crate) fn follow(&mut self, batch: &ChangeBatch) {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
-            peer.secrets.follow(change);
+            if peer.knows_kind(change.key.kind) {
+                peer.secrets.follow(change);
+            }
             let [before, after] =
                 [&change.before, &change.after].map(|resource| peer.name_of_global(resource.as_ref()?));
             if let Some(name) = before {
@@ -76,7 +79,11 @@ impl Receiver {
     /// Forgets what batches said of Secrets, so that they can follow again.
     pub(super) fn go_back<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
-        batches.flat_map(|batch| &batch.changes).for_each(|change| peer.secrets.undo(change));
+        for change in batches.flat_map(|batch| &batch.changes) {
+            if peer.knows_kind(change.key.kind) {
+                peer.secrets.undo(change);
+            }
+        }
     }
 
     /// Whether resources that did not change are sent alike to both, apart from Secrets.

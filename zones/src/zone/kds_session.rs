@@ -144,7 +144,11 @@ impl<'a> Session<'a> {
         let request = self.request(ReceiverStream::new(receiver));
         let requests = self.sync.clone().zone_to_global_sync(request).await.map_err(LinkError::Refused)?;
         let ZoneSettings { name, skipped_labels, version, .. } = self.settings;
-        let zone = ZoneIdentity { skipped_labels: Arc::clone(skipped_labels), ..ZoneIdentity::new(name) };
+        let zone = ZoneIdentity {
+            skipped_labels: Arc::clone(skipped_labels),
+            sends_gateways: false,
+            ..ZoneIdentity::new(name)
+        };
         let publisher =
             Publisher::new(name, Receiver::Global(zone), self.store.snapshot(), self.settings.message_len_max);
         let send = |response| kds::send(&responses, response);

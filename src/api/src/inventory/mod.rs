@@ -1,5 +1,6 @@
-//! Services and proxies with their health, the neighbors of a service, and the search.
+//! Services, proxies and gateways with their health, the neighbors of a service, and the search.
 
+mod gateways;
 mod neighbors;
 mod page;
 mod proxies;

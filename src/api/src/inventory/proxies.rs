@@ -3,13 +3,16 @@
 use answers::explain::{find_dataplane, host_port};
 use answers::namespaced_name;
 use api_types::{ProxyDetails, ProxyHealth, ProxyPort, ProxySummary, UnappliedStatus};
-use model::kinds::dataplane::{Dataplane, ListenerType, Networking};
+use model::kinds::dataplane::{Dataplane, ListenerType, Networking, ProxyRole};
 use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::mesh_gateway::MeshGateway;
+use model::kri::display_name;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
-use model::registry::{DATAPLANE, MESH_SERVICE};
+use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Key, Kri, Resource};
 use status::{ProxyReports, StoredProxy, is_on_proxy};
 use store::State;
+use xds::view::find_gateway;
 
 use super::page::status_page;
 use super::selection::{self, selector_of};
@@ -65,14 +68,27 @@ pub(super) async fn one(call: Call) -> Answer {
         in_zone.filter(|item| is_on_proxy(&state, &key, item)).cloned().collect()
     });
     let services = state.in_mesh(MESH_SERVICE, mesh).filter(|it| proxy.dataplane.is_some_and(selector_of(it)));
+    let mut ports = proxy.stored.spec.and_then(|spec| spec.networking.as_ref()).map(ports).unwrap_or_default();
+    ports.extend(proxy.dataplane.and_then(|it| list_gateway_ports(&state, it)).unwrap_or_default());
     Ok(json::response(&ProxyDetails {
         summary: proxy.summary(&reports),
         labels: proxy.dataplane.map(|it| it.meta.labels.clone()).unwrap_or_default(),
-        ports: proxy.stored.spec.and_then(|spec| spec.networking.as_ref()).map(ports).unwrap_or_default(),
+        ports,
         services: services.map(|it| (it.key.name.to_string(), namespaced_name(&Kri::from_resource(it)))).collect(),
         faults,
         warnings,
     }))
+}
+
+fn list_gateway_ports(state: &State, dataplane: &Resource) -> Option<Vec<ProxyPort>> {
+    let gateway =
+        find_gateway(dataplane.spec()?, &dataplane.meta.labels, state.in_mesh(MESH_GATEWAY, &dataplane.key.mesh))?;
+    let ports = gateway.spec::<MeshGateway>()?.conf.listeners.iter().map(|it| ProxyPort {
+        role: format!("{} listener", it.protocol),
+        address: host_port(it.hostname(), it.port),
+        target: format!("The routes of the MeshGateway {}", display_name(gateway)),
+    });
+    Some(ports.collect())
 }
 
 fn ports(networking: &Networking) -> Vec<ProxyPort> {
@@ -129,6 +145,12 @@ impl<'a> Proxy<'a> {
         let label = |name: &str| dataplane.and_then(|it| it.label(name)).unwrap_or_default().to_owned();
         let stream = insight.and_then(DataplaneInsight::last_subscription);
         let (version, mtls) = (stream.and_then(|it| it.version.as_ref()), insight.and_then(|it| it.mtls.as_ref()));
+        let role = match stored.spec.zip(dataplane).map(|(spec, it)| spec.role(&it.meta.labels)) {
+            Some(ProxyRole::Sidecar) => "Sidecar",
+            Some(ProxyRole::ZoneProxy) => "Zone proxy",
+            Some(ProxyRole::Gateway(_)) => "Gateway",
+            None => "",
+        };
         ProxySummary {
             name: stored.name.to_owned(),
             display_name: dataplane
@@ -136,6 +158,7 @@ impl<'a> Proxy<'a> {
             namespace: label(NAMESPACE),
             zone: stored.zone.to_owned(),
             workload: label(WORKLOAD),
+            role: role.to_owned(),
             address: stored.spec.map(Dataplane::address).unwrap_or_default().to_owned(),
             has_dataplane: dataplane.is_some(),
             status,

@@ -1,8 +1,10 @@
 //! The paths and their descriptions.
 
-use api_types::{ProxyDetails, ProxySummary, SearchResults, ServiceNeighbors, ServiceSummary, StatusPage};
+use api_types::{
+    GatewaySummaries, ProxyDetails, ProxySummary, SearchResults, ServiceNeighbors, ServiceSummary, StatusPage,
+};
 
-use super::{neighbors, proxies, search, services};
+use super::{gateways, neighbors, proxies, search, services};
 use crate::request::needs::Needs;
 use crate::request::routes::Routes;
 
@@ -51,6 +53,10 @@ pub(crate) fn add(routes: &mut Routes) {
         .get_forwarded("/meshes/{mesh}/_proxies/{name}", Needs::ReadMesh, proxies::one)
         .summary("Get the health, ports, services and certificate of a proxy")
         .returns::<ProxyDetails>();
+    routes
+        .get_forwarded("/meshes/{mesh}/_gateways", Needs::ReadMesh, gateways::list)
+        .summary("List the gateways with their routes, certificates and instances")
+        .returns::<GatewaySummaries>();
     routes
         .get_forwarded("/_search", Needs::READ_ANY, search::answer)
         .summary("Find out what a name, address, SPIFFE ID, identifier or line of Envoy's log refers to")

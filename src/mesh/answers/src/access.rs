@@ -8,13 +8,13 @@ use std::sync::Arc;
 use api_types::{AccessDecision, AccessReason, PolicyField};
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::Match;
-use model::kinds::mesh_request_authentication::RequestAuthenticationConf;
+use model::kinds::mesh_request_authentication::{JwtRule, RequestAuthenticationConf};
 use model::kinds::mesh_traffic_permission::{PermissionEffect, PermissionEntry, TrafficPermissionConf};
 use model::registry::{MESH_EXTERNAL_AUTHORIZATION, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use policy::{InboundKey, InboundRule, InboundRules, Shadow};
 use serde_json::Value;
 use xds::MeshView;
-use xds::generators::dataplane::{inbounds, zone_listeners};
+use xds::generators::dataplane::zone_listeners;
 use xds::view::{DataplaneEntry, Details, matches_caller};
 
 pub(crate) use self::request::{ArrivingRequest, make_samples};
@@ -59,7 +59,7 @@ pub struct InboundAccess {
 type Deciding<'a> = Option<(&'a InboundRule, &'static str, Option<usize>)>;
 
 impl InboundAccess {
-    /// That of each inbound and egress listener. A zone ingress checks nothing.
+    /// That of each inbound and egress listener. A zone ingress checks nothing, and a gateway neither mTLS nor permissions.
     pub fn all(view: &MeshView, entry: &DataplaneEntry) -> BTreeMap<InboundKey, Self> {
         let [tls, permissions, authentication, authorization] =
             [MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION].map(|kind| {
@@ -70,8 +70,8 @@ impl InboundAccess {
             let listeners = zone_listeners(&entry.spec, kind);
             listeners.iter().any(|it| *it.address == *key.address && u32::from(it.port) == key.port)
         };
-        let has_identity = view.gets_certificate(entry);
-        let inbounds = inbounds(&entry.spec);
+        let has_identity = view.gets_certificate(entry) && entry.gateway.is_none();
+        let inbounds = entry.list_inbounds();
         let is_http = |key: &InboundKey| {
             inbounds
                 .iter()
@@ -158,6 +158,13 @@ impl InboundAccess {
     /// The valid rules of MeshRequestAuthentications.
     pub(crate) fn list_authentications(&self) -> impl Iterator<Item = Arc<RequestAuthenticationConf>> {
         self.authentication.iter().flat_map(|inbound| &inbound.rules).filter_map(|rule| rule.conf.typed().ok())
+    }
+
+    /// The rule that accepts the token of a request.
+    pub(crate) fn find_issuer(&self, arriving: &ArrivingRequest) -> Option<JwtRule> {
+        let claims = arriving.parse_claims()?;
+        self.list_authentications()
+            .find_map(|conf| conf.jwt_rules.iter().find(|it| request::is_for(it, &claims)).cloned())
     }
 
     /// The valid rules of MeshTrafficPermissions.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `access` | whether a port accepts a caller, or one of its requests |
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
+//! | `gateways` | the routes and instances of gateways, and the backends that deny them |
 //! | `neighbors` | who may call a service, and which services it may call |
 //! | `observed` | permissions from the callers that were seen, and who of them would be denied |
 //! | `preview` | what a write would change for the proxies of a mesh |
@@ -16,6 +17,7 @@
 pub mod access;
 mod callers;
 pub mod explain;
+pub mod gateways;
 mod json;
 pub mod neighbors;
 pub mod observed;

@@ -24,6 +24,7 @@ pub use answers::access::*;
 pub use answers::effect::*;
 pub use answers::excerpt::*;
 pub use answers::explain::*;
+pub use answers::gateways::*;
 pub use answers::inventory::*;
 pub use answers::neighbors::*;
 pub use answers::observed::*;

@@ -106,6 +106,10 @@ codes! {
     CLIENTS_REFUSED = Warning "ClientsRefused":
         "clients that report nothing themselves use the wrong protocol, or have no valid certificate",
         "unless they are scanners, add them to the mesh, or make the port permissive with MeshTLS";
+    GATEWAY_REFUSES_REQUESTS = Warning "GatewayRefusesRequests":
+        "most requests to a gateway now match no route, are denied or exceed a rate limit",
+        "unless they come from scanners, run `kumactl explain request URL`",
+        "tasks/gateway/routes.md#find-out-why-a-request-fails";
     CONNECTIONS_UNANSWERED = Warning "ConnectionsUnanswered":
         "a TCP server that used to answer now accepts connections, but sends nothing",
         "unless a pool has closed its unused connections, check whether the application hangs or rejects its clients";

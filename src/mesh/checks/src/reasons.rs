@@ -30,8 +30,8 @@ reasons! {
         "it gives no valid configuration for a proxy",
         "fix it, or the policies of its kind that it is merged with";
     UnresolvedReference:
-        "a mesh, role, service, port or telemetry backend does not exist",
-        "fix the labels or port, or create it";
+        "a mesh, role, service, port or telemetry backend does not exist, or a backend denies its gateway",
+        "fix the labels or port, or create the resource or permission";
     MissingSecret:
         "a Secret does not exist, has the wrong content, or belongs to the control plane",
         "create it in the same mesh";

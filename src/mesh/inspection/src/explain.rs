@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use answers::explain::{self, ArrivingCall, CallerSide, ExplainError, MeshFacts, SampleRequest, ServerSide};
-use api_types::{Caveat, CaveatReason, DataplaneExplanation, RequestExplanation, UnappliedList, UnappliedStatus};
+use answers::gateways::StoredGateways;
+use api_types::{
+    ANY_GATEWAY, Caveat, CaveatReason, DataplaneExplanation, RequestExplanation, UnappliedList, UnappliedStatus,
+};
 use futures::future::join_all;
 use model::registry::DATAPLANE;
-use model::{Key, UnappliedReason};
+use model::{Key, Timestamp, UnappliedReason};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use status::{NoAnswer, Question, is_on_proxy};
@@ -73,7 +76,7 @@ impl ExplainTopic for RequestTopic {
 
     fn explain(&self, facts: MeshFacts<'_>) -> Result<CallerSide, ExplainError> {
         let Self::Request { from, to, request } = self;
-        explain::request(facts, from, to, request)
+        explain::request(facts, from, to, request, Timestamp::now())
     }
 }
 
@@ -119,6 +122,7 @@ impl Inspector {
     }
 
     /// Explains a request. A global control plane asks the zone of the caller, and then those of the servers.
+    /// `from` can be [`ANY_GATEWAY`].
     ///
     /// # Errors
     /// As for [`Self::explain_dataplane`].
@@ -130,6 +134,11 @@ impl Inspector {
         to: String,
         request: SampleRequest,
     ) -> Result<RequestExplanation, ExplainFailure> {
+        let from = match from {
+            ANY_GATEWAY => StoredGateways::new(|kind| state.in_mesh(kind, mesh), |key| state.is_proxy_online(key))
+                .find_instance(&to)?,
+            name => name,
+        };
         let side =
             self.ask_zone_of_proxy(state, mesh, from, |from| RequestTopic::Request { from, to, request }).await?;
         let mut asked = Vec::new();

@@ -9,7 +9,9 @@ use serde_json::Value;
 use crate::input::cluster::ClusterObjects;
 use crate::input::inventory::Inventory;
 use crate::input::source::{OldResource, is_foreign};
-use crate::kinds::{dataplane, mesh, proxy_patch, resilience, services, target_ref_policy, telemetry, traffic_route};
+use crate::kinds::{
+    dataplane, gateway, mesh, proxy_patch, resilience, services, target_ref_policy, telemetry, traffic_route,
+};
 use crate::output::draft::unchanged_object;
 use crate::output::job::ResourceJob;
 use crate::output::precedence;
@@ -84,20 +86,21 @@ fn convert_mesh(inventory: &Inventory<'_>, jobs: &mut [ResourceJob<'_>]) {
         });
     }
     precedence::check(jobs);
+    gateway::withhold_incomplete(jobs);
 }
 
 fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
     let old = job.old;
     match old.kind.as_str() {
-        _ if old.is_for_builtin_gateway() => {
-            refuse("", format!("there is no built-in gateway: {}", kind_successor("MeshGateway").unwrap_or_default()))
-        }
         _ if permissions::is_old(old) => Ok(()),
         "Mesh" => mesh::convert(job),
         "TrafficTrace" => telemetry::traffic_trace(job),
         "TrafficLog" => telemetry::traffic_log(job),
         "Dataplane" => dataplane::convert(job),
         "ZoneIngress" | "ZoneEgress" => dataplane::zone_proxy(job),
+        "MeshGateway" => gateway::convert(job),
+        "MeshGatewayInstance" => gateway::check_instance(job),
+        "MeshGatewayRoute" => gateway::convert_route(job),
         "ExternalService" => services::external_service(job),
         "MeshExternalService" => services::mesh_external_service(job),
         "MeshService" => services::mesh_service(job),
@@ -113,6 +116,9 @@ fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
             unchanged_object(old).map(|object| job.unchanged = Some(object))
         }
         name => match (registry::by_name(name), kind_successor(name)) {
+            (Some(kind), _) if kind.is_policy && gateway::is_only_for_gateways(job, kind) => {
+                gateway::convert_policy(job, kind)
+            }
             (Some(kind), _) if kind.is_policy => target_ref_policy::convert(job, kind),
             (Some(kind), _) => {
                 job.add_successor(kind, old.spec.clone());

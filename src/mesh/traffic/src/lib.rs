@@ -28,8 +28,8 @@ mod timeline;
 pub use agent::callers::CallerLog;
 pub use agent::collector::CallCollector;
 pub use agent::line::{
-    CallLine, CallerField, FAIL_OPEN_HEADER, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S,
-    PROXY_FAILURE_HEADER,
+    CallLine, CallerField, FAIL_OPEN_HEADER, GATEWAY_PORT_PREFIX, LOG_KEY_VARIABLE, LOG_PATH, LogFormat, OTHER_PORTS,
+    PENDING_INTERVAL_S, PROXY_FAILURE_HEADER,
 };
 pub use caller_history::{
     ANONYMOUS_CALLERS_MAX, CALLER_RETENTION_S, CallerHistory, PortCallers, PortSection, WorkloadPort, has_identity,

@@ -12,7 +12,7 @@ use prost::Message;
 
 use crate::envoy::listener::Listener;
 use crate::excluded_policies::may_be_left_out;
-use crate::names::{controls_access, has_trust_bundle};
+use crate::names::{controls_access, has_trust_bundle, parse_gateway_port};
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
 use crate::view::MeshView;
@@ -120,9 +120,14 @@ pub fn older_cause(
     first_that_affects(view, inputs, refused, &policies)
 }
 
-/// The causes of a listener whose address was refused: only a policy that chose this address counts. Others can name ports
+/// The causes of a listener whose address was refused: only the resource that chose it counts. Others can name ports
 /// that a proxy cannot open, and the policies that it would run without also apply to its other listeners.
 pub fn causes_of_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) -> Vec<Key> {
+    let gateway = parse_gateway_port(listener).and_then(|_| view.dataplane(&inputs.dataplane)?.gateway.as_ref());
+    Vec::from_iter(find_policy_with_address(view, inputs, listener).or(gateway.map(|it| it.resource.key.clone())))
+}
+
+fn find_policy_with_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) -> Option<Key> {
     let address = |view: &MeshView| {
         let config = generate(view, inputs, &mut ProxyCache::default())?;
         Listener::decode(&config.get(ResourceType::Listener, listener)?.bytes()[..]).ok()?.address
@@ -130,12 +135,12 @@ pub fn causes_of_address(view: &MeshView, inputs: &ProxyInputs, listener: &str) 
     let mut policies = in_force(view, inputs);
     policies.retain(|policy| OPEN_PORTS.contains(&policy.resource.key.kind));
     if policies.is_empty() {
-        return Vec::new();
+        return None;
     }
     policies.sort_by_key(|policy| Reverse(policy.resource.meta.version));
     let with = address(view);
     let mut tried = policies.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
-    tried.find(|key| address(&view.without(&[Key::clone(key)].into())) != with).cloned().into_iter().collect()
+    tried.find(|key| address(&view.without(&[Key::clone(key)].into())) != with).cloned()
 }
 
 /// The policies of a proxy that owners of services have written: a list for each owner.

@@ -3,11 +3,17 @@
 const PROXIES = { kind: "Dataplane", labels: { "kuma.io/workload": "my-service" } };
 const SERVICE = { kind: "MeshService", labels: { "kuma.io/display-name": "my-service" } };
 const BACKENDS = { backendRefs: [{ ...SERVICE, port: 8080, weight: 100 }] };
+const ALL_REQUESTS = { matches: [{ path: { type: "PathPrefix", value: "/" } }], default: BACKENDS };
 
 const inbound = (conf: object) => ({ targetRef: PROXIES, rules: [{ default: conf }] });
 const outbound = (conf: object) => ({ to: [{ targetRef: SERVICE, default: conf }] });
 const route = (rule: object) => ({ to: [{ targetRef: SERVICE, rules: [rule] }] });
 const proxy = (conf: object) => ({ targetRef: PROXIES, default: conf });
+
+/** The spec of a MeshHTTPRoute for the gateway with this display name. */
+export function buildGatewayRoute(gateway: string): object {
+return { targetRef: { kind: "MeshGateway", labels: { "kuma.io/display-name": gateway } }, to: [{ targetRef: { kind: "Mesh" }, hostnames: ["my-service.example.com"], rules: [ALL_REQUESTS] }] };
+}
 
 /** By kind: its purpose and its spec. Other kinds start with their required fields. */
 export const STARTERS: Record<string, [string, object]> = {
@@ -31,9 +37,10 @@ export const STARTERS: Record<string, [string, object]> = {
     "Test with errors and delays",
     inbound({ http: [{ abort: { httpStatus: 503, percentage: 10 } }] }),
   ],
-  MeshHTTPRoute: [
+  MeshGateway: ["Let clients into the mesh", { conf: { listeners: [{ name: "http", port: 80, protocol: "HTTP" }] } }],
+MeshHTTPRoute: [
     "Route, split or rewrite requests",
-    route({ matches: [{ path: { type: "PathPrefix", value: "/" } }], default: BACKENDS }),
+    route(ALL_REQUESTS),
   ],
   MeshHealthCheck: [
     "Probe the instances of a service",

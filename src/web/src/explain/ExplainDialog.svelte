@@ -16,9 +16,10 @@
   import Remedy from "./Remedy.svelte";
   import RequestSteps from "./RequestSteps.svelte";
 
-  const FIELDS = [
-    { name: "from", label: "From", placeholder: "Workload or proxy", required: true },
-    { name: "to", label: "To", placeholder: "service[:port]", required: true },
+  const ANY_GATEWAY = "-";
+const FIELDS = [
+    { name: "from", label: "From", placeholder: "Workload or proxy" },
+    { name: "to", label: "To", placeholder: "service[:port], or the URL of a gateway", required: true },
     { name: "method", label: "Method", placeholder: "GET" },
     { name: "path", label: "Path", placeholder: "/" },
   ];
@@ -35,9 +36,9 @@
   const explanation = query(
     async (signal) => {
       const { from, to, method, path, header } = request;
-      if (!from || !to) return undefined;
+      if (!to || (!from && !to.includes("://"))) return undefined;
       const params = {
-        path: { mesh: session.mesh, name: from },
+        path: { mesh: session.mesh, name: from || ANY_GATEWAY },
         query: { to, method: method || "GET", path: path || "/", header },
       };
       return data(api.GET("/meshes/{mesh}/dataplanes/{name}/_explain/request", { params, signal }));
@@ -97,9 +98,11 @@
               <Remedy from={explanation.from} {to} onpropose={(write) => (proposal = write)} />
             {/each}
           </RequestSteps>
-          <p><Command command={kumactl(["explain", "request"], { ...request, to: explanation.to.name })} /></p>
-        {/if}
-      {/snippet}
+          <p><Command command={kumactl(["explain", "request"], { ...request, from: request.from || explanation.from.kri, to: explanation.to.name })} /></p>
+{:else if request.to}
+<p>Enter the caller, or a URL such as <code>https://shop.example.com/cart</code>.</p>
+{/if}
+{/snippet}
     </Loaded>
     <small class="muted">
       No request is sent. The answer comes from the configuration of the proxies, and from the calls that they report.

@@ -15,7 +15,7 @@
   import ValueTable from "./ValueTable.svelte";
 
   let { explanation, children }: { explanation: Schema<"RequestExplanation">; children: Snippet } = $props();
-  const { verdict, from, to, scope, routes, caveats, partial, observed } = $derived(explanation);
+  const { verdict, from, to, scope, gateway = [], routes, caveats, partial, observed } = $derived(explanation);
 
   const VERDICTS: Record<Schema<"RequestVerdict">, Status & { result: string }> = {
     Allowed: { tone: "ok", label: "Allowed", result: "is allowed" },
@@ -82,7 +82,15 @@
   </dd>
   <dt>Scope</dt>
   <dd>{scope.message}{@render rule(scope.policy)}</dd>
-  {#each routes as route}
+  {#each gateway as step}
+{const { tone, label } = $derived(VERDICTS[step.verdict])}
+<dt>{step.label}</dt>
+<dd>
+{#if step.verdict !== "Allowed"}<Badge {tone} {label} />{/if}
+{step.message}{@render settings("Limits of the listener", step.values)}
+</dd>
+{/each}
+{#each routes as route}
     <dt>Route</dt>
     <dd>
       {share(route.percent)}{route.message}

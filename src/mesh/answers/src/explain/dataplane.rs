@@ -68,7 +68,9 @@ fn why_unused(proxy: &Configured<'_>, kind: Kind) -> Option<&'static str> {
     let spec = &proxy.entry.spec;
     let redirection = spec.networking.as_ref().and_then(|it| it.transparent_proxying.as_ref());
     let has_list = !spec.outbounds().is_empty() || redirection.is_some_and(|it| it.reachable_backends.is_some());
-    if [MESH_TLS, MESH_TRAFFIC_PERMISSION].contains(&kind) && !proxy.view().gets_certificate(proxy.entry) {
+    if proxy.entry.gateway.is_some() && [MESH_TRAFFIC_PERMISSION, MESH_SCOPE, MESH_PASSTHROUGH].contains(&kind) {
+        Some("it does not apply to the clients and routes of a gateway")
+    } else if [MESH_TLS, MESH_TRAFFIC_PERMISSION].contains(&kind) && !proxy.view().gets_certificate(proxy.entry) {
         Some("no MeshIdentity gives the proxy a certificate")
     } else if kind == MESH_PASSTHROUGH && !proxy.is_transparent() || kind == MESH_SCOPE && !proxy.uses_scope() {
         Some("the proxy is not transparent")
@@ -129,15 +131,18 @@ fn explain_inbound(
         add_default(proxy, &mut values, MESH_TLS, "mode", json!("Strict"));
         add_default(proxy, &mut values, MESH_TRAFFIC_PERMISSION, "allow", json!([]));
     }
-    let title = format!("Inbound {name} at {}", host_port(&key.address, key.port));
+    let noun = if proxy.entry.gateway.is_some() { "Listener" } else { "Inbound" };
+    let title = format!("{noun} {name} at {}", host_port(&key.address, key.port));
     Ok(section(title, &Kri::from_resource(&proxy.entry.resource).with_section(name), values))
 }
 
 /// The values for all destinations, and what differs for a route or a service in the scope of the proxy.
 fn explain_destinations(proxy: &Configured<'_>, rules: &[Rules]) -> Vec<ValueSection> {
     let view = proxy.view();
-    let is_called =
-        |it: &Arc<Destination>| it.ports.iter().any(|port| proxy.has_listener(&it.port_kri(port).to_string()));
+    let is_called = |it: &Arc<Destination>| {
+        let mut ports = it.ports.iter().map(|port| it.port_kri(port));
+        ports.any(|port| proxy.has_listener(&port.to_string()) || proxy.find_gateway_cluster(&port).is_some())
+    };
     let mut by_target = BTreeMap::<_, Vec<_>>::new();
     for (kri, rule) in rules.iter().flat_map(|rules| rules.to.iter()) {
         if [MESH, MESH_HTTP_ROUTE].contains(&kri.kind) || view.destination(kri).is_some_and(is_called) {
@@ -172,7 +177,9 @@ fn explain_port(
     if outbound.scope.address.is_none() {
         return Ok(vec![of_all(Vec::new())]);
     }
-    let (unused, why) = if is_http(filter) {
+    let (unused, why) = if proxy.entry.gateway.is_some() {
+        (MESH_HTTP_ROUTE, "a gateway uses only its own routes")
+    } else if is_http(filter) {
         (MESH_TCP_ROUTE, "a MeshHTTPRoute takes precedence")
     } else {
         (MESH_HTTP_ROUTE, "the port is not HTTP")
@@ -188,7 +195,7 @@ fn explain_port(
     for kind in [MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_TCP_ROUTE].into_iter().filter(|kind| *kind != unused) {
         values.extend(proxy.rules(kind).to.compute(kri).into_iter().flat_map(|it| values::collect_for_destination(it)));
     }
-    let cluster = proxy.resource(ResourceType::Cluster, &kri.to_string())?;
+    let cluster = proxy.resource(ResourceType::Cluster, proxy.find_gateway_cluster(kri).unwrap_or(&kri.to_string()))?;
     probes::cluster(&mut values, &cluster);
     probes::load_balancer(&mut values, &cluster);
     let (mut sections, mut seen) = (vec![of_all(values)], BTreeSet::new());

@@ -7,6 +7,7 @@ use model::Kri;
 use model::registry::{MESH_CIRCUIT_BREAKER, MESH_HEALTH_CHECK, MESH_LOAD_BALANCING_STRATEGY, MESH_TIMEOUT};
 use serde_json::Value;
 use xds::generators::outbound::PLAINTEXT_TAG;
+use xds::names::port_of_cluster;
 use xds::view::{DataplaneEntry, Destination, Details, Port};
 use xds::{MeshView, ResourceType};
 
@@ -47,8 +48,8 @@ impl<'a> Backends<'a> {
         request: Option<&ArrivingRequest>,
     ) -> Result<ExplainedBackend, ExplainError> {
         let view = self.proxy.facts.view;
-        let known =
-            Kri::parse(name).and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
+        let known = Kri::parse(port_of_cluster(name))
+            .and_then(|kri| view.destination(&kri).and_then(|it| Some((it, it.port(&kri.section)?))));
         let cluster = self.proxy.resource(ResourceType::Cluster, name)?;
         let Some((service, port)) = known.filter(|_| cluster.json["type"] == "EDS") else {
             let message = "unknown: the cluster is missing, or a MeshProxyPatch sets its endpoints";

@@ -10,6 +10,7 @@ use model::{Key, Kind, Kri};
 use policy::{Rules, Shadow};
 use serde_json::Value;
 use xds::bootstrap::{Feature, ProxyMetadata};
+use xds::names::port_of_cluster;
 use xds::view::DataplaneEntry;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, WorkloadIdentity, inspect};
 
@@ -118,6 +119,13 @@ impl<'a> Configured<'a> {
         found.map(|it| &*it.resource.name)
     }
 
+    /// The name of a cluster for this port, if the proxy is a gateway with a route to it.
+    pub(super) fn find_gateway_cluster(&self, port: &Kri) -> Option<&str> {
+        let port = self.entry.gateway.as_ref().map(|_| port.to_string())?;
+        let mut names = self.config.resources(ResourceType::Cluster).iter().map(|it| &*it.resource.name);
+        names.find(|name| port_of_cluster(name) == port)
+    }
+
     pub(super) fn is_transparent(&self) -> bool {
         self.has_listener(&xds::names::passthrough_outbound(4))
     }
@@ -140,6 +148,7 @@ impl<'a> Configured<'a> {
 }
 
 /// A part of the configuration of a proxy. It may contain secrets, so only single fields are shown.
+#[derive(Clone)]
 pub(super) struct Fragment {
     pub(super) json: Value,
     /// The same part without MeshProxyPatches, if the proxy has any.

@@ -6,6 +6,7 @@
 mod address;
 mod dataplane;
 mod endpoints;
+pub(crate) mod gateway;
 mod generated;
 mod matching;
 mod names;
@@ -24,6 +25,7 @@ pub use generated::{MeshFacts, host_port};
 pub use matching::SampleRequest;
 pub use names::{ExplainError, find_dataplane, find_stored_service};
 pub(crate) use names::{describe_port, full_name, not_found, service_name, service_names, spellings};
+pub(crate) use request::NO_ROUTE;
 pub use request::request;
 pub use server::{ArrivingCall, ServerSide, arrival};
 pub use verdict::CallerSide;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use api_types::ExplainedService;
 use model::input::hint;
-use model::labels::WORKLOAD;
-use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use model::labels::{GATEWAY, WORKLOAD};
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Kri, Resource};
 use serde::{Deserialize, Serialize};
 use xds::MeshView;
@@ -34,7 +34,7 @@ pub(crate) fn spellings(kri: &Kri) -> [String; 4] {
 }
 
 fn location(kri: &Kri) -> &str {
-    let of_kind = [(MESH_MULTI_ZONE_SERVICE, "any"), (MESH_EXTERNAL_SERVICE, "external")];
+    let of_kind = [(MESH_MULTI_ZONE_SERVICE, "any"), (MESH_EXTERNAL_SERVICE, "external"), (MESH_GATEWAY, "gateway")];
     of_kind.into_iter().find(|(kind, _)| *kind == kri.kind).map_or(&kri.zone, |(_, location)| location)
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn not_found(what: &str, name: &str, known: impl Iterator<Item = Stri
     ExplainError::NotFound(format!("there is no {what} {name:?}{}", hint(name, None, known.iter().map(String::as_str))))
 }
 
-/// The Dataplane with this name or identifier, or else an instance of the workload with this name, if possible an online one.
+/// The Dataplane with this name or identifier, or else an instance of the workload or gateway with this name, if possible an online one.
 ///
 /// # Errors
 /// If there is none, or several zones or namespaces have the name.
@@ -91,10 +91,11 @@ pub fn find_dataplane<'a>(
     if let Some(exact) = all.iter().find(|it| is_exact(it)) {
         return Ok(exact);
     }
-    let identifiers: [fn(&Resource) -> Option<Kri>; 3] = [
+    let identifiers: [fn(&Resource) -> Option<Kri>; 4] = [
         |it| Some(Kri::from_resource(it)),
         |it| Some(Kri { name: application(&it.meta.labels)?.as_str().into(), ..Kri::from_resource(it) }),
         |it| Some(Kri { name: it.label(WORKLOAD)?.into(), ..Kri::from_resource(it) }),
+        |it| Some(Kri { name: it.label(GATEWAY)?.into(), ..Kri::from_resource(it) }),
     ];
     let has_name = |kri: &Kri| name.starts_with(&*kri.name) && spellings(kri).iter().any(|it| it == name);
     for identify in identifiers {

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use api_types::{EffectiveValue, PolicyField, ScopeDecision};
+use model::kinds::mesh_http_route::MeshHttpRoute;
 use model::registry::{MESH_HTTP_ROUTE, MESH_SCOPE};
 use model::{Kind, Kri};
 use policy::ResourceRule;
 use serde_json::Value;
-use xds::ResourceType;
-use xds::policies::mesh_http_route::HttpRules;
+use xds::names::port_of_cluster;
+use xds::policies::mesh_http_route::{HttpRouteConf, HttpRules, RuleSource};
 use xds::view::{Destination, Port};
+use xds::{Protocol, ResourceType};
 
 use super::generated::{Configured, Fragment, address_of, clusters};
 use super::names::ExplainError;
@@ -18,7 +20,7 @@ use crate::json::text;
 
 pub(super) struct Outbound<'a> {
     pub(super) proxy: &'a Configured<'a>,
-    pub(super) port: &'a Port,
+    protocol: Protocol,
     pub(super) kri: Kri,
     pub(super) scope: ScopeDecision,
     /// Its connection manager or TCP proxy; null if it has none.
@@ -38,11 +40,45 @@ impl<'a> Outbound<'a> {
         let listener = proxy.resource(ResourceType::Listener, &kri.to_string())?;
         let merged = proxy.rules(MESH_HTTP_ROUTE).to.compute(&kri).cloned();
         let http_rules = merged.and_then(|rule| HttpRules::from_rule(&rule, &mut Vec::new()).map(|read| (rule, read)));
-        let scope = scope(proxy, service, port, &listener);
-        Ok(Self { proxy, port, kri, scope, filter: listener.terminal_filter(), http_rules })
+        let scope = if proxy.entry.gateway.is_some() {
+            find_gateway_scope(proxy, &kri)
+        } else {
+            scope(proxy, service, port, &listener)
+        };
+        Ok(Self { proxy, protocol: port.protocol, kri, scope, filter: listener.terminal_filter(), http_rules })
+    }
+
+    /// A route action or TCP proxy of a gateway has the policies of its first backend.
+    pub(super) fn for_gateway(proxy: &'a Configured<'a>, filter: &Fragment, action: &Value) -> Self {
+        let first = clusters(action).first().and_then(|(name, _)| Kri::parse(port_of_cluster(name)));
+        let kri = first.unwrap_or_else(|| Kri::mesh(proxy.view().mesh()));
+        let protocol = proxy
+            .view()
+            .destination(&kri)
+            .and_then(|it| it.port(&kri.section))
+            .map_or(Protocol::Http, |it| it.protocol);
+        Self { proxy, protocol, scope: find_gateway_scope(proxy, &kri), kri, filter: filter.clone(), http_rules: None }
+    }
+
+    /// The routes of a gateway are not merged.
+    fn find_gateway_rule(&self, route: &Value) -> Option<SourceRule> {
+        let (name, routes) = (text(&route["name"]), self.proxy.rules(MESH_HTTP_ROUTE).policies);
+        let mut items = routes.iter().flat_map(|policy| (0..policy.spec.to.len()).map(move |item| (policy, item)));
+        let (policy, item) = items.find(|(policy, item)| RuleSource::new(policy, *item).route_name == name)?;
+        let rules = policy.resource.spec::<MeshHttpRoute>()?.to.get(item)?.rules.clone();
+        let rules = HttpRules {
+            sources: vec![RuleSource::new(policy, item); rules.len()],
+            conf: Arc::new(HttpRouteConf { rules }),
+        };
+        let index = rules.rule_of(name, &xds::json::from_json(&route["match"]).ok()?)?;
+        let (origin, values) = values::collect_for_gateway_rule(policy, item, index);
+        Some(SourceRule { origin, values })
     }
 
     pub(super) fn source_of(&self, route: &Value) -> Option<SourceRule> {
+        if self.proxy.entry.gateway.is_some() {
+            return self.find_gateway_rule(route);
+        }
         let (merged, rules) = self.http_rules.as_ref()?;
         let index = rules.rule_of(text(&route["name"]), &xds::json::from_json(&route["match"]).ok()?)?;
         let (origin, values) = values::collect_for_http_rule(merged, &merged.conf.value()["rules"][index]);
@@ -57,7 +93,8 @@ impl<'a> Outbound<'a> {
         of_rule: &[EffectiveValue],
     ) -> Vec<EffectiveValue> {
         let action = route.map_or(&self.filter.json, |route| &route["route"]);
-        let backends: Vec<_> = clusters(action).into_iter().filter_map(|(name, _)| Kri::parse(name)).collect();
+        let backends: Vec<_> =
+            clusters(action).into_iter().filter_map(|(name, _)| Kri::parse(port_of_cluster(name))).collect();
         let name = route.and_then(|route| Kri::parse(text(&route["name"])));
         let mut all = Vec::new();
         for kind in kinds {
@@ -71,13 +108,26 @@ impl<'a> Outbound<'a> {
                     .flat_map(|it| values::collect_for_destination(it)),
             );
         }
-        probes::filter(&mut all, &self.filter, self.port.protocol);
+        // Without a URL, the filter of a gateway is unknown.
+        if !self.filter.json.is_null() {
+            probes::filter(&mut all, &self.filter, self.protocol);
+        }
         if let Some(route) = route.map(|route| self.filter.route(route)) {
             probes::timeouts(&mut all, &route, of_rule);
-            probes::retries(&mut all, &route, of_rule, self.port.protocol);
+            probes::retries(&mut all, &route, of_rule, self.protocol);
         }
         all
     }
+}
+
+fn find_gateway_scope(proxy: &Configured<'_>, port: &Kri) -> ScopeDecision {
+    let address = proxy.find_gateway_cluster(port).map(|_| proxy.entry.spec.address().to_owned());
+    let message = if address.is_some() {
+        "in scope, by a route of the gateway"
+    } else {
+        "out of scope: add a route with this backend to the gateway"
+    };
+    ScopeDecision { address, message: message.to_owned(), policy: None }
 }
 
 /// The listener decides. The rest finds the words.

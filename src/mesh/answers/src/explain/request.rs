@@ -1,6 +1,7 @@
 //! Follows a request through the listener and the routes of its caller.
 
-use api_types::{EffectiveValue, ExplainedRoute, RequestExplanation, RequestVerdict};
+use api_types::{EffectiveValue, ExplainedRoute, PolicyField, RequestExplanation, RequestVerdict};
+use model::Timestamp;
 use model::registry::{MESH_RETRY, MESH_TCP_ROUTE, MESH_TIMEOUT};
 use serde_json::Value;
 
@@ -11,18 +12,31 @@ use super::generated::{Configured, MeshFacts, clusters, is_http};
 use super::matching::{Regexes, SampleRequest};
 use super::names::{ExplainError, describe_port};
 use super::outbound::Outbound;
-use super::values;
 use super::verdict::CallerSide;
+use super::{gateway, values};
 use crate::json::text;
 
 pub(super) const NO_TCP_BACKEND: &str = "closes the connection: none of its backends exists and has a weight";
 
-/// What the zone of the Dataplane `from` knows about its request to the service or address `to`.
+pub(crate) const NO_ROUTE: &str = "status 404: no route matches the hostname and the request";
+
+/// What the zone of the Dataplane `from` knows about its request to the service or address `to`. For a gateway, `to` can be
+/// the URL that a client requests.
 ///
 /// # Errors
 /// If `to` is not exactly one port, or the configuration of the caller cannot be read.
-pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleRequest) -> Result<CallerSide, ExplainError> {
+pub fn request(
+    facts: MeshFacts<'_>,
+    from: &str,
+    to: &str,
+    sample: &SampleRequest,
+    now: Timestamp,
+) -> Result<CallerSide, ExplainError> {
     let proxy = Configured::new(facts, from)?;
+    if let Some(own) = proxy.entry.gateway.as_ref().filter(|_| to.contains("://")) {
+        return gateway::explain(&proxy, own, to, sample, now);
+    }
+    let mut steps = Vec::new();
     let (service, port) = match Target::find(&proxy, to)? {
         Target::Service(service, port) => (service, port),
         Target::Address(address) => {
@@ -36,8 +50,20 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
     let mut backends = Backends::new(&proxy);
     let routes = if outbound.scope.address.is_none() {
         Vec::new()
+    } else if let Some(cluster) = proxy.find_gateway_cluster(&outbound.kri) {
+        steps.push(gateway::build_step(
+            "Port",
+            RequestVerdict::Allowed,
+            "not checked: explain a URL to see the listener and the route",
+        ));
+        let backends = backends.follow(&[(cluster, 1.0)], 100.0, Some(&sample.to_arriving()))?;
+        let (message, values) =
+            ("any with this backend".to_owned(), outbound.values(&[MESH_TIMEOUT, MESH_RETRY], None, &[]));
+        vec![ExplainedRoute { percent: 100.0, message, values, backends, ..ExplainedRoute::default() }]
     } else if !is_http(&outbound.filter.json) {
-        vec![tcp_route(&outbound, &mut backends, sample)?]
+        let rules = proxy.rules(MESH_TCP_ROUTE).to;
+        let rule = rules.compute(&outbound.kri).and_then(|rule| values::collect_for_destination(rule).pop()?.policy);
+        vec![tcp_route(&outbound, rule, &mut backends, sample)?]
     } else if let Some(selected) =
         sample.select(&outbound.filter.json, &Regexes::default()).filter(|routes| !routes.is_empty())
     {
@@ -45,13 +71,7 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
             selected.into_iter().map(|(route, percent)| http_route(&outbound, &mut backends, route, percent, sample));
         routes.collect::<Result<_, _>>()?
     } else {
-        let message = "unknown: a patched route or a regular expression cannot be evaluated".to_owned();
-        vec![ExplainedRoute {
-            percent: 100.0,
-            message,
-            verdict: Some(RequestVerdict::Unknown),
-            ..ExplainedRoute::default()
-        }]
+        vec![unknown_route()]
     };
     let explanation = RequestExplanation {
         observed: None,
@@ -60,19 +80,24 @@ pub fn request(facts: MeshFacts<'_>, from: &str, to: &str, sample: &SampleReques
         from: proxy.summary(),
         to: describe_port(service, port),
         scope: outbound.scope,
+        gateway: steps,
         routes,
         caveats: backends.caveats.into_iter().chain(facts.caveats_of(proxy.entry)).collect(),
     };
     Ok(CallerSide { explanation, questions: backends.questions })
 }
 
-fn tcp_route(
+pub(super) fn unknown_route() -> ExplainedRoute {
+    let message = "unknown: a patched route or a regular expression cannot be evaluated".to_owned();
+    ExplainedRoute { percent: 100.0, message, verdict: Some(RequestVerdict::Unknown), ..ExplainedRoute::default() }
+}
+
+pub(super) fn tcp_route(
     outbound: &Outbound<'_>,
+    rule: Option<PolicyField>,
     backends: &mut Backends<'_>,
     sample: &SampleRequest,
 ) -> Result<ExplainedRoute, ExplainError> {
-    let rules = outbound.proxy.rules(MESH_TCP_ROUTE).to;
-    let rule = rules.compute(&outbound.kri).and_then(|rule| values::collect_for_destination(rule).pop()?.policy);
     let name = rule.as_ref().map_or_else(|| "default route".to_owned(), ToString::to_string);
     let mut route = ExplainedRoute { percent: 100.0, rule, ..ExplainedRoute::default() };
     route.backends = backends.follow(&clusters(&outbound.filter.json), route.percent, Some(&sample.to_arriving()))?;
@@ -87,7 +112,7 @@ fn tcp_route(
     Ok(route)
 }
 
-fn http_route(
+pub(super) fn http_route(
     outbound: &Outbound<'_>,
     backends: &mut Backends<'_>,
     generated: &Value,
@@ -141,6 +166,7 @@ pub(super) fn status_of(route: &Value) -> Option<u64> {
 pub(super) fn explain_status(status: u64) -> &'static str {
     match status {
         ..400 => " with a redirect",
+        421 => ": the host belongs to another listener than the server name",
         404 => ": the service has a MeshHTTPRoute, and none of its rules matches",
         _ => ": a backend does not exist or has another protocol, or all weights are 0",
     }

@@ -119,7 +119,7 @@ pub(crate) fn ask<T>(documents: &[Value], question: impl FnOnce(MeshFacts<'_>) -
 
 fn explain(documents: &[Value], to: &str) -> Result<Value, ExplainError> {
     let sample = SampleRequest::new("GET", "/a", [])?;
-    let side = ask(documents, |facts| request(facts, "web-1", to, &sample))?;
+    let side = ask(documents, |facts| request(facts, "web-1", to, &sample, Timestamp::UNIX_EPOCH))?;
     Ok(json!(side.complete(std::iter::repeat(Err("offline".to_owned())))))
 }
 
@@ -207,7 +207,7 @@ fn an_answer_is_partial_without_the_zone_of_the_server() {
     );
 
     let sample = SampleRequest::new("GET", "/", []).unwrap();
-    let side = ask(&remote, |facts| request(facts, "web-1", "api", &sample)).unwrap();
+    let side = ask(&remote, |facts| request(facts, "web-1", "api", &sample, Timestamp::UNIX_EPOCH)).unwrap();
     let own = with(service("api", 2, "http"), "labels", json!({"kuma.io/zone": "west"}));
     for (more, verdict) in
         [(trust("m.east.mesh.local"), "Allowed"), (trust("other"), "Failed"), (permission("no", "deny", ""), "Denied")]

@@ -130,6 +130,17 @@ pub(super) fn collect_for_destination(rule: &ResourceRule) -> Vec<EffectiveValue
     trace(rule.conf.value(), &items.collect::<Vec<_>>(), None)
 }
 
+/// A rule in an item of a route for a gateway, and its values.
+pub(super) fn collect_for_gateway_rule(
+    policy: &Policy,
+    item: usize,
+    rule: usize,
+) -> (PolicyField, Vec<EffectiveValue>) {
+    let conf = &policy.spec.to[item].conf["rules"][rule]["default"];
+    let item = Item::new(policy, format!("spec.to[{item}].rules[{rule}]"), Some(item), conf);
+    (item.origin(), trace(conf, &[item], None))
+}
+
 /// For one of the merged rules of MeshHTTPRoutes: the rule with the highest precedence, and the values.
 pub(super) fn collect_for_http_rule(all: &ResourceRule, merged: &Value) -> (Option<PolicyField>, Vec<EffectiveValue>) {
     let (confs, mut items) = (all.confs(), Vec::new());

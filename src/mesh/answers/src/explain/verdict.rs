@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use api_types::{Caveat, CaveatReason, EndpointGroup, RequestExplanation, RequestVerdict};
+use api_types::{Caveat, CaveatReason, EndpointGroup, GatewayStep, RequestExplanation, RequestVerdict};
 use serde::{Deserialize, Serialize};
 
 use super::server::{ArrivingCall, ServerSide};
@@ -33,7 +33,7 @@ impl CallerSide {
             }
         }
         RequestExplanation {
-            verdict: combine_verdicts(&all),
+            verdict: apply_gateway_steps(&all.gateway, combine_verdicts(&all)),
             partial: is_partial(&all.caveats),
             caveats: shortened(all.caveats),
             ..all
@@ -65,6 +65,12 @@ fn combine_verdicts(explanation: &RequestExplanation) -> RequestVerdict {
         Some(_) if !verdicts.contains(&RequestVerdict::Unknown) => RequestVerdict::Mixed,
         _ => RequestVerdict::Unknown,
     }
+}
+
+/// The first step that ends the request decides. One with an unknown result matters only if the routes allow the request.
+fn apply_gateway_steps(steps: &[GatewayStep], of_routes: RequestVerdict) -> RequestVerdict {
+    let verdicts = steps.iter().map(|step| step.verdict).chain([of_routes]).filter(|it| *it != RequestVerdict::Allowed);
+    verdicts.min_by_key(|it| *it == RequestVerdict::Unknown).unwrap_or(of_routes)
 }
 
 pub(super) fn is_partial(caveats: &BTreeSet<Caveat>) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use api_types::SeenCall;
-use model::kinds::dataplane::ListenerType;
+use model::kinds::dataplane::{ListenerType, ProxyRole};
 use model::labels::DISPLAY_NAME;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Kri, Timestamp, sni};
@@ -58,7 +58,7 @@ pub(super) fn index_ports(view: &MeshView) -> BTreeMap<WorkloadPort, PortInstanc
     let external = view.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
     let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| it.port_kri(port))).collect();
     let mut ports = BTreeMap::<_, PortInstances<'_>>::new();
-    for entry in view.dataplanes() {
+    for entry in view.dataplanes().filter(|it| !matches!(it.role(), ProxyRole::Gateway(_))) {
         let mut add = |section, access: &InboundAccess, services: Vec<Kri>| {
             let port = ports.entry(entry.identify_port(section)).or_default();
             port.dataplanes.push(entry.name());

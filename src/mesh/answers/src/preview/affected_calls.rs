@@ -70,7 +70,9 @@ pub(super) fn classify_callers<'a>(
         }
         let ids = [identity_of(views[0], old), identity_of(views[1], new)];
         let has_new_ids = ids[0] != ids[1];
-        let at = *positions.entry((configs.map(ProxyConfig::outbound_class), has_new_ids)).or_insert(classes.len());
+        let gateway = old.gateway.as_ref().map(|it| &it.resource.key);
+        let at =
+            *positions.entry((configs.map(ProxyConfig::outbound_class), has_new_ids, gateway)).or_insert(classes.len());
         if at == classes.len() {
             classes.push(CallerClass { entries: [old, new], configs, has_new_ids, callers: BTreeSet::new() });
         }

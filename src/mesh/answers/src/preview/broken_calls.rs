@@ -10,13 +10,14 @@ use api_types::{AffectedCaller, BrokenCalls, Excerpt};
 use model::Kri;
 use model::kinds::dataplane::ListenerType;
 use model::registry::{MESH_HTTP_ROUTE, MESH_PROXY_PATCH, MESH_SERVICE, MESH_TCP_ROUTE};
+use xds::names::port_of_cluster;
 use xds::view::{Destination, Port};
 use xds::{MeshView, ProxyResource, Redactor, ResourceType};
 
 use super::affected_calls::CallerClass;
 use super::permissions;
-use crate::explain::outcome::{Action, Backend, Routing, Share, explain_missing_listener};
-use crate::explain::{MeshFacts, describe_port};
+use crate::explain::outcome::{Action, Backend, Routing, Share, compare_gateway, explain_missing_listener};
+use crate::explain::{MeshFacts, NO_ROUTE, describe_port};
 
 /// A smaller difference between percentages is a rounding error.
 const PERCENT_MIN: f64 = 1e-6;
@@ -35,6 +36,15 @@ struct CalledPort<'a> {
     successor: Option<(&'a Destination, &'a Port)>,
     /// The name of the listeners for that port.
     new_listener: Option<String>,
+}
+
+/// What callers address.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Called {
+    /// With its position in [`CallComparison::ports`].
+    Port(usize),
+    /// With the identifier of its gateway.
+    Url(String, Kri),
 }
 
 /// How some requests of a caller fail.
@@ -67,8 +77,8 @@ pub(super) struct CallComparison<'a> {
     backends: BTreeMap<(usize, [usize; 2]), Rc<Backend>>,
     /// Why the current class has no listener, by whether the service lacks an address.
     scope_messages: BTreeMap<bool, String>,
-    /// By the position in `ports`, the failure and the requests.
-    broken: BTreeMap<(usize, Failure, BTreeSet<String>), Callers>,
+    /// By what is called, the failure and the requests.
+    broken: BTreeMap<(Called, Failure, BTreeSet<String>), Callers>,
     unchecked: BTreeSet<String>,
 }
 
@@ -118,6 +128,15 @@ impl<'a> CallComparison<'a> {
         let types = [ResourceType::Listener, ResourceType::Cluster, ResourceType::Endpoint].into_iter();
         let changed: BTreeSet<&str> =
             types.flat_map(|ty| before.resources(ty).differences(after.resources(ty))).map(|it| &**it).collect();
+        let gateways = class.entries.map(|entry| entry.gateway.as_deref());
+        if let Some(gateway) = gateways[0].or(gateways[1]) {
+            let is_changed = |name: &str| {
+                class.has_new_ids || changed.contains(name) || self.changed_servers.contains(port_of_cluster(name))
+            };
+            for (url, routing) in compare_gateway(gateways, class.configs, is_changed) {
+                self.add_calls(class, &Called::Url(url.to_string(), Kri::from_resource(&gateway.resource)), &routing);
+            }
+        }
         let [http, tcp, patches] =
             [MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_PROXY_PATCH].map(|kind| self.facts.rules(class.entries[1], kind));
         let may_be_routed =
@@ -135,14 +154,23 @@ impl<'a> CallComparison<'a> {
             let known = self.routings.entry(listeners.map(address_of));
             let routing = Rc::clone(known.or_insert_with(|| Rc::new(Routing::compare(listeners))));
             if is_changed(&called.resource) || routing.clusters().any(is_changed) {
-                self.add_port(class, at, called, &routing);
+                self.add_calls(class, &Called::Port(at), &routing);
             }
         }
     }
 
-    fn add_port(&mut self, class: &CallerClass<'a>, at: usize, called: &CalledPort<'_>, routing: &Routing) {
+    /// Its name, and the identifier of its service or gateway.
+    fn describe(&self, called: &Called) -> (String, String) {
+        match called {
+            Called::Port(at) => (self.ports[*at].name.clone(), self.ports[*at].service.kri.to_string()),
+            Called::Url(url, gateway) => (url.clone(), gateway.to_string()),
+        }
+    }
+
+    fn add_calls(&mut self, class: &CallerClass<'a>, called: &Called, routing: &Routing) {
+        let (name, _) = self.describe(called);
         if routing.is_partial {
-            self.unchecked.insert(format!("some calls to {}: not all routes can be evaluated", called.name));
+            self.unchecked.insert(format!("some calls to {name}: not all routes can be evaluated"));
         }
         let mut resolved = Vec::new();
         for requests in &routing.classes {
@@ -155,23 +183,28 @@ impl<'a> CallComparison<'a> {
         for (workload, ids) in &class.callers {
             let mut failures = BTreeMap::<_, Vec<_>>::new();
             for (requests, targets) in &resolved {
-                if let Some(failure) = find_new_failure(targets, ids, &called.name) {
+                if let Some(failure) = find_new_failure(targets, ids, &name) {
                     failures.entry(failure).or_default().push(*requests);
                 }
             }
             for (failure, requests) in failures {
                 let is_for_all = requests.len() == resolved.len();
                 let requests = requests.into_iter().filter(|_| !is_for_all).flatten().cloned().collect();
-                self.broken.entry((at, failure, requests)).or_default().insert((false, workload.clone()));
+                let caller = match called {
+                    Called::Port(_) => (false, workload.clone()),
+                    Called::Url(_, gateway) => (true, format!("clients of the gateway {}", gateway.name)),
+                };
+                self.broken.entry((called.clone(), failure, requests)).or_default().insert(caller);
             }
         }
     }
 
-    fn resolve(&mut self, class: &CallerClass<'a>, side: usize, called: &CalledPort<'_>, shares: &[Share]) -> Targets {
+    fn resolve(&mut self, class: &CallerClass<'a>, side: usize, called: &Called, shares: &[Share]) -> Targets {
         let resolve = |(action, percent): &Share| {
             let target = match action {
                 Action::Redirect => return None,
                 Action::Fail(cause) => Target::Failure(cause.clone()),
+                Action::NoRoute => Target::Failure(NO_ROUTE.to_owned()),
                 Action::NoListener => Target::Failure(self.explain_missing_listener(class, called)),
                 Action::Forward(cluster) => Target::Backend(self.read_backend(class, side, cluster)),
             };
@@ -189,8 +222,9 @@ impl<'a> CallComparison<'a> {
         }
     }
 
-    fn explain_missing_listener(&mut self, class: &CallerClass<'a>, called: &CalledPort<'_>) -> String {
-        let Some((service, port)) = called.successor else {
+    fn explain_missing_listener(&mut self, class: &CallerClass<'a>, called: &Called) -> String {
+        let successor = if let Called::Port(at) = called { self.ports[*at].successor } else { None };
+        let Some((service, port)) = successor else {
             return "the service or its port no longer exists".to_owned();
         };
         let explain = || {
@@ -223,27 +257,34 @@ impl<'a> CallComparison<'a> {
             let targets = backends.map(|backend| vec![(Target::Backend(Rc::new(backend)), 100.0)]);
             for caller in &callers {
                 if let Some(failure) = find_new_failure(&targets, &caller.ids, &called.name) {
-                    self.broken.entry((at, failure, BTreeSet::new())).or_default().insert((true, caller.name.clone()));
+                    self.broken
+                        .entry((Called::Port(at), failure, BTreeSet::new()))
+                        .or_default()
+                        .insert((true, caller.name.clone()));
                 }
             }
         }
     }
 
     /// All broken calls with all their callers, and in words the calls whose outcome is unknown.
-    pub(super) fn finish(self, secrets: &[Redactor]) -> (Excerpt<BrokenCalls>, Vec<String>) {
+    pub(super) fn finish(mut self, secrets: &[Redactor]) -> (Excerpt<BrokenCalls>, Vec<String>) {
         // A MeshProxyPatch can copy a secret into a match, or into the name of a cluster.
         let mask = |text: String| secrets.iter().fold(text, |text, secrets| secrets.mask_text(&text));
         let to_caller = |(foreign, name)| AffectedCaller { name, foreign, calls_per_second: None };
-        let broken =
-            self.broken.into_iter().map(|((at, Failure { percent, message }, requests), callers)| BrokenCalls {
-                service: self.ports[at].name.clone(),
-                service_kri: self.ports[at].service.kri.to_string(),
-                requests: Excerpt::new(requests.into_iter().map(mask)),
-                percent,
-                message,
-                callers: Excerpt::whole(callers.into_iter().map(to_caller).collect()),
-                calls_per_second: None,
-            });
+        let broken = std::mem::take(&mut self.broken).into_iter().map(
+            |((called, Failure { percent, message }, requests), callers)| {
+                let (service, service_kri) = self.describe(&called);
+                BrokenCalls {
+                    service: mask(service),
+                    service_kri,
+                    requests: Excerpt::new(requests.into_iter().map(mask)),
+                    percent,
+                    message,
+                    callers: Excerpt::whole(callers.into_iter().map(to_caller).collect()),
+                    calls_per_second: None,
+                }
+            },
+        );
         let more = self.unchecked.len().saturating_sub(UNCHECKED_MAX);
         let more = (more > 0).then(|| format!("calls to {more} more services"));
         (

@@ -81,7 +81,11 @@ impl<'a> Differences<'a> {
         is_shared: bool,
     ) -> Result<Vec<(String, FieldChange)>, JsonError> {
         let whole = |suffix: &str| Ok(vec![(format!("{}{suffix}", wording::noun(ty)), FieldChange::default())]);
+        let is_of_gateway = pair.iter().flatten().any(|it| xds::names::parse_gateway_port(&it.resource.name).is_some());
         let (before, after) = match pair {
+            _ if ty == ResourceType::Secret && is_of_gateway => {
+                return Ok(vec![("certificates changed".to_owned(), FieldChange::default())]);
+            }
             _ if matches!(ty, ResourceType::Secret | ResourceType::ExtensionConfig) => return whole(" changed"),
             // A proxy can have thousands of outbounds, whose access logs and headers name it.
             [Some(old), Some(new)] if old.resource == new.resource && Kri::parse(&new.resource.name).is_some() => {

@@ -13,7 +13,7 @@ mod proxies;
 mod rates;
 mod routes;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod wording;
 
 pub use fields::field_changes;

@@ -40,6 +40,8 @@ struct Servers {
     access: [InboundAccess; 2],
     server_name: Option<String>,
     names: BTreeSet<String>,
+    /// Whether they are listeners of gateways, whose clients have no identity.
+    are_gateways: bool,
 }
 
 /// A new decision, with examples of its requests unless it is for all of them.
@@ -113,6 +115,9 @@ impl Servers {
         // Without mTLS on one side, callers with certificates from elsewhere have nothing to compare.
         let has_mtls = self.access.iter().all(|access| access.class().0);
         for caller in callers.iter().filter(|caller| has_mtls || !caller.is_foreign || caller.ids[0].is_none()) {
+            if self.are_gateways && caller.name != WITHOUT_PROXY {
+                continue;
+            }
             let server_name = self.server_name.as_deref();
             let [old, new] = caller.ids.each_ref().map(|id| CallerIdentity { spiffe_id: id.as_deref(), server_name });
             let decisions = match [self.access[0].accepts(old), self.access[1].accepts(new)] {
@@ -204,7 +209,12 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
         let Some(new) = after.dataplane(old.name()) else { continue };
         let (former, egresses) = (InboundAccess::all(before, old), zone_listeners(&new.spec, ListenerType::ZoneEgress));
         for (inbound, access) in InboundAccess::all(after, new) {
-            let moved = || former.iter().find(|(key, _)| key.port == inbound.port).map(|(_, access)| access);
+            let moved = || {
+                former
+                    .iter()
+                    .find(|(key, _)| key.port == inbound.port && new.gateway.is_none())
+                    .map(|(_, access)| access)
+            };
             let Some(former) = former.get(&inbound).or_else(moved) else { continue };
             let is_egress = egresses.iter().any(|egress| u32::from(egress.port) == inbound.port);
             let services = if is_egress { Some(&external) } else { by_inbound.get(&(&**new.name(), inbound.port)) };
@@ -214,8 +224,9 @@ fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Se
                     service.as_ref().map(|kri| format!("{} through ", wording::service(kri))).unwrap_or_default();
                 let details = service.as_ref().and_then(|kri| after.destination(kri)).map(|it| &it.details);
                 let [former, access] = [former, &access].map(|it| it.clone().for_service(details));
-                let class = classes.entry((former.class(), access.class(), server_name.clone()));
-                let first = || Servers { access: [former, access], server_name, names: BTreeSet::new() };
+                let are_gateways = new.gateway.is_some();
+                let class = classes.entry((are_gateways, former.class(), access.class(), server_name.clone()));
+                let first = || Servers { access: [former, access], server_name, names: BTreeSet::new(), are_gateways };
                 let port =
                     if inbound.port == u32::from(NO_SERVICE_PORT) { "*".to_owned() } else { inbound.port.to_string() };
                 class.or_insert_with(first).names.insert(format!("{through}{}:{port}", workload(new)));

@@ -6,10 +6,11 @@ use api_types::FieldChange;
 use model::Kri;
 use serde_json::Value;
 use xds::Redactor;
+use xds::names::port_of_cluster;
 
 use super::fields::{redacted, shortened_value};
 use super::wording;
-use crate::json::list;
+use crate::json::{list, text};
 use crate::route_match;
 
 /// Moves those that only one of two listeners has into `found`, each with the name of its setting.
@@ -39,11 +40,12 @@ fn take_from_lists(
 ) {
     let (setting, describe): (_, fn(&Value) -> String) = match field {
         "routes" => ("route", route),
+        "virtualHosts" => ("hostname", |host| Vec::from_iter(list(&host["domains"]).iter().map(text)).join(", ")),
         "filterChains" => ("filter chain", filter_chain),
         _ => return,
     };
     let texts = lists.each_ref().map(|list| {
-        let described = ["match", "route", "directResponse", "filterChainMatch"];
+        let described = ["match", "route", "directResponse", "filterChainMatch", "domains"];
         let part = |item: &Value| described.into_iter().map(|name| (name, redacted(&item[name], secrets))).collect();
         list.iter().map(|item| describe(&part(item))).collect::<Vec<_>>()
     });
@@ -65,7 +67,7 @@ fn route(route: &Value) -> String {
     let (text, action) = (route_match::describe(&route["match"]), &route["route"]);
     let backend = |name: &Value| {
         let name = name.as_str().unwrap_or_default();
-        Kri::parse(name).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))
+        Kri::parse(port_of_cluster(name)).map_or_else(|| name.to_owned(), |kri| wording::service(&kri))
     };
     let weighted = list(&action["weightedClusters"]["clusters"])
         .iter()

@@ -13,7 +13,7 @@ use crate::explain::tests::{
 use crate::observed::list_newly_denied;
 
 /// The mesh also has a service `canary`. A written document with the field `deleted` is deleted.
-fn preview(stored: &[Value], written: &[Value]) -> MeshEffect {
+pub(crate) fn preview(stored: &[Value], written: &[Value]) -> MeshEffect {
     ask(&[&[proxy("canary", 3), service("canary", 3, "http")], stored].concat(), |facts| {
         let change = |document: &Value| {
             let new = resource(document);
@@ -43,7 +43,7 @@ fn check(caller: &str, cases: Vec<(Vec<Value>, Value, &str)>) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-fn deleted(document: Value) -> Value {
+pub(crate) fn deleted(document: Value) -> Value {
     with(document, "deleted", json!(true))
 }
 

@@ -102,7 +102,10 @@ pub(super) fn noun(ty: ResourceType) -> &'static str {
 
 /// The traffic that a resource is for, or else its name.
 pub(super) fn subject(resource: &str) -> String {
-    if let Some(kri) = Kri::parse(resource) {
+    if let Some(port) = names::parse_gateway_port(resource) {
+        return format!("the gateway on port {port}");
+    }
+    if let Some(kri) = Kri::parse(names::port_of_cluster(resource)) {
         return format!("calls to {}", service(&kri));
     }
     let ports = [

@@ -9,7 +9,7 @@ use model::kinds::mesh_multi_zone_service::MeshMultiZoneService;
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::labels::{ENV, NAMESPACE, ZONE};
 use model::registry::{
-    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_SERVICE,
+    DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_MULTI_ZONE_SERVICE, MESH_REQUEST_AUTHENTICATION, MESH_SERVICE,
     MESH_TRAFFIC_PERMISSION, MESH_ZONE_ADDRESS,
 };
 use model::{Key, Kind, Kri, Resource};
@@ -17,7 +17,7 @@ use traffic::{PASSTHROUGH, SeriesSubject};
 use xds::generators::dataplane::{inbounds, zone_listeners};
 use xds::view::{Destination, Details};
 
-use crate::explain::{ExplainError, full_name, host_port, not_found, service_name, service_names};
+use crate::explain::{ExplainError, full_name, host_port, not_found, service_name, service_names, spellings};
 use crate::namespaced_name;
 
 /// Conditions that services must all meet. An empty one matches all.
@@ -47,6 +47,8 @@ pub struct MeshDirectory {
     /// `None` on a global control plane.
     pub(super) zone: Option<String>,
     services: BTreeMap<String, Arc<Destination>>,
+    /// Their identifiers and stored names. Reports treat them as services.
+    gateways: BTreeMap<String, (Kri, Arc<str>)>,
     /// The MeshServices of each multizone service, and the other way round.
     members: BTreeMap<String, Vec<String>>,
     parents: BTreeMap<String, Vec<String>>,
@@ -68,7 +70,8 @@ struct ProxyIndex {
 
 impl MeshDirectory {
     /// The kinds that it reads.
-    pub const KINDS: [Kind; 7] = [
+    pub const KINDS: [Kind; 8] = [
+        MESH_GATEWAY,
         MESH_SERVICE,
         MESH_MULTI_ZONE_SERVICE,
         MESH_EXTERNAL_SERVICE,
@@ -84,6 +87,10 @@ impl MeshDirectory {
             resources.cloned().partition(|it| [DATAPLANE, MESH_ZONE_ADDRESS].contains(&it.key.kind));
         let access_policies =
             services.extract_if(.., |it| it.key.kind.is_policy).map(|it| (it.key.clone(), it)).collect();
+        let gateways = services
+            .extract_if(.., |it| it.key.kind == MESH_GATEWAY)
+            .map(|it| (Kri::from_resource(&it), Arc::clone(&it.key.name)));
+        let gateways = gateways.map(|it| (it.0.to_string(), it)).collect();
         let parsed = services.iter().filter_map(|it| Destination::read(it).ok());
         let by_id: BTreeMap<_, _> = parsed.map(|it| (it.kri.to_string(), Arc::new(it))).collect();
         let [mut members, mut parents]: [BTreeMap<_, Vec<_>>; 2] = Default::default();
@@ -99,6 +106,7 @@ impl MeshDirectory {
         Self {
             zone: zone.map(str::to_owned),
             services: by_id,
+            gateways,
             members,
             parents,
             access_policies,
@@ -109,7 +117,12 @@ impl MeshDirectory {
 
     /// The identifiers of the services that match. The passthrough is one of them, and has neither zone nor namespace.
     pub fn select(&self, filter: &TrafficFilter<'_>) -> BTreeSet<String> {
-        let all = self.services.iter().map(|(id, it)| (&**id, full_name(&it.kri), &*it.kri.namespace, &*it.kri.zone));
+        let all = self
+            .services
+            .iter()
+            .map(|(id, it)| (id, &it.kri))
+            .chain(self.gateways.iter().map(|(id, (kri, _))| (id, kri)));
+        let all = all.map(|(id, kri)| (&**id, full_name(kri), &*kri.namespace, &*kri.zone));
         let matching =
             all.chain([(PASSTHROUGH, PASSTHROUGH.to_owned(), "", "")]).filter(|(id, name, namespace, zone)| {
                 name.contains(filter.name)
@@ -130,6 +143,9 @@ impl MeshDirectory {
         let found =
             self.services.iter().filter(|(id, it)| *id == name || service_names(it).iter().any(|own| own == name));
         let mut found: BTreeSet<_> = found.flat_map(|(id, _)| self.with_members(id)).map(str::to_owned).collect();
+        let gateways =
+            self.gateways.iter().filter(|(id, (kri, _))| *id == name || spellings(kri).iter().any(|it| it == name));
+        found.extend(gateways.map(|(id, _)| id.clone()));
         found.extend((name == PASSTHROUGH).then(|| name.to_owned()));
         if found.is_empty() {
             return Err(not_found("service", name, self.services.values().flat_map(service_names)));
@@ -171,11 +187,19 @@ impl MeshDirectory {
         TrafficService {
             kri: service.to_owned(),
             kind: kri.kind.name.to_owned(),
-            name: known.map_or(&kri.name, |it| &it.key.name).to_string(),
+            name: known
+                .map(|it| &it.key.name)
+                .or(self.gateways.get(service).map(|(_, name)| name))
+                .unwrap_or(&kri.name)
+                .to_string(),
             display_name: known.filter(|_| self.zone.is_some()).map_or_else(|| full_name(&kri), service_name),
             zone: kri.zone.to_string(),
             namespace: kri.namespace.to_string(),
         }
+    }
+
+    pub(super) fn is_gateway(&self, service: &str) -> bool {
+        self.gateways.contains_key(service)
     }
 
     /// `name@zone` on a global control plane, otherwise the name.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::registry::{MESH_EXTERNAL_SERVICE, MESH_SERVICE};
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Kri, Timestamp};
 use traffic::{
     CallTally, FailureCause, PortSnapshot, REPORT_INTERVAL_MAX_S, RecordedFailure, ReportedPort, SeriesSubject,
@@ -148,7 +148,8 @@ fn keep_own(zone: &str, PortSnapshot { port, series, failures, .. }: &mut PortSn
     let can_serve = |service: &String| {
         let kri = Kri::parse(service);
         kri.is_some_and(|it| {
-            it.kind == MESH_EXTERNAL_SERVICE || (it.kind == MESH_SERVICE && ["", zone].contains(&&*it.zone))
+            it.kind == MESH_EXTERNAL_SERVICE
+                || ([MESH_SERVICE, MESH_GATEWAY].contains(&it.kind) && ["", zone].contains(&&*it.zone))
         })
     };
     let is_served = can_serve(&port.service);

@@ -9,7 +9,8 @@ use api_types::{EndpointRole, ProblemDetail};
 use checks::{CheckCode, CheckSeverity, codes};
 use model::registry::MESH_EXTERNAL_SERVICE;
 use traffic::FailureCause::{
-    ConnectionReset, NoConnection, NoInstance, NoResponse, ProxyError, Timeout, Tls, WrongProtocol,
+    ConnectionReset, Denied, NoConnection, NoInstance, NoResponse, NoRoute, ProxyError, RateLimit, Timeout, Tls,
+    WrongProtocol,
 };
 use traffic::{CURRENT_S, CallTally, Episode, PASSTHROUGH, ReportedPort, SeriesSubject, Symptom};
 
@@ -88,6 +89,8 @@ impl TrafficFacts<'_> {
         }
         let mut problems = chains::order(self.directory, problems);
         problems.retain(|problem| problem.has_effects || !search.is_departure(problem));
+        let of_gateways = search.symptoms.keys().filter(|port| self.directory.is_gateway(&port.service));
+        problems.extend(of_gateways.flat_map(|port| search.find_at_gateway(port)));
         problems
     }
 
@@ -145,6 +148,17 @@ impl<'a> Search<'a> {
             problems.extend(found);
         }
         problems
+    }
+
+    /// Anybody can cause these refusals, so they are only a warning. Other failures of a gateway are problems of its backends.
+    fn find_at_gateway(&self, port: &'a ReportedPort) -> Vec<CallProblem<'a>> {
+        let found = self.symptoms[port].iter().filter(|(series, episode)| {
+            series.subject == SeriesSubject::Received
+                && matches!(episode.symptom, Symptom::Failing(NoRoute | Denied | RateLimit))
+                && has_worked(episode)
+                && 2.0 * episode.recent.failed(|_| true) > episode.recent.calls()
+        });
+        self.group(port, found.map(|found| (codes::GATEWAY_REFUSES_REQUESTS, found)))
     }
 
     /// Whether only the last calls of stopped instances have failed, such as their streams, and other instances work.

@@ -281,7 +281,9 @@ fn denials_are_not_blamed_on_the_permission_of_another_workload() {
 fn the_denials_of_one_method_are_not_cited_for_another() {
     let stored = [inbound("MeshTrafficPermission", "p", json!({"deny": [{"method": "PUT"}]}))];
     let [get, put] = ["GET", "PUT"].map(|method| {
-        let side = meshes::ask(&stored, |facts| request(facts, "web-1", "api", &SampleRequest::new(method, "/", [])?));
+        let side = meshes::ask(&stored, |facts| {
+            request(facts, "web-1", "api", &SampleRequest::new(method, "/", [])?, model::Timestamp::UNIX_EPOCH)
+        });
         side.unwrap().complete([Err("no other zone")])
     });
     for (failed, asked, is_omitted) in [(&put, &get, true), (&put, &put, false), (&get, &get, false)] {

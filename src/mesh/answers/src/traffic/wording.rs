@@ -138,10 +138,20 @@ impl TrafficFacts<'_> {
             }
         }
         let is_explicit = groups().filter_map(|it| it.access.as_ref()).any(|it| it.reason == AccessReason::Denied);
-        problem.intended_denials += usize::from(is_denial(symptom) && is_explicit);
+        // The clients of a gateway choose their paths and tokens. It is an outage only if the gateway itself is not allowed.
+        let mut decisions = groups().filter_map(|it| it.access.as_ref());
+        let is_of_clients = !explanation.gateway.is_empty()
+            && decisions.any(|it| {
+                it.depends_on_request()
+                    || matches!(it.reason, AccessReason::MissingToken | AccessReason::RequestNotPermitted)
+            });
+        problem.intended_denials += usize::from(is_denial(symptom) && (is_explicit || is_of_clients));
         if problem.intended_denials == problem.series.len() && !problem.has_effects {
             problem.code = codes::CALLS_DENIED;
-        } else if symptom == Symptom::Unanswered && explanation.verdict == RequestVerdict::Denied && !is_explicit {
+        } else if (symptom == Symptom::Unanswered || is_denial(symptom) && !explanation.gateway.is_empty())
+            && explanation.verdict == RequestVerdict::Denied
+            && !is_explicit
+        {
             problem.code = codes::CALLS_NEWLY_DENIED;
         }
         let fails = |verdict| matches!(verdict, RequestVerdict::Denied | RequestVerdict::Failed);

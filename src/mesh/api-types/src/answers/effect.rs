@@ -38,8 +38,9 @@ pub struct MeshEffect {
 #[serde(rename_all = "camelCase")]
 pub struct BrokenCalls {
     /// What the callers address, as `name[.namespace][@zone|@any|@external]:port`. A route may lead elsewhere.
+    /// For the clients of a gateway, a URL.
     pub service: String,
-    /// The identifier of that service, without the port.
+    /// The identifier of that service or MeshGateway, without the port.
     pub service_kri: String,
     /// The requests that are affected, such as `/v2/*` or `other requests`; empty for all.
     pub requests: Excerpt<String>,

@@ -9,6 +9,9 @@ use serde_json::Value;
 
 use crate::{AccessDecision, ObservedCalls, PolicyField};
 
+/// As the caller of an explained request, it stands for an instance of the gateway that serves the URL.
+pub const ANY_GATEWAY: &str = "-";
+
 /// The effective values of a proxy.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DataplaneExplanation {
@@ -200,6 +203,9 @@ pub struct RequestExplanation {
     pub to: ExplainedService,
     /// Whether it can call the service.
     pub scope: ScopeDecision,
+    /// For a URL of a gateway: what happens before a route is chosen.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gateway: Vec<GatewayStep>,
     /// The routes that take the request. There are two if a share of it is for a backend that does not exist.
     pub routes: Vec<ExplainedRoute>,
     /// Why reality may differ.
@@ -207,6 +213,19 @@ pub struct RequestExplanation {
     /// What really happened to such calls. Absent for an address that is no service, and without the right to view statistics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<ObservedCalls>,
+}
+
+/// What a gateway does with a request of a client.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GatewayStep {
+    /// Its subject, such as `TLS` or `Access`.
+    pub label: String,
+    /// The result and its cause, in words.
+    pub message: String,
+    /// `Allowed` if the request goes on.
+    pub verdict: RequestVerdict,
+    /// The rate limits and injected faults of the listener.
+    pub values: Vec<EffectiveValue>,
 }
 
 /// A route of the caller.

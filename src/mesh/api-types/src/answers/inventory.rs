@@ -100,6 +100,9 @@ pub struct ProxySummary {
     pub namespace: String,
     pub zone: String,
     pub workload: String,
+    /// `Sidecar`, `Zone proxy` or `Gateway`.
+    #[serde(default)]
+    pub role: String,
     pub address: String,
     /// False for a proxy that is known only by its fault, such as one that is locked out.
     pub has_dataplane: bool,

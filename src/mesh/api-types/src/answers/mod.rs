@@ -4,6 +4,7 @@ pub(crate) mod access;
 pub(crate) mod effect;
 pub(crate) mod excerpt;
 pub(crate) mod explain;
+pub(crate) mod gateways;
 pub(crate) mod inventory;
 pub(crate) mod neighbors;
 pub(crate) mod observed;

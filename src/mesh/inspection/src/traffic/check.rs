@@ -52,7 +52,9 @@ impl Inspector {
             if found.is_suspect && state.get(&model::Key::new(MESH, "", &found.port.mesh)).is_some() {
                 suspects.entry(found.port.mesh.clone()).or_default().insert(found.port.service.clone());
             }
-            for (subject, timeline) in &found.series {
+            // The backends of a gateway report the same requests.
+            let is_gateway = model::Kri::parse(&found.port.service).is_some_and(|it| it.kind == registry::MESH_GATEWAY);
+            for (subject, timeline) in found.series.iter().filter(|_| !is_gateway) {
                 let total = if *subject == SeriesSubject::Sent { &mut sent } else { &mut received };
                 total.add(&timeline.sum_since(0));
             }

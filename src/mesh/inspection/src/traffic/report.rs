@@ -141,8 +141,10 @@ impl Inspector {
             let kri = Kri::parse(kri)?;
             Some(ReportedPort { service: kri.with_section("").to_string(), section: kri.section, mesh: mesh.into() })
         };
-        let called = to_port(&to.kri)?;
+
         let backends = routes.iter().flat_map(|route| &route.backends).filter_map(|it| to_port(&it.service.kri));
+        // A gateway reports its calls by backend.
+        let called = if explanation.gateway.is_empty() { to_port(&to.kri) } else { backends.clone().next() }?;
         let ports: Vec<_> = backends.chain([called.clone()]).collect();
         let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
         let dataplane = find_dataplane(&all, &from.kri, |_| true).ok()?;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::inventory::Inventory;
 use super::selectors::OldRef;
 use super::source::OldResource;
-use super::tags::{ANY, ClusterTag, KnownProxy, PROTOCOL, SERVICE, without_any_service};
+use super::tags::{ANY, KnownProxy, PROTOCOL, SERVICE, without_any_service};
 use crate::report::{Result, refuse};
 
 /// Clients by their SPIFFE ID. Two sets are disjoint, or one covers the other.
@@ -56,7 +56,7 @@ impl CallerSet {
             Ok(vec![Self::all(inventory)])
         } else if let Some(namespace) = only(NAMESPACE) {
             Ok(vec![Self::Prefix(format!("spiffe://{}/ns/{namespace}/", inventory.mesh))])
-        } else if let Some(service) = only(SERVICE).filter(|tag| ClusterTag::parse(tag).is_none()) {
+        } else if let Some(service) = only(SERVICE).filter(|tag| !inventory.is_of_pods(tag)) {
             inventory.check_workload(field, service)?;
             Ok(vec![Self::Exact(inventory.workload_id(service))])
         } else {

@@ -74,6 +74,10 @@ impl ClusterObjects {
         };
         let owner: ObjectMetadata = decode("metadata", &object["metadata"])?;
         let metadata: ObjectMetadata = decode("template.metadata", &template["metadata"])?;
+        // Kuma has created it for a MeshGatewayInstance.
+        if metadata.annotations.get(GATEWAY).is_some_and(|value| value == "builtin") {
+            return Ok(());
+        }
         for key in metadata.annotations.keys().filter(|key| !metadata.labels.contains_key(*key)) {
             let advice = ANNOTATIONS.iter().find(|(known, _)| known == key);
             self.warnings.extend(advice.map(|(_, advice)| ConversionNotice::new(shown, violation(key, advice))));

@@ -14,7 +14,7 @@ use crate::report::{Result, refuse};
 #[serde(deny_unknown_fields)]
 struct Gateway {
     #[serde(rename = "type")]
-    _kind: Option<GatewayType>,
+    kind: Option<GatewayType>,
     tags: Labels,
 }
 
@@ -22,13 +22,14 @@ struct Gateway {
 #[serde(rename_all = "UPPERCASE")]
 enum GatewayType {
     Delegated,
+    Builtin,
 }
 
 /// The proxy of a Dataplane, and its spec without the tags of inbounds and without `gateway`.
 pub(crate) fn untag(old: &OldResource) -> Result<(KnownProxy, Value)> {
     let mut spec = old.spec.clone();
     let gateway: Option<Gateway> = take_as("", &mut spec, "networking.gateway")?;
-    let is_gateway = gateway.is_some();
+    let is_gateway = gateway.as_ref().is_some_and(|it| !matches!(it.kind, Some(GatewayType::Builtin)));
     let mut shared = gateway.map(|gateway| gateway.tags);
     for (i, inbound) in items_mut(&mut spec, "networking.inbound") {
         let field = format!("networking.inbound[{i}]");

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use model::labels::{NAMESPACE, SERVICE_ACCOUNT};
+use model::labels::{GATEWAY, NAMESPACE, SERVICE_ACCOUNT};
 use serde_json::Value;
 
 use super::cluster::ClusterObjects;
 use super::dataplane::{check_service_name, service_ports, untag};
+use super::gateways::KnownGateway;
 use super::source::OldResource;
 use super::tags::{ClusterTag, KnownProxy, KnownService, SERVICE};
 use crate::report::{Result, refuse};
@@ -14,6 +15,7 @@ use crate::report::{Result, refuse};
 pub(crate) struct Inventory<'a> {
     pub(crate) mesh: &'a str,
     pub(crate) proxies: Vec<KnownProxy>,
+    pub(crate) gateways: Vec<KnownGateway<'a>>,
     /// By service tag.
     pub(crate) services: BTreeMap<String, KnownService>,
     /// Whether some of its proxies run on Kubernetes.
@@ -42,7 +44,29 @@ impl<'a> Inventory<'a> {
                 proxies.push(proxy);
             }
         }
-        Self { mesh, proxies, services, has_kubernetes, resources }
+        let gateways = KnownGateway::read_all(&Vec::from_iter(resources.values().flatten().copied()));
+        for (tag, pods) in gateways.iter().filter_map(KnownGateway::describe_pods) {
+            services.insert(tag, KnownService { selector: pods.selector.clone(), ports: Vec::new() });
+            proxies.push(pods);
+        }
+        Self { mesh, proxies, gateways, services, has_kubernetes, resources }
+    }
+
+    /// Whether a service tag is that of Pods. A MeshGatewayInstance could choose any.
+    pub(crate) fn is_of_pods(&self, tag: &str) -> bool {
+        ClusterTag::parse(tag).is_some() || self.services.get(tag).is_some_and(|it| it.selector.contains_key(GATEWAY))
+    }
+
+    /// The gateway that a Dataplane or a MeshGatewayInstance runs.
+    pub(crate) fn find_gateway(&self, instance: &OldResource) -> Result<&KnownGateway<'a>> {
+        match Vec::from_iter(self.gateways.iter().filter(|it| it.instances.contains(&instance)))[..] {
+            [only] => Ok(only),
+            [] => refuse("", "no MeshGateway selects it: add its MeshGateway to the input"),
+            _ => refuse(
+                "",
+                "several MeshGateways select the same instance, and only one of them applied: remove the others",
+            ),
+        }
     }
 
     pub(crate) fn list_kind(&self, kind: &str) -> &[&'a OldResource] {

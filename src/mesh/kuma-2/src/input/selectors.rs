@@ -50,6 +50,7 @@ pub(crate) enum OldRefKind {
     Mesh,
     Dataplane,
     MeshSubset,
+    MeshGateway,
     MeshService,
     MeshExternalService,
     MeshMultiZoneService,
@@ -191,7 +192,7 @@ impl ProxyTarget {
                     format!("{tag} is an external service: write a policy for the zone egress that matches its sni"),
                 );
             }
-            Some(tag) if ClusterTag::parse(tag).is_some() => inventory.service(field, tag)?.selector.clone(),
+            Some(tag) if inventory.is_of_pods(tag) => inventory.service(field, tag)?.selector.clone(),
             Some(tag) => inventory.check_workload(field, tag).map(|()| one_label(WORKLOAD, tag))?,
         };
         if !are_compatible(&selector, &target.labels) {

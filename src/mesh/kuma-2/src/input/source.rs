@@ -67,7 +67,10 @@ impl OldResource {
     }
 
     fn read_fields(&mut self, mut document: Value, system_namespace: &str) -> Result<()> {
-        let has_spec = registry::by_name(&self.kind).is_some_and(|kind| kind.form == Form::Spec);
+        // A MeshGateway with selectors has the form of Kuma 2.x.
+        let has_selectors =
+            self.kind == "MeshGateway" && document.get("selectors").or(document["spec"].get("selectors")).is_some();
+        let has_spec = !has_selectors && registry::by_name(&self.kind).is_some_and(|kind| kind.form == Form::Spec);
         let is_secret = self.kind.ends_with("Secret");
         let mesh: Option<String> = take_as("", &mut document, "mesh")?;
         if self.is_object {
@@ -101,7 +104,11 @@ impl OldResource {
             self.namespace = Some(namespace.clone());
         }
         // The kinds without `spec` were cluster-scoped, so that a namespace had no effect.
-        if self.is_object && !has_spec && !is_secret && self.kind != "ContainerPatch" {
+        if self.is_object
+            && !has_spec
+            && !is_secret
+            && !["ContainerPatch", "MeshGatewayInstance"].contains(&&*self.kind)
+        {
             self.namespace = Some(system_namespace.to_owned());
         }
         self.is_namespaced = self.namespace.as_ref().is_some_and(|namespace| namespace != system_namespace);

@@ -1,6 +1,6 @@
 //! Dataplanes and zone proxies in universal mode. On Kubernetes, the control plane generates them.
 
-use model::labels::{DISPLAY_NAME, NAMESPACE, WORKLOAD};
+use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, WORKLOAD};
 use model::{Labels, registry};
 use serde_json::{Value, json};
 
@@ -12,9 +12,23 @@ use crate::output::job::ResourceJob;
 use crate::report::{Result, refuse};
 
 pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
-    let (proxy, mut spec) = untag(job.old)?;
+    let (mut proxy, mut spec) = untag(job.old)?;
     let had_tags = spec != job.old.spec;
-    if had_tags {
+    if job.old.is_for_builtin_gateway() {
+        let name = job.inventory.find_gateway(job.old)?.name();
+        job.warn(
+            "",
+            format!(
+                "needs a new token: kumactl generate dataplane-token --workload {} --tag {GATEWAY}={name}",
+                proxy.workload
+            ),
+        );
+        job.warn(
+            "networking.address",
+            "the gateway now listens on all addresses of the machine, unless this is a loopback address",
+        );
+        proxy.labels.insert(GATEWAY.to_owned(), name);
+    } else if had_tags {
         job.warn("", "needs a new token if the old one has tags: kumactl generate dataplane-token --workload SERVICE");
     }
     if job

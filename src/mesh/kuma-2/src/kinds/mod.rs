@@ -2,6 +2,7 @@
 
 pub(crate) mod dataplane;
 mod destinations;
+pub(crate) mod gateway;
 pub(crate) mod mesh;
 pub(crate) mod proxy_patch;
 pub(crate) mod resilience;

@@ -25,17 +25,7 @@ pub(crate) fn convert(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()> {
     let old = job.old;
     let Some(top) = job.top_reference()? else { return Ok(()) };
     let mut spec = old.spec.clone();
-    let mut rules = rules_of_from(job, take_as("spec", &mut spec, "from")?)?;
-    if !rules.is_empty() && spec.get("rules").is_some() {
-        return refuse("spec.from", "cannot be combined with rules: move its items there");
-    }
-    for (i, item) in items_mut(&mut spec, "to") {
-        to_item(job, &format!("spec.to[{i}]"), item)?;
-    }
-    for (i, rule) in items_mut(&mut spec, "rules").chain(rules.iter_mut().enumerate()) {
-        conf(job, &format!("spec.rules[{i}]"), rule)?;
-    }
-    conf(job, "spec", &mut spec)?;
+    let rules = convert_items(job, &mut spec)?;
     if kind == registry::MESH_HTTP_ROUTE {
         route_other_requests(job, &mut spec);
     } else if kind == registry::MESH_PROXY_PATCH {
@@ -56,6 +46,22 @@ pub(crate) fn convert(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()> {
         add(job, kind, &top, "-inbound", json!({"rules": rules}))?;
     }
     add(job, kind, &top, "", spec)
+}
+
+/// Converts the items of a spec. Removes `from`, and returns the rules that replace it.
+pub(super) fn convert_items(job: &mut ResourceJob<'_>, spec: &mut Value) -> Result<Vec<Value>> {
+    let mut rules = rules_of_from(job, take_as("spec", spec, "from")?)?;
+    if !rules.is_empty() && spec.get("rules").is_some() {
+        return refuse("spec.from", "cannot be combined with rules: move its items there");
+    }
+    for (i, item) in items_mut(spec, "to") {
+        to_item(job, &format!("spec.to[{i}]"), item)?;
+    }
+    for (i, rule) in items_mut(spec, "rules").chain(rules.iter_mut().enumerate()) {
+        conf(job, &format!("spec.rules[{i}]"), rule)?;
+    }
+    conf(job, "spec", spec)?;
+    Ok(rules)
 }
 
 fn add(job: &mut ResourceJob<'_>, kind: Kind, top: &OldRef, suffix: &str, mut spec: Value) -> Result<()> {
@@ -177,7 +183,7 @@ fn conf(job: &mut ResourceJob<'_>, field: &str, item: &mut Value) -> Result<()> 
     Ok(())
 }
 
-fn only_field(object: &Value) -> Option<String> {
+pub(super) fn only_field(object: &Value) -> Option<String> {
     object.as_object().filter(|fields| fields.len() == 1)?.keys().find(|name| *name != "type").cloned()
 }
 

@@ -94,7 +94,12 @@ impl Entry<'_> {
             (None, None) => self.item["matches"] == other.item["matches"],
             _ => false,
         };
+        // The routes of gateways are not merged.
+        let is_route = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE].contains(&self.draft.kind);
+        let [is_for_gateway, is_other_for_gateway] = [self, other].map(|it| it.top.0 == OldRefKind::MeshGateway);
         self.draft.kind == other.draft.kind
+            && is_for_gateway == is_other_for_gateway
+            && !(is_for_gateway && is_route)
             && self.job != other.job
             && self.old_order() > other.old_order()
             && !(self.old.is_namespaced && other.old.is_namespaced && self.old.namespace != other.old.namespace)

@@ -2,6 +2,7 @@
 
 mod access;
 mod fixtures;
+mod gateways;
 mod published;
 mod refusals;
 mod resources;

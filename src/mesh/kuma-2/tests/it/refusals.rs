@@ -60,7 +60,7 @@ fn a_refused_restriction_withholds_its_mesh() {
 #[test]
 fn other_refusals_leave_the_rest_of_the_mesh() {
     for (resources, reason) in [
-        ("type: MeshGateway, name: a", "gateway of your choice"),
+        ("type: MeshGateway, name: a, selectors: ALL, conf: {listeners: [{crossMesh: true}]}", "open to all"),
         (
             "type: TrafficPermission, name: a, sources: CART, destinations: [{match: {kuma.io/zone: east}}]",
             "does not show",

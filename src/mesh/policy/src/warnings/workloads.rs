@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::kinds::matches::{SpiffeIdMatch, SpiffeMatchType};
 use model::kinds::mesh_identity::{MeshIdentity, MeshIdentityStatus};
 use model::kinds::mesh_service::MeshService;
+use model::kri::display_name;
 use model::labels::{NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
 use model::spiffe::{self, SpiffeId};
 use model::{Kind, Resource, VIOLATIONS_MAX, input, registry, shortened};
@@ -52,6 +53,8 @@ impl KnownWorkloads {
             let ids = templates.iter().filter_map(|path| spiffe::spiffe_id("any", path, &dataplane.meta.labels).ok());
             paths.extend(ids.map(|id| id.path().to_owned()));
         }
+        // A gateway gets its permissions before its first instance joins.
+        paths.extend(in_mesh(registry::MESH_GATEWAY).map(|it| format!("/workload/{}", display_name(it))));
         // Zones can share a trust domain, and a zone knows the workloads of others only by their services.
         let services = in_mesh(registry::MESH_SERVICE).filter_map(|it| it.spec::<MeshService>());
         let ids = services.flat_map(|service| &service.identities).filter_map(|it| SpiffeId::parse(&it.value).ok());

@@ -36,6 +36,7 @@ impl StatusService {
             list.append(other);
         }
         list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
+        list.items.extend(self.list_denied_gateway_routes(&self.store.snapshot()).iter().map(UnappliedStatus::from));
         // Every replica reports the stored resources.
         for items in [&mut list.items, &mut list.warnings] {
             items.sort();

@@ -3,5 +3,6 @@
 pub(crate) mod collect;
 pub(crate) mod credentials;
 pub(crate) mod features;
+mod gateways;
 mod own;
 mod zone_ingresses;

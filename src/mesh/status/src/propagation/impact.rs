@@ -41,6 +41,8 @@ pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane,
         let is_affected = || affected.contains(&ProxyName::new(&item.mesh, &item.dataplane));
         keys.is_empty() || names_any(item, keys) || caused.contains(item) || is_affected() && obstructs(item, keys)
     });
+    // A MeshGateway is created before its instances, so that write must not fail.
+    list.warnings.extend(list.items.extract_if(.., |item| item.reason == UnappliedReason::NoGatewayInstance));
     let connected = running.proxies();
     let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
     let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());

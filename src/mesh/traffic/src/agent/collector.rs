@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::line::{CallLine, Event};
+use super::line::{CallLine, Event, GATEWAY_PORT_PREFIX};
 use super::outcome::{Outcome, classify_connection, classify_request, describe};
 use crate::cause::FailureCause;
 use crate::report::{CallSide, FailureSample, TargetCalls};
@@ -25,6 +25,21 @@ struct Target {
     side: CallSide,
     peers: BTreeMap<String, CallTally>,
     samples: Vec<FailureSample>,
+}
+
+/// Anybody can make a gateway refuse requests. Those do not count for the backend of their route.
+fn choose_target<'a>(line: &CallLine<'a>, outcome: Outcome) -> &'a str {
+    use FailureCause::{Denied, NoResponse, NoRoute, ProxyError, RateLimit, Timeout, WrongProtocol};
+    let is_refused = line.hosts.is_empty()
+        && matches!(
+            outcome,
+            Outcome::Failure(Denied | NoResponse | NoRoute | ProxyError | RateLimit | Timeout | WrongProtocol)
+        );
+    if is_refused && line.target.contains(GATEWAY_PORT_PREFIX) {
+        line.target.rsplit_once(' ').map_or(line.target, |(without_cluster, _)| without_cluster)
+    } else {
+        line.target
+    }
 }
 
 impl CallCollector {
@@ -52,6 +67,7 @@ impl CallCollector {
 
     fn add_request(&mut self, line: &CallLine<'_>, host: &str) {
         let outcome = classify_request(line);
+        let line = &CallLine { target: choose_target(line, outcome), ..*line };
         self.count(line, host, |tally| {
             tally.requests += 1;
             tally.retries = tally.retries.saturating_add(line.attempts.saturating_sub(1));

@@ -13,6 +13,8 @@ pub const LOG_PATH: &str = "/dev/fd/0";
 pub const LOG_KEY_VARIABLE: &str = "CALL_LOG_KEY";
 /// Stands for the number of a port of a Pod that has no inbound.
 pub const OTHER_PORTS: &str = "*";
+/// Precedes the number of the port on which a gateway got a request. That takes the place of the called port.
+pub const GATEWAY_PORT_PREFIX: &str = "gateway:";
 /// A request that has not ended is logged at this interval.
 pub const PENDING_INTERVAL_S: u32 = 10;
 /// Marks a response that the proxy in front of a server has created. Its value is `unsent`, `reset`, or `proxy,` with Envoy's

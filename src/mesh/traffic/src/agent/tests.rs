@@ -107,3 +107,16 @@ proptest! {
         prop_assert!(collect(&[line]).0.calls() <= 1.0);
     }
 }
+
+#[test]
+fn what_a_gateway_refuses_does_not_count_for_the_backend() {
+    for (fields, backend) in [
+        ("-;DownstreamEnd;0;-;jwt_authn_access_denied{Jwt_is_missing};401", ""),
+        ("-;DownstreamEnd;0;RL;local_rate_limited;429", ""),
+        ("-;DownstreamEnd;0;UH;no_healthy_upstream;503", "orders"),
+        ("10.0.0.1:80;DownstreamEnd;7;-;via_upstream;500;-;3", "orders"),
+    ] {
+        let (_, targets) = collect(&[format!("0 gateway:443 orders;{fields}")]);
+        assert_eq!((&*targets[0].port, &*targets[0].backend), ("gateway:443", backend), "{fields}");
+    }
+}

@@ -3,7 +3,7 @@
 use envoy_types::pb::envoy::data::accesslog::v3::AccessLogType;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::FileAccessLog;
 use envoy_types::pb::envoy::extensions::access_loggers::file::v3::file_access_log::AccessLogFormat;
-use traffic::{CallSide, CallerField, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S};
+use traffic::{CallSide, CallerField, GATEWAY_PORT_PREFIX, LOG_PATH, LogFormat, OTHER_PORTS, PENDING_INTERVAL_S};
 
 use crate::envoy::accesslog::access_log_filter::FilterSpecifier;
 use crate::envoy::accesslog::{AccessLog, AccessLogFilter, AndFilter, LogTypeFilter, access_log};
@@ -20,9 +20,6 @@ use crate::names::{PASSTHROUGH_INBOUND, PASSTHROUGH_OUTBOUND};
 use crate::policies::failover::marked_failures::has_response_flag;
 use crate::resource_set::{FilterStage, Origin, ResourceSet};
 
-/// Stands for the called port at a gateway, where the route of each request decides.
-const ROUTED_PORT: &str = "%UPSTREAM_CLUSTER_RAW%";
-
 /// A zone ingress logs nothing: it cannot read the calls, and their callers report how they fare through it.
 pub(super) fn add_loggers(set: &mut ResourceSet) {
     for listener in set.listeners.values_mut() {
@@ -31,8 +28,9 @@ pub(super) fn add_loggers(set: &mut ResourceSet) {
             (Origin::Inbound, _, Some((_, port))) => (CallSide::Inbound, port.to_string()),
             (Origin::Egress, ..) => (CallSide::Egress, String::new()),
             // Its TCP proxies come from outbounds, and have their loggers.
-            (Origin::Gateway, ..) => {
-                listener.hcms_mut().for_each(|hcm| log_requests(hcm, CallSide::Outbound, ROUTED_PORT, None));
+            (Origin::Gateway, _, Some((_, port))) => {
+                let port = format!("{GATEWAY_PORT_PREFIX}{port}");
+                listener.hcms_mut().for_each(|hcm| log_requests(hcm, CallSide::Outbound, &port, None));
                 continue;
             }
             (Origin::DirectAccess, ..) => (CallSide::Passthrough, String::new()),
@@ -117,7 +115,7 @@ fn exclude(loggers: &mut [AccessLog], event: AccessLogType) {
 }
 
 fn build_logger(format: LogFormat, side: CallSide, port: &str, caller: Option<CallerField>) -> AccessLog {
-    let text = if port == ROUTED_PORT {
+    let text = if port.starts_with(GATEWAY_PORT_PREFIX) {
         format.render(side, port, caller).replace("%RESP(", &format!("%DYNAMIC_METADATA({FAILURE_NAMESPACE}:"))
     } else {
         format.render(side, &port.replace('%', "%%"), caller)

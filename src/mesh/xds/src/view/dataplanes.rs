@@ -16,7 +16,7 @@ use policy::selection::{Selection, required_labels, select};
 use policy::{Policy, ProxySubject};
 use traffic::{PortSection, WorkloadPort};
 
-pub use self::gateway::GatewayEntry;
+pub use self::gateway::{GatewayEntry, find_gateway};
 use super::reachable_backends::ReachableBackends;
 use super::touched::Touched;
 use crate::encode::OwnFields;

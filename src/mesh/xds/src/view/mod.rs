@@ -30,7 +30,7 @@ pub(crate) mod vips;
 
 pub use affected::PolicyReach;
 pub(crate) use dataplanes::InboundFields;
-pub use dataplanes::{DataplaneEntry, GatewayEntry, UnreadableSpec, application, name_workload};
+pub use dataplanes::{DataplaneEntry, GatewayEntry, UnreadableSpec, application, find_gateway, name_workload};
 pub use destinations::{Destination, Details, Port};
 pub(crate) use endpoints::topology::{CallerLocation, TopologyLevel};
 pub use endpoints::{DestinationEndpoints, EndpointSet, PortEndpoints};

@@ -78,7 +78,7 @@ impl ViewSettings {
         }
     }
 
-    pub(crate) fn referrer<'a>(&self, namespace: &'a str, called: Option<&'a Kri>) -> Referrer<'a> {
+    pub fn referrer<'a>(&self, namespace: &'a str, called: Option<&'a Kri>) -> Referrer<'a> {
         Referrer { namespace, called, anywhere: self.resolves_backends_anywhere }
     }
 

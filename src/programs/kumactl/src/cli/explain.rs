@@ -22,12 +22,15 @@ pub(crate) enum ExplainCommand {
     },
     /// Show whether a request is allowed, its route, endpoints, timeouts and retries; nothing is sent
     Request {
-        /// the caller, a Dataplane or a workload: `name[.namespace][@zone]`
-        #[arg(long, value_name = "CALLER")]
-        from: String,
+        /// the URL that a client requests from a gateway, with the scheme https, http, tls or tcp
+        #[arg(conflicts_with_all = ["to", "path"])]
+        url: Option<String>,
+        /// the caller, a Dataplane, a workload or a gateway: `name[.namespace][@zone]`
+        #[arg(long, value_name = "CALLER", required_unless_present = "url")]
+        from: Option<String>,
         /// a service (`name[.namespace][@zone|@any|@external][:port]`, or its hostname), `IP:port`, or `https://host`
-        #[arg(long, value_name = "SERVICE")]
-        to: String,
+        #[arg(long, value_name = "SERVICE", required_unless_present = "url")]
+        to: Option<String>,
         /// the HTTP method
         #[arg(long, default_value = "GET")]
         method: String,

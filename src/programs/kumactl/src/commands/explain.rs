@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use api_types::{
-    Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, ObservedCalls, PolicyField,
-    RequestExplanation, RequestVerdict, ValueSource,
+    ANY_GATEWAY, Caveat, DataplaneExplanation, EffectiveValue, EndpointGroup, ExplainedProxy, ObservedCalls,
+    PolicyField, RequestExplanation, RequestVerdict, ValueSource,
 };
 use checks::CheckSeverity;
 use model::defaults::NO_LIMIT;
@@ -28,7 +28,8 @@ pub(crate) async fn run(command: &ExplainCommand, client: &Client) -> Result<()>
             let path = format!("{}?{}", base(&flags.mesh, name), query_string(&[("to", to.as_deref())]));
             format_body(flags.output, &client.get_json(&path).await?, format_dataplane)?
         }
-        ExplainCommand::Request { from, to, method, path, header, flags } => {
+        ExplainCommand::Request { url, from, to, method, path, header, flags } => {
+            let (from, to) = (from.as_deref().unwrap_or(ANY_GATEWAY), &optional(url.as_ref().or(to.as_ref())));
             let query = [("to", to), ("method", method), ("path", path)]
                 .into_iter()
                 .chain(header.iter().map(|it| ("header", it)));
@@ -72,6 +73,10 @@ fn format_request(answer: &RequestExplanation) -> String {
     lines.extend(warnings(&answer.caveats));
     lines.push(format!("From:    {}", format_proxy(&answer.from)));
     lines.push(format!("To:      {}, {}", answer.to.name, answer.scope.message));
+    for step in &answer.gateway {
+        lines.push(format!("{:8} {}", format!("{}:", step.label), step.message));
+        lines.extend(value_lines(&step.values, "  "));
+    }
     for route in &answer.routes {
         lines.extend([String::new(), format!("Route:   {}{}", format_share(route.percent), route.message)]);
         lines.extend(value_lines(&route.values, "  "));
@@ -233,6 +238,7 @@ mod tests {
         };
         let message = "default route".to_owned();
         let answer = RequestExplanation {
+            gateway: Vec::new(),
             observed: None,
             verdict: RequestVerdict::Denied,
             partial: false,

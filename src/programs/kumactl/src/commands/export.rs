@@ -143,7 +143,7 @@ fn resource_name(document: &Value) -> &str {
     document.get("name").and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The kinds of a profile: meshes and their secrets first, global secrets last.
+/// The kinds of a profile: meshes and their secrets first, gateways before their routes, global secrets last.
 fn chosen(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -> Vec<Kind> {
     let (mut kinds, mut unknown) = (Vec::new(), Vec::new());
     for ty in types.iter().filter(|ty| profile.takes(ty)) {
@@ -164,8 +164,9 @@ fn chosen(profile: Profile, include_admin: bool, types: &[ServedResourceType]) -
     kinds.sort_by_key(|kind| match kind.name {
         "Mesh" => 0,
         "Secret" => 1,
-        "GlobalSecret" => 3,
-        _ => 2,
+        "MeshGateway" => 2,
+        "GlobalSecret" => 4,
+        _ => 3,
     });
     kinds
 }

@@ -42,7 +42,9 @@
   </Card>
   <Card title="Proxy">
     <dl class="facts">
-      <dt>Connected</dt>
+      <dt>Role</dt>
+<dd>{proxy.role}</dd>
+<dt>Connected</dt>
       <dd>
         {#if proxy.connectTime}<Time at={proxy.connectTime} />, to {proxy.replica}{:else}Never{/if}
       </dd>

@@ -1,6 +1,7 @@
 //! Gateways on machines, with real Envoys and `curl`.
 
 mod acme;
+mod answers;
 mod certificates;
 mod changes;
 pub(crate) mod edge;

@@ -53,6 +53,7 @@ pub(in crate::explain) fn explain(
         ScopeDecision { address: route.is_some().then_some(address), message: message.to_owned(), policy: None };
     let (from, routes) = (proxy.summary(), Vec::from_iter(route));
     Ok(RequestExplanation {
+        gateway: Vec::new(),
         verdict: Unknown,
         partial: false,
         from,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use api_types::RequestVerdict;
 use model::{Kri, sni};
+use xds::names::port_of_cluster;
 use xds::view::{DataplaneEntry, Destination, Details, Port};
 use xds::{MeshView, ProxyConfig, ResourceType, inspect};
 
@@ -48,7 +49,7 @@ impl Backend {
     }
 
     fn read_generated(view: &MeshView, caller: &DataplaneEntry, config: &ProxyConfig, name: &str) -> Option<Self> {
-        let kri = Kri::parse(name)?;
+        let kri = Kri::parse(port_of_cluster(name))?;
         let service = view.destination(&kri)?;
         let port = service.port(&kri.section)?;
         let read = |ty| inspect::resource_json(config.get(ty, name)?);

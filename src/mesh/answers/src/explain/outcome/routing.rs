@@ -27,6 +27,7 @@ pub(crate) enum Action {
     /// With the cause.
     Fail(String),
     NoListener,
+    NoRoute,
 }
 
 /// An action, and the percentage of the requests that get it.
@@ -52,7 +53,13 @@ impl Routing {
         let [Some(before), Some(after)] = listeners.map(|it| it.map_or(Some(Value::Null), read_filter)) else {
             return Self { classes: Vec::new(), is_partial: true };
         };
-        let (mut routing, regexes, filters) = (Self::default(), Regexes::default(), [&before, &after]);
+        Self::compare_filters([before, after])
+    }
+
+    /// Takes connection managers with one virtual host, TCP proxies, or null for a missing listener.
+    pub(super) fn compare_filters(mut filters: [Value; 2]) -> Self {
+        filters.iter_mut().for_each(remove_retry_copies);
+        let (mut routing, regexes, filters) = (Self::default(), Regexes::default(), filters.each_ref());
         for sample in routing.make_samples(filters, &regexes) {
             let [Some(old), Some(new)] = filters.map(|filter| follow(filter, &sample, &regexes)) else {
                 routing.is_partial = true;
@@ -73,7 +80,7 @@ impl Routing {
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &str> {
         self.classes.iter().flat_map(|class| &class.shares[1]).filter_map(|(action, _)| match action {
             Action::Forward(cluster) => Some(cluster.as_str()),
-            Action::Redirect | Action::Fail(_) | Action::NoListener => None,
+            Action::Redirect | Action::Fail(_) | Action::NoListener | Action::NoRoute => None,
         })
     }
 
@@ -95,12 +102,17 @@ impl Routing {
     }
 }
 
-/// The connection manager or TCP proxy, without the copies of routes that differ only in their retries.
-fn read_filter(listener: ProxyResource<'_>) -> Option<Value> {
-    let mut filter = Fragment { json: inspect::resource_json(listener)?, unpatched: None }.terminal_filter().json;
+/// Removes the copies of routes that differ only in their retries.
+fn remove_retry_copies(filter: &mut Value) {
     if let Some(Value::Array(routes)) = filter.pointer_mut("/routeConfig/virtualHosts/0/routes") {
         routes.retain(|route| !list(&route["match"]["headers"]).iter().any(is_for_retries));
     }
+}
+
+/// The connection manager or TCP proxy.
+fn read_filter(listener: ProxyResource<'_>) -> Option<Value> {
+    let filter = Fragment { json: inspect::resource_json(listener)?, unpatched: None }.terminal_filter().json;
+
     // Null stands for a missing listener.
     Some(if filter.is_null() { Value::Object(Default::default()) } else { filter })
 }
@@ -122,7 +134,8 @@ fn follow<'a>(filter: &'a Value, sample: &SampleRequest, regexes: &Regexes) -> O
             Some(status) => shares.push((Action::Fail(format!("status {status}{}", explain_status(status))), percent)),
         }
     }
-    Some((Some(&selected.first()?.0["match"]), shares))
+    shares.extend(selected.is_empty().then_some((Action::NoRoute, 100.0)));
+    Some((selected.first().map(|(route, _)| &route["match"]), shares))
 }
 
 fn split(action: &Value, percent: f64) -> Option<Vec<Share>> {

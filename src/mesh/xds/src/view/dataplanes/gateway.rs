@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use identity::gateway_certificate::{GatewayCertificate, GatewayCertificateError, read_certificates};
 use model::kinds::data_source::NamedSecret;
-use model::kinds::dataplane::ProxyRole;
+use model::kinds::dataplane::{Dataplane, ProxyRole};
 use model::kinds::mesh_gateway::{MeshGateway, MeshGatewayStatus};
 use model::kri::display_name;
 use model::labels::{GATEWAY, NAMESPACE, ZONE};
@@ -70,13 +70,23 @@ impl GatewayEntry {
     pub(in crate::view) fn reads_secret(&self, name: &str) -> bool {
         self.certificates.contains_key(name) || self.client_cas.contains_key(name)
     }
+}
 
-    /// A Pod chooses its labels itself, so its namespace decides. Those of a machine must be in its token.
-    fn admits(&self, labels: &Labels) -> bool {
-        let zones = self.resource.label(ZONE).zip(labels.get(ZONE));
-        zones.is_none_or(|(own, other)| own == other)
-            && labels.get(NAMESPACE).is_none_or(|namespace| self.spec.instance_namespace.as_ref() == Some(namespace))
-    }
+/// The MeshGateway that a proxy runs. One of the zone takes precedence over one of the global control plane.
+///
+/// A Pod chooses its labels itself, so its namespace decides. Those of a machine must be in its token.
+pub fn find_gateway<'a>(
+    spec: &Dataplane,
+    labels: &Labels,
+    gateways: impl Iterator<Item = &'a Arc<Resource>>,
+) -> Option<&'a Arc<Resource>> {
+    let ProxyRole::Gateway(name) = spec.role(labels) else { return None };
+    let admits = |gateway: &Resource| {
+        let allowed = gateway.spec::<MeshGateway>().and_then(|it| it.instance_namespace.as_ref());
+        gateway.label(ZONE).zip(labels.get(ZONE)).is_none_or(|(own, other)| own == other)
+            && labels.get(NAMESPACE).is_none_or(|namespace| allowed == Some(namespace))
+    };
+    gateways.filter(|it| display_name(it) == name && admits(it)).max_by_key(|it| it.is_local())
 }
 
 impl DataplaneEntry {
@@ -84,11 +94,10 @@ impl DataplaneEntry {
         self.spec.role(&self.labels)
     }
 
-    /// Finds its MeshGateway. One of the zone takes precedence over one of the global control plane.
+    /// Finds its MeshGateway.
     pub(in crate::view) fn with_gateway(self, view: &MeshView) -> Self {
-        let ProxyRole::Gateway(name) = self.role() else { return self };
-        let named = view.gateways().filter(|gateway| gateway.name() == name && gateway.admits(&self.labels));
-        let Some(gateway) = named.max_by_key(|gateway| gateway.resource.is_local()) else { return self };
+        let found = find_gateway(&self.spec, &self.labels, view.gateways().map(|it| &it.resource));
+        let Some(gateway) = found.and_then(|it| view.gateways.get(&it.key)) else { return self };
         let subject = Arc::unwrap_or_clone(self.subject).with_gateway_listeners(&gateway.spec.conf.listeners);
         Self { subject: Arc::new(subject), gateway: Some(Arc::clone(gateway)), ..self }
     }

@@ -14,16 +14,13 @@ use crate::view::{DataplaneEntry, GatewayEntry, MeshView};
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     found.extend(view.dataplanes().filter_map(|entry| find_missing_gateway(view, entry)));
     for gateway in view.gateways() {
-        let (key, instance) = (&gateway.resource.key, view.list_instances(gateway).next());
+        let instance = view.list_instances(gateway).next();
         // One of the global control plane may be meant for other zones.
         if instance.is_none() && !gateway.resource.is_local() {
             continue;
         }
         check_secrets(gateway, found);
-        let Some(instance) = instance else {
-            found.push(Unapplied::new(key, NoMatch, "it has no instance, so nothing listens on its ports"));
-            continue;
-        };
+        let Some(instance) = instance else { continue };
         for all in ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind)) {
             let hidden =
                 list_hidden_routes(&gateway.spec.conf, &all.rules(&instance.subject, Shadow::Excluded).policies);

@@ -186,6 +186,7 @@ fn format_details(ProxyDetails { summary, labels, ports, services, faults, warni
     let facts = [
         ("Name:", row![name]),
         ("Status:", row![format!("{} ({message})", variant_name(status))]),
+        ("Role:", row![summary.role]),
         ("Workload:", row![workload]),
         ("Zone:", row![zone]),
         ("Address:", row![address]),

@@ -1,10 +1,10 @@
 //! Chooses the table of a subject.
 
 use anyhow::Result;
-use model::registry::{DATAPLANE, ZONE};
+use model::registry::{DATAPLANE, MESH_GATEWAY, ZONE};
 
 use super::query::ListQuery;
-use super::{policies, proxies, resources, services, zones};
+use super::{gateways, policies, proxies, resources, services, zones};
 use crate::client::Client;
 use crate::names::Subject;
 
@@ -15,6 +15,9 @@ pub(crate) async fn list_table(subject: Subject, query: &ListQuery<'_>, client: 
     let table = match subject {
         Subject::Kind(kind) if kind == DATAPLANE => Some(proxies::table(query, client).await?),
         Subject::Kind(kind) if kind == ZONE => Some(zones::table(query, client).await?),
+        Subject::Kind(kind) if kind == MESH_GATEWAY && query.range.is_all() => {
+            client.if_supported(gateways::table(query, client)).await?
+        }
         _ if subject == Subject::Policies || subject.is_policy() && query.has_filters() => {
             client.if_supported(policies::table(subject, query, client)).await?
         }

@@ -1,5 +1,6 @@
 //! The tables that list things. Each subject has one, so `get` and `inspect` show the same state under all its names.
 
+mod gateways;
 mod listing;
 pub(super) mod policies;
 pub(super) mod proxies;

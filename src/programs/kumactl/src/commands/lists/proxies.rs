@@ -162,6 +162,7 @@ fn summarize(Overview { header, dataplane, insight }: &Overview) -> ProxySummary
         zone: optional(header.label(ZONE)),
         workload: optional(header.label(WORKLOAD)),
         address: dataplane.address().to_owned(),
+        role: String::new(),
         has_dataplane: true,
         status,
         message,

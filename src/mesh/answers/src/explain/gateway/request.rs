@@ -1,0 +1,157 @@
+//! Follows a request to a URL through a listener and its routes.
+
+use api_types::{
+    ExplainedRoute, ExplainedService, GatewayStep, PolicyField, RequestExplanation, RequestVerdict, ScopeDecision,
+};
+use model::Timestamp;
+use model::kinds::mesh_gateway::{GatewayListener, hostname};
+use model::registry::MESH_TCP_ROUTE;
+use policy::selection::gateway_routes::attach_routes;
+use xds::view::GatewayEntry;
+use xds::{ResourceType, names};
+
+use super::hosts::read_host;
+use super::steps::{self, build_step};
+use super::url::{GatewayUrl, list_urls};
+use crate::explain::endpoints::Backends;
+use crate::explain::generated::{Configured, Fragment, is_http};
+use crate::explain::matching::{Regexes, SampleRequest};
+use crate::explain::names::ExplainError;
+use crate::explain::outbound::Outbound;
+use crate::explain::request::{NO_ROUTE, http_route, tcp_route, unknown_route};
+use crate::explain::verdict::CallerSide;
+use crate::policy_field::policy_field;
+
+/// A path in the URL replaces that of `sample`.
+pub(in crate::explain) fn explain(
+    proxy: &Configured<'_>,
+    gateway: &GatewayEntry,
+    url: &str,
+    sample: &SampleRequest,
+    now: Timestamp,
+) -> Result<CallerSide, ExplainError> {
+    let (url, conf) = (GatewayUrl::parse(url)?, &gateway.spec.conf);
+    let mut request = normalize(&url, sample)?;
+    let host = request.host().and_then(|it| it.split(':').next()).unwrap_or(&url.host).to_ascii_lowercase();
+    // Without TLS, only the header names the host.
+    let connection = if url.scheme == "http" { GatewayUrl { host: host.clone(), ..url.clone() } } else { url.clone() };
+    let (mut steps, mut routes, mut backends) = (Vec::new(), Vec::new(), Backends::new(proxy));
+    match connection.find_listener(conf) {
+        Err(why) => steps.push(build_step(
+            "Port",
+            RequestVerdict::Failed,
+            format!("{why} (listeners: {})", list_urls(&conf.listeners)),
+        )),
+        Ok(listener) => {
+            steps.push(steps::describe_listener(proxy, listener));
+            steps.extend(steps::check_handshake(gateway, listener, &url.host, now));
+            steps.extend(steps::check_syntax(&request).filter(|_| listener.is_http()));
+            steps.extend(steps::check_access(proxy, listener, &mut request));
+            let whole = proxy.resource(ResourceType::Listener, &names::gateway(url.port))?;
+            let narrow = |json| read_host(json, &url.host, &host).unwrap_or_default();
+            let filter = Fragment { json: narrow(&whole.json), unpatched: whole.unpatched.as_ref().map(narrow) };
+            if is_http(&filter.json) {
+                routes = follow_http(proxy, &filter, &mut backends, &request)?;
+            } else if let Some(rule) =
+                find_tcp_rule(proxy, gateway, listener, &url.host).filter(|_| !has_failed(&steps))
+            {
+                routes.push(tcp_route(
+                    &Outbound::for_gateway(proxy, &filter, &filter.json),
+                    Some(rule),
+                    &mut backends,
+                    &request,
+                )?);
+            } else if !has_failed(&steps) {
+                let why = if listener.is_http() {
+                    "the instance lacks this listener: see kumactl check"
+                } else {
+                    "no MeshTCPRoute serves this listener and hostname"
+                };
+                routes.push(refuse(None, format!("the connection is closed: {why}")));
+            }
+        }
+    }
+    if routes.iter().flat_map(|route| &route.values).any(|it| it.field.starts_with("externalAuth")) {
+        steps.push(build_step(
+            "Access",
+            RequestVerdict::Unknown,
+            "the service in externalAuth of the route must allow each request",
+        ));
+    }
+    let explanation = RequestExplanation {
+        verdict: RequestVerdict::Unknown,
+        partial: false,
+        from: proxy.summary(),
+        to: ExplainedService { name: format!("{url}{}", url.target), kri: String::new() },
+        scope: ScopeDecision {
+            address: Some(url.to_string()),
+            message: format!("at the MeshGateway {}", gateway.name()),
+            policy: None,
+        },
+        gateway: steps,
+        routes,
+        caveats: backends.caveats.into_iter().chain(proxy.facts.caveats_of(proxy.entry)).collect(),
+        observed: None,
+    };
+    Ok(CallerSide { explanation, questions: backends.questions })
+}
+
+fn has_failed(steps: &[GatewayStep]) -> bool {
+    steps.iter().any(|step| step.verdict == RequestVerdict::Failed)
+}
+
+fn refuse(status: Option<u64>, message: String) -> ExplainedRoute {
+    ExplainedRoute {
+        percent: 100.0,
+        message,
+        status,
+        verdict: Some(RequestVerdict::Failed),
+        ..ExplainedRoute::default()
+    }
+}
+
+fn normalize(url: &GatewayUrl, sample: &SampleRequest) -> Result<SampleRequest, ExplainError> {
+    let mut request = sample.clone();
+    if url.target.len() > 1 {
+        request = SampleRequest { headers: request.headers, ..SampleRequest::new("GET", &url.target, [])? };
+    }
+    while request.path.contains("//") {
+        request.path = request.path.replace("//", "/");
+    }
+    request.headers.insert("x-forwarded-proto".to_owned(), url.scheme.clone());
+    Ok(request)
+}
+
+fn follow_http(
+    proxy: &Configured<'_>,
+    filter: &Fragment,
+    backends: &mut Backends<'_>,
+    request: &SampleRequest,
+) -> Result<Vec<ExplainedRoute>, ExplainError> {
+    let path = request.path.split(';').next().unwrap_or_default().to_owned();
+    let without_parameters = SampleRequest { path, ..request.clone() };
+    let Some(selected) = without_parameters.select(&filter.json, &Regexes::default()) else {
+        return Ok(vec![unknown_route()]);
+    };
+    if selected.is_empty() {
+        return Ok(vec![refuse(Some(404), NO_ROUTE.to_owned())]);
+    }
+    let routes = selected.into_iter().map(|(route, percent)| {
+        http_route(&Outbound::for_gateway(proxy, filter, &route["route"]), backends, route, percent, request)
+    });
+    routes.collect()
+}
+
+fn find_tcp_rule(
+    proxy: &Configured<'_>,
+    gateway: &GatewayEntry,
+    listener: &GatewayListener,
+    host: &str,
+) -> Option<PolicyField> {
+    let routes = proxy.rules(MESH_TCP_ROUTE).policies;
+    let covering = attach_routes(&gateway.spec.conf, listener, &routes)
+        .into_iter()
+        .filter(|(name, _)| hostname::covers(name, host));
+    let (_, items) = covering.max_by_key(|(name, _)| hostname::rank(name))?;
+    items.first().map(|item| policy_field(&item.policy, format!("spec.to[{}]", item.rule_index)))
+}

@@ -1,0 +1,41 @@
+//! Built-in gateways on machines and on Kubernetes.
+
+use expect_test::expect_file;
+use kuma_2::{Conversion, convert_resources};
+
+use crate::fixtures::{MESH, convert, dataplanes, yaml};
+
+const UNIVERSAL: &str = include_str!("golden/gateway-universal.in.yaml");
+const KUBERNETES: &str = include_str!("golden/gateway-kubernetes.in.yaml");
+
+fn render(mut conversion: Conversion) -> String {
+    assert_eq!(conversion.refusals, []);
+    conversion.documents.retain(|it| it.to_string().contains("edge"));
+    let warnings = conversion.warnings.iter().map(|it| format!("# {it}\n")).filter(|it| it.contains("edge"));
+    String::from_iter(warnings) + &model::yaml::to_string_multiple(&conversion.documents)
+}
+
+#[test]
+fn tags_become_the_names_of_gateways_and_listeners() {
+    let conversion = convert(&[yaml(MESH), dataplanes(), yaml(UNIVERSAL)].concat());
+    expect_file!["golden/gateway-universal.out.yaml"].assert_eq(&render(conversion));
+}
+
+#[test]
+fn an_instance_becomes_a_gateway_that_keeps_its_permissions() {
+    let conversion = convert_resources(&yaml(KUBERNETES), "kuma-system");
+    expect_file!["golden/gateway-kubernetes.out.yaml"].assert_eq(&render(conversion));
+}
+
+#[test]
+fn a_gateway_is_withheld_if_it_could_accept_more_than_before() {
+    for (input, old, new, reason) in [
+        (UNIVERSAL, "tags: {port: secure}}\n  to", "tags: {port: typo}}\n  to", "selects no listener"),
+        (UNIVERSAL, "method: GET", "verb: GET", "unknown field"),
+        (KUBERNETES, "serviceType: LoadBalancer", "serviceType: ClusterIP", "public load balancer"),
+    ] {
+        let Conversion { documents, refusals, .. } = convert(&[dataplanes(), yaml(&input.replace(old, new))].concat());
+        assert!(refusals.iter().any(|it| it.message.contains(reason)), "{new}: {refusals:?}");
+        assert!(documents.iter().all(|it| it["type"] != "MeshGateway" && it["kind"] != "Gateway"), "{new}");
+    }
+}

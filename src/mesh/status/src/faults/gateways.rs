@@ -1,0 +1,30 @@
+//! Gateways that have no connected instance, and routes whose backends deny their gateway.
+
+use answers::gateways::{StoredGateways, list_denied_routes};
+use model::Unapplied;
+use model::UnappliedReason::NoGatewayInstance;
+use model::registry::MESH_GATEWAY;
+use store::State;
+
+use crate::service::StatusService;
+
+impl StatusService {
+    /// Each control plane reports its own MeshGateways. A global one needs an instance in any zone.
+    pub(super) fn list_offline_gateways(&self, state: &State) -> Vec<Unapplied> {
+        const MESSAGE: &str = "no instance is connected, so its clients may get no answer";
+        let mut found = Vec::new();
+        for first in state.first_in_each_mesh(MESH_GATEWAY) {
+            let gateways =
+                StoredGateways::new(|kind| state.in_mesh(kind, &first.mesh), |key| state.is_proxy_online(key));
+            let own = gateways.list_offline().filter(|it| it.is_local() == self.site.zone().is_some());
+            found.extend(own.map(|it| Unapplied::new(&it.key, NoGatewayInstance, MESSAGE)));
+        }
+        found
+    }
+
+    /// The result is the same on all replicas.
+    pub(super) fn list_denied_gateway_routes(&self, state: &State) -> Vec<Unapplied> {
+        let views = state.first_in_each_mesh(MESH_GATEWAY).filter_map(|first| self.running.as_ref()?.view(&first.mesh));
+        views.flat_map(|(view, _)| list_denied_routes(&view)).collect()
+    }
+}

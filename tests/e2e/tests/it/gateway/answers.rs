@@ -1,0 +1,118 @@
+//! What `kumactl` says about a gateway, from its creation to a bad change of its route.
+
+use anyhow::{Result, ensure};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use sandbox::free_ports;
+use serde_json::{Value, json};
+use test_support::poll;
+
+use super::edge::{TestCa, curl, expect, forward, https, route, rule, secret, start_gateway, target};
+use crate::application::Application;
+use crate::kumactl::Kumactl;
+use crate::request_permissions::Issuer;
+use crate::services::Services;
+use crate::world::{SOON, allow};
+
+fn document(kind: &str, spec: &Value) -> Value {
+    json!({"type": kind, "mesh": "default", "name": "edge", "spec": spec})
+}
+
+fn gateway(listeners: &Value) -> Value {
+    document("MeshGateway", &json!({"conf": {"listeners": listeners}}))
+}
+
+fn shop(prefix: &str) -> Value {
+    document("MeshHTTPRoute", &route(&[], &[rule(prefix, forward("app"))]))
+}
+
+fn allow_only(workload: &str) -> Value {
+    allow("Exact", &format!("spiffe://default.default.mesh.local/workload/{workload}"))
+}
+
+/// The output of a command and its exit code, which must contain these texts.
+async fn run(kumactl: &Kumactl, command: &str, input: &[Value], texts: &[&str]) -> Result<String> {
+    let input = String::from_iter(input.iter().map(|it| format!("---\n{it}\n")));
+    let (code, out, err) = kumactl.run(&Vec::from_iter(command.split(' ')), &input).await?;
+    let output = format!("$ kumactl {command}\n{err}{out}exit {}", code.unwrap_or(-1));
+    println!("{output}");
+    ensure!(texts.iter().all(|text| output.contains(text)), "expected {texts:?} in\n{output}");
+    Ok(output)
+}
+
+async fn run_until(kumactl: &Kumactl, command: &str, texts: &[&str]) -> Result<String> {
+    poll(command, SOON, async || run(kumactl, command, &[], &[]).await, |it| texts.iter().all(|text| it.contains(text)))
+        .await
+}
+
+#[tokio::test]
+async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let (mut mesh, [port, private]) = (Services::start(&[("app", &application)]).await?, free_ports()?);
+    let (kumactl, ca) =
+        (&Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?, TestCa::new(&mesh.sandbox)?);
+    let (listeners, url) = (
+        json!([https(port, "*", &["tls"]), {"port": private, "protocol": "HTTP"}]),
+        format!("https://shop.test:{port}/cart"),
+    );
+    let (pem, explain) = (ca.issue("tls", "shop.test")?, format!("explain request {url}"));
+    let all = [secret("tls", &pem), gateway(&listeners), shop("/cart"), allow_only("edge")];
+    let created = run(kumactl, "apply --wait -f -", &all, &["exit 0"]).await?;
+    ensure!(!created.contains("matches no") && !created.contains("there is no"), created);
+    run(kumactl, "check", &[], &["NoGatewayInstance", "exit 1"]).await?;
+    run(kumactl, &explain, &[], &["has no instance"]).await?;
+
+    start_gateway(&mut mesh, &listeners).await?;
+    expect(&mesh, &url, " 200").await?;
+    run_until(kumactl, "get meshgateways", &["1/1", "/HTTPS"]).await?;
+    run(kumactl, &explain, &[], &["Result:  Allowed", "is valid until", "spec.to[0].rules[0]"]).await?;
+    run(kumactl, &explain.replace("shop", "typo"), &[], &["Result:  Failed", "is not for typo.test"]).await?;
+
+    let wrong = [secret("tls", &ca.issue("other", "other.test")?)];
+    let mut shown = run(kumactl, "diff -f -", &wrong, &["edge-1", "no usable certificate"]).await?;
+    for page in ["_config", "xds"] {
+        shown += &mesh
+            .control_plane
+            .until(&format!("/meshes/default/dataplanes/edge-1/{page}"), SOON, Value::is_object)
+            .await?
+            .to_string();
+    }
+    let renewed = [secret("tls", &ca.issue("tls", "shop.test")?)];
+    let waited = run(kumactl, "apply --wait -f -", &renewed, &["exit 0"]).await?;
+    ensure!(!waited.contains("affects no") && !waited.contains("Warning"), waited);
+    shown += &run(kumactl, "history -o json", &[], &["exit 0"]).await?;
+    for part in ["PRIVATE KEY".to_owned(), BASE64_STANDARD.encode("-----BEGIN PRIVATE"), BASE64_STANDARD.encode(&pem)] {
+        ensure!(!shown.contains(&part), "the output has {part}");
+    }
+
+    let mut tokens = Issuer::new()?.policy(false);
+    tokens["targetRef"] = target(&private.to_string());
+    mesh.apply("MeshRequestAuthentication", "edge", tokens).await?;
+    let requests = format!("--rate 40/s {url}?[1-20] http://shop.test:{private}/cart?[1-10]");
+    let clients = async { while curl(&mesh.sandbox, &requests).await.is_ok() {} };
+    tokio::select! {
+        () = clients => anyhow::bail!("curl does not run"),
+        result = watch_traffic(kumactl) => result?,
+    }
+
+    run(kumactl, "apply --wait -f -", &[allow_only("client")], &["calls to https://shop.test"]).await?;
+    run(kumactl, "check", &[], &["calls of the gateway", "exit 1"]).await?;
+    let taken = gateway(&json!([{"port": application.port(), "protocol": "HTTP"}]));
+    run(kumactl, "apply -f -", &[taken], &["has no listener"]).await?;
+    let is_blamed = |it: &Value| it["reason"] == "RejectedByEnvoy" && it["origins"][0]["type"] == "MeshGateway";
+    mesh.control_plane
+        .until("/faults", SOON, |all: &Value| all["items"].as_array().is_some_and(|it| it.iter().any(is_blamed)))
+        .await
+        .map(drop)
+}
+
+/// A third of the requests lack a token.
+async fn watch_traffic(kumactl: &Kumactl) -> Result<()> {
+    run_until(kumactl, "top", &["edge@gateway", "denied"]).await?;
+    run(kumactl, "top edge@gateway", &[], &["edge-1", "401"]).await?;
+    let permissions = run_until(kumactl, "generate permissions", &["/workload/edge"]).await?;
+    ensure!(!permissions.contains("workload: edge"), permissions);
+    run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "fail (no route)"]).await?;
+    run(kumactl, "get meshhttproute edge -o yaml", &[], &["/cart"]).await?;
+    run(kumactl, "check", &[], &["exit 0"]).await.map(drop)
+}
