@@ -57,6 +57,7 @@ fn a_url_is_followed_to_the_step_that_decides() {
         (vec![], "http://shop.test:81", "Failed", "no listener"),
         (vec![], "http://shop.test:443", "Failed", "another protocol"),
         (vec![], "https://shop.test/cart", "Failed", "does not exist"),
+        (vec![], "http://shop.test/cart;a/b", "Failed", "answers 400"),
         (vec![], "api", "Allowed", "by a route of the gateway"),
         (vec![], "idle", "OutOfScope", "add a route"),
         (vec![shop("typo")], "http://shop.test/cart", "Failed", "answers 500"),

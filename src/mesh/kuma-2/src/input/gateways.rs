@@ -69,7 +69,7 @@ impl<'a> KnownGateway<'a> {
     pub(crate) fn describe_pods(&self) -> Option<(String, KnownProxy)> {
         let (instance, namespace) = self.find_deployment()?;
         let (tags, selector) = (read_instance_tags(instance)?, one_label(GATEWAY, &self.name()));
-        let account = one_label(SERVICE_ACCOUNT, &format!("{}-kuma", instance.name));
+        let account = one_label(SERVICE_ACCOUNT, &name_service_account(instance));
         let labels =
             Labels::from_iter([selector.clone(), one_label(NAMESPACE, namespace), account].into_iter().flatten());
         let (service, inbounds) = (tags.get(SERVICE)?.clone(), vec![(String::new(), tags)]);
@@ -103,6 +103,11 @@ impl<'a> KnownGateway<'a> {
         let suffix = |name| if selected.len() > 1 { format!("-{name}") } else { String::new() };
         selected.iter().map(|it| (suffix(&it.name), reference(Some(&it.name)))).collect()
     }
+}
+
+/// The one that the control plane creates for the Gateway that replaces a MeshGatewayInstance.
+pub(crate) fn name_service_account(instance: &OldResource) -> String {
+    format!("{}-kuma", instance.name)
 }
 
 /// The conversion of the resource refuses malformed tags.

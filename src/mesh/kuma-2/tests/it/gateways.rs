@@ -32,7 +32,7 @@ fn a_gateway_is_withheld_if_it_could_accept_more_than_before() {
     for (input, old, new, reason) in [
         (UNIVERSAL, "tags: {port: secure}}\n  to", "tags: {port: typo}}\n  to", "selects no listener"),
         (UNIVERSAL, "method: GET", "verb: GET", "unknown field"),
-        (KUBERNETES, "serviceType: LoadBalancer", "serviceType: ClusterIP", "public load balancer"),
+        (KUBERNETES, "serviceType", "servicetype", "unknown field"),
     ] {
         let Conversion { documents, refusals, .. } = convert(&[dataplanes(), yaml(&input.replace(old, new))].concat());
         assert!(refusals.iter().any(|it| it.message.contains(reason)), "{new}: {refusals:?}");

@@ -108,8 +108,8 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
 
 /// A third of the requests lack a token.
 async fn watch_traffic(kumactl: &Kumactl) -> Result<()> {
-    run_until(kumactl, "top", &["edge@gateway", "denied"]).await?;
-    run(kumactl, "top edge@gateway", &[], &["edge-1", "401"]).await?;
+    run_until(kumactl, "top services", &["edge@gateway", "denied"]).await?;
+    run(kumactl, "top service edge@gateway", &[], &["edge-1", "401"]).await?;
     let permissions = run_until(kumactl, "generate permissions", &["/workload/edge"]).await?;
     ensure!(!permissions.contains("workload: edge"), permissions);
     run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "fail (no route)"]).await?;

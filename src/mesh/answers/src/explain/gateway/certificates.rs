@@ -1,5 +1,6 @@
 //! Whether a client accepts the certificate of a gateway. The CAs that it trusts are unknown.
 
+use api_types::RequestVerdict;
 use model::Timestamp;
 use model::kinds::mesh_gateway::GatewayTls;
 use xds::generators::gateway::select_certificates;
@@ -22,7 +23,7 @@ pub(super) fn check_certificates(
     tls: &GatewayTls,
     host: &str,
     now: Timestamp,
-) -> Result<String, String> {
+) -> (RequestVerdict, String) {
     let usable = Vec::from_iter(tls.certificates.iter().filter_map(|it| gateway.certificate(it)));
     let (selected, mut served, mut works) = (select_certificates(&usable, host), Vec::new(), !usable.is_empty());
     let mut unusable = Vec::new();
@@ -44,5 +45,9 @@ pub(super) fn check_certificates(
             Ok(_) => {}
         }
     }
-    if works { Ok(served.join("; ")) } else { Err([served, unusable].concat().join("; ")) }
+    if works {
+        (RequestVerdict::Allowed, served.join("; "))
+    } else {
+        (RequestVerdict::Failed, format!("the handshake fails: {}", [served, unusable].concat().join("; ")))
+    }
 }

@@ -10,6 +10,7 @@ use crate::json::{list, text};
 
 const SERVER_NAMES: &str = "/filterChainMatch/serverNames";
 const DOMAINS: &str = "/domains";
+const BAD_REQUEST: u16 = 400;
 
 /// The names and wildcards that a listener tells apart.
 pub(crate) fn list_hostnames(listener: &Value) -> BTreeSet<&str> {
@@ -26,6 +27,10 @@ pub(crate) fn read_host(listener: &Value, server_name: &str, host: &str) -> Opti
     if is_http(filter) {
         let host = find_most_specific(&filter["routeConfig"]["virtualHosts"], DOMAINS, host);
         narrowed["routeConfig"] = json!({"virtualHosts": [host]});
+        // `steps::check_syntax` explains the routes that refuse malformed requests.
+        if let Some(Value::Array(routes)) = narrowed.pointer_mut("/routeConfig/virtualHosts/0/routes") {
+            routes.retain(|route| route["directResponse"]["status"] != BAD_REQUEST);
+        }
     }
     Some(narrowed)
 }

@@ -10,4 +10,4 @@ pub(crate) use certificates::lacks_name;
 pub(crate) use hosts::{list_hostnames, read_host};
 pub(super) use request::explain;
 pub(super) use steps::build_step;
-pub(crate) use url::{GatewayUrl, list_urls};
+pub(crate) use url::{GatewayUrl, Refusal, list_urls};

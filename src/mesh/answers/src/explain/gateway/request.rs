@@ -62,12 +62,7 @@ pub(in crate::explain) fn explain(
                     &request,
                 )?);
             } else if !has_failed(&steps) {
-                let why = if listener.is_http() {
-                    "the instance lacks this listener: see kumactl check"
-                } else {
-                    "no MeshTCPRoute serves this listener and hostname"
-                };
-                routes.push(refuse(None, format!("the connection is closed: {why}")));
+                routes.push(explain_closure(listener));
             }
         }
     }
@@ -108,6 +103,15 @@ fn refuse(status: Option<u64>, message: String) -> ExplainedRoute {
         verdict: Some(RequestVerdict::Failed),
         ..ExplainedRoute::default()
     }
+}
+
+fn explain_closure(listener: &GatewayListener) -> ExplainedRoute {
+    let why = if listener.is_http() {
+        "the instance lacks this listener: see kumactl check"
+    } else {
+        "no MeshTCPRoute serves this listener and hostname"
+    };
+    refuse(None, format!("the connection is closed: {why}"))
 }
 
 fn normalize(url: &GatewayUrl, sample: &SampleRequest) -> Result<SampleRequest, ExplainError> {

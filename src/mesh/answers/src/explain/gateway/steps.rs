@@ -46,10 +46,7 @@ pub(super) fn check_handshake(
             listener.uses_tls().then(|| build_step("TLS", Allowed, "it is passed through to the application")),
         );
     };
-    let of_server = match check_certificates(gateway, tls, host, now) {
-        Ok(message) => (Allowed, message),
-        Err(why) => (Failed, format!("the handshake fails: {why}")),
-    };
+    let of_server = check_certificates(gateway, tls, host, now);
     let of_client = tls.client_validation.as_ref().and_then(|validation| {
         let (name, is_required) =
             (validation.ca.name(), matches!(validation.mode, None | Some(ClientValidationMode::Required)));
@@ -70,7 +67,12 @@ pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
             format!("the gateway answers 400: the header {name} has an underscore"),
         ));
     }
-    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| request.path.to_ascii_uppercase().contains(it));
+    let path = request.path.to_ascii_uppercase();
+    let follows_dots = ["/.;", "/..;", "/.%3B", "/..%3B"].iter().any(|it| path.contains(it));
+    if follows_dots || path.split_once(';').is_some_and(|(_, rest)| rest.contains('/')) {
+        return Some(build_step("HTTP", Failed, "the gateway answers 400: a semicolon makes the path ambiguous"));
+    }
+    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| path.contains(it));
     has_escaped_slash.then(|| build_step("HTTP", Redirected, "the gateway redirects to the path without %2F and %5C"))
 }
 

@@ -18,6 +18,21 @@ pub(crate) struct GatewayUrl {
     pub(super) target: String,
 }
 
+/// Why a client does not get as far as a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("the instances have no MeshGateway")]
+    NoGateway,
+    #[error("the gateway has no listener for this port and hostname")]
+    NoListener,
+    #[error("the listener on this port has another protocol")]
+    OtherProtocol,
+    #[error("the listener has no usable certificate for this hostname")]
+    NoCertificate,
+    #[error("the connection is closed: a route, its backend or a Secret is missing")]
+    Closed,
+}
+
 impl GatewayUrl {
     pub(crate) fn new(listener: &GatewayListener, host: &str) -> Self {
         let scheme = listener.protocol.as_str().to_ascii_lowercase();
@@ -51,13 +66,11 @@ impl GatewayUrl {
     }
 
     /// The listener that accepts the client, or why there is none.
-    pub(crate) fn find_listener<'a>(&self, conf: &'a GatewayConf) -> Result<&'a GatewayListener, &'static str> {
-        let listener = conf
-            .find_listener(self.port, &self.host)
-            .ok_or("the gateway has no listener for this port and hostname")?;
+    pub(crate) fn find_listener<'a>(&self, conf: &'a GatewayConf) -> Result<&'a GatewayListener, Refusal> {
+        let listener = conf.find_listener(self.port, &self.host).ok_or(Refusal::NoListener)?;
         let uses_tls = matches!(&*self.scheme, "https" | "tls");
         let fits = listener.protocol == GatewayProtocol::Tcp || listener.uses_tls() == uses_tls;
-        if fits { Ok(listener) } else { Err("the listener on this port has another protocol") }
+        if fits { Ok(listener) } else { Err(Refusal::OtherProtocol) }
     }
 }
 

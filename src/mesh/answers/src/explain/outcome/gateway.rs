@@ -7,7 +7,7 @@ use xds::view::GatewayEntry;
 use xds::{ProxyConfig, ResourceType, inspect, names};
 
 use super::routing::{Action, Routing};
-use crate::explain::gateway::{GatewayUrl, lacks_name, list_hostnames, read_host};
+use crate::explain::gateway::{GatewayUrl, Refusal, lacks_name, list_hostnames, read_host};
 use crate::explain::generated::{clusters, routes};
 
 /// The URLs with another listener or other routes, or with a cluster for which `is_changed` holds.
@@ -34,7 +34,7 @@ pub(crate) fn compare_gateway(
         for url in BTreeSet::from_iter(urls) {
             let (before, mut after) = (connect(gateways[0], old, &url), connect(gateways[1], new, &url));
             if before.is_ok() && gateways.map(|it| lacks_certificate(it, &url)) == [Some(false), Some(true)] {
-                after = Err("the listener has no usable certificate for this hostname");
+                after = Err(Refusal::NoCertificate);
             }
             let actions = after.iter().flat_map(|filter| routes(filter).iter().map(|it| &it["route"]).chain([filter]));
             let has_changed_cluster = actions.flat_map(clusters).any(|(name, _)| is_changed(name));
@@ -47,10 +47,9 @@ pub(crate) fn compare_gateway(
 }
 
 /// The filter that gets the connection, or why there is none.
-fn connect(gateway: Option<&GatewayEntry>, listener: &Value, url: &GatewayUrl) -> Result<Value, &'static str> {
-    url.find_listener(&gateway.ok_or("the instances have no MeshGateway")?.spec.conf)?;
-    read_host(listener, &url.host, &url.host)
-        .ok_or("the connection is closed: a route, its backend or a Secret is missing")
+fn connect(gateway: Option<&GatewayEntry>, listener: &Value, url: &GatewayUrl) -> Result<Value, Refusal> {
+    url.find_listener(&gateway.ok_or(Refusal::NoGateway)?.spec.conf)?;
+    read_host(listener, &url.host, &url.host).ok_or(Refusal::Closed)
 }
 
 /// `None` unless the gateway terminates TLS for the URL.
@@ -58,7 +57,7 @@ fn lacks_certificate(gateway: Option<&GatewayEntry>, url: &GatewayUrl) -> Option
     Some(lacks_name(gateway?, url.find_listener(&gateway?.spec.conf).ok()?.terminated_tls()?, &url.host))
 }
 
-fn compare_host(before: Value, after: Result<Value, &str>) -> Routing {
+fn compare_host(before: Value, after: Result<Value, Refusal>) -> Routing {
     let refusal = after.as_ref().err().copied();
     let mut routing = Routing::compare_filters([before, after.unwrap_or_default()]);
     routing.classes.retain_mut(|class| {
@@ -68,7 +67,7 @@ fn compare_host(before: Value, after: Result<Value, &str>) -> Routing {
             class.shares[0].clear();
         }
         if let Some(why) = refusal {
-            class.shares[1] = vec![(Action::Fail(why.to_owned()), 100.0)];
+            class.shares[1] = vec![(Action::Fail(why.to_string()), 100.0)];
         }
         was_served || is_served
     });

@@ -1,34 +1,47 @@
 //! A MeshGatewayInstance and its MeshGateway become a Gateway of the Gateway API.
 
-use model::labels::MESH;
+use model::labels::{MESH, value_violations};
+use model::names::dns_1035_label;
 use model::{Labels, registry};
 use serde_json::{Value, json};
 
 use crate::input::fields::{items, move_all, take, take_as, without_nulls};
-use crate::input::gateways::KnownGateway;
+use crate::input::gateways::{KnownGateway, name_service_account};
 use crate::input::tags::ANY;
 use crate::output::job::ResourceJob;
 use crate::report::{Result, refuse};
 
+const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
+/// They do not decide who can reach the gateway.
+const DEPLOYMENT_FIELDS: [&str; 3] = ["replicas", "resources", "podTemplate"];
+
 /// Its MeshGateway writes the Gateway.
 pub(crate) fn check_instance(job: &mut ResourceJob<'_>) -> Result<()> {
-    job.inventory.find_gateway(job.old)?;
-    let mut spec = job.old.spec.clone();
+    let old = job.old;
+    let name = job.inventory.find_gateway(old)?.name();
+    // Otherwise the control plane derives other names than those in the new policies.
+    if !value_violations(&name).is_empty() || !dns_1035_label(&name_service_account(old)).is_empty() {
+        return refuse("metadata.name", "choose a shorter name without dots");
+    }
+    for field in DEPLOYMENT_FIELDS.into_iter().filter(|field| old.spec.get(field).is_some()) {
+        job.warn(&format!("spec.{field}"), "is left out: set it in the Deployment of the Gateway");
+    }
+    read_service(old.spec.clone()).map(drop)
+}
+
+/// The settings for the Service in the spec of a MeshGatewayInstance.
+fn read_service(mut spec: Value) -> Result<Value> {
     take_as::<Labels>("spec", &mut spec, "tags")?;
-    let is_private = take(&mut spec, "serviceType").is_some_and(|it| it != "LoadBalancer");
-    if is_private || spec.get("serviceTemplate").is_some() {
-        let field = if is_private { "spec.serviceType" } else { "spec.serviceTemplate" };
-        return refuse(
-            field,
-            "a Gateway gets a public load balancer by default: remove this field, and set it in spec.infrastructure of the result before you apply that",
-        );
+    for field in DEPLOYMENT_FIELDS {
+        take(&mut spec, field);
     }
-    for field in ["replicas", "resources", "podTemplate"] {
-        if take(&mut spec, field).is_some() {
-            job.warn(&format!("spec.{field}"), "is left out: set it in spec.infrastructure of the Gateway");
-        }
-    }
-    move_all("spec", spec, &[]).map(drop)
+    let moves = [
+        ("serviceType", "type"),
+        ("serviceTemplate.metadata.annotations", "metadata.annotations"),
+        ("serviceTemplate.metadata.labels", "metadata.labels"),
+        ("serviceTemplate.spec.loadBalancerIP", "address.value"),
+    ];
+    move_all("spec", spec, &moves)
 }
 
 /// `listeners` are those of a valid MeshGateway.
@@ -69,10 +82,13 @@ pub(super) fn build_gateway(job: &mut ResourceJob<'_>, gateway: &KnownGateway<'_
         converted.push(json!({"name": it["name"], "port": it["port"], "protocol": it["protocol"], "hostname": hostname, "tls": tls}));
     }
     job.warn("", format!("becomes a Gateway with a new Service and address; Gateway API routes in the namespace {namespace} can attach to it"));
+    let service = read_service(instance.spec.clone())?;
+    let annotations = service.get("type").map(|kind| json!({SERVICE_TYPE: kind}));
+    let addresses = service.get("address").map(|address| [address]);
     Ok(without_nulls(json!({
         "apiVersion": "gateway.networking.k8s.io/v1",
         "kind": "Gateway",
-        "metadata": {"name": instance.name, "namespace": namespace, "labels": {MESH: job.old.mesh}},
-        "spec": {"gatewayClassName": "kuma", "listeners": converted},
+        "metadata": {"name": instance.name, "namespace": namespace, "labels": {MESH: job.old.mesh}, "annotations": annotations},
+        "spec": {"gatewayClassName": "kuma", "listeners": converted, "addresses": addresses, "infrastructure": service["metadata"]},
     })))
 }

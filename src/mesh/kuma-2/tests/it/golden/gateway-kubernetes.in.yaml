@@ -1,7 +1,7 @@
 apiVersion: kuma.io/v1alpha1
 kind: MeshGatewayInstance
 metadata: {name: edge, namespace: shop}
-spec: {replicas: 2, serviceType: LoadBalancer, tags: {kuma.io/service: door}}
+spec: {replicas: 2, serviceType: ClusterIP, tags: {kuma.io/service: door}}
 ---
 apiVersion: kuma.io/v1alpha1
 kind: MeshGateway
