@@ -33,8 +33,6 @@ fn start() -> World {
     let mut world =
         World::new(&[mesh(), INSTANCES.map(instance).into(), vec![gateway("*.test"), route("a", "a.test")]].concat());
     for name in INSTANCES {
-        world.config(name);
-        world.metadata_mut(name).transparent_proxy = None;
         assert_eq!(world.names(name, Endpoint), [BACKEND]);
     }
     world
