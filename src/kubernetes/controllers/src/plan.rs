@@ -302,7 +302,9 @@ impl Planner<'_> {
         let mut wanted = mesh_services(service, &facts);
         let newest = self.newest_meshed_pod(space, service);
         let warnings = self.service_warnings(space, service, &wanted, newest);
-        if let Some(mesh) = self.view.gateway_backends.find_mesh(namespace, name) {
+        if let Some(mesh) =
+            self.view.gateway_backends.find_mesh(namespace, name, services.first().map(|it| &*it.key.mesh))
+        {
             wanted.add_gateway_backend(service, &facts, mesh);
         }
         let mut plan = Plan {

@@ -216,7 +216,8 @@ fn http_to_a_local_port_needs_the_right_to_patch_proxies() {
     let state = store_restricted_users();
     for (user, protocol, is_allowed) in [("editor", "GRPC", true), ("editor", "HTTP", false), ("admin", "HTTP", true)] {
         let spec = format!("{{rules: [{{default: {{protocol: {protocol}, localPort: 9191}}}}]}}");
-        let (key, policy) = admit(&format!("{{type: MeshExternalAuthorization, mesh: shop, name: a, spec: {spec}}}")).unwrap();
+        let (key, policy) =
+            admit(&format!("{{type: MeshExternalAuthorization, mesh: shop, name: a, spec: {spec}}}")).unwrap();
         let checked = load(user, &Site::Global, &state).check_write(&state, &key, Some(&policy.spec), None);
         assert_eq!(checked.is_ok(), is_allowed, "{user} {protocol}");
     }

@@ -41,13 +41,19 @@ impl ServedKinds {
         Some(Collection::new(format!("/apis/{}/{plural}", self.versions.get(plural)?)))
     }
 
-    /// Waits until the cluster serves something else, and returns that.
+    /// Waits until the cluster serves something else, and returns that. The loss of a kind must be seen twice, because it deletes
+    /// configuration.
     pub(super) async fn changed(&self, api: &KubernetesApi) -> Self {
-        let mut backoff = API_BACKOFF;
+        let (mut backoff, mut previous) = (API_BACKOFF, self.clone());
         loop {
             let pause = match self.discover(api).await {
-                Ok(served) if served != *self => return served,
-                Ok(_) => INTERVAL,
+                Ok(served) => {
+                    if served != *self && (served == previous || self.versions.keys().all(|it| served.has(it))) {
+                        return served;
+                    }
+                    previous = served;
+                    INTERVAL
+                }
                 Err(error) => backoff.next_pause_after(error.retry_after()),
             };
             tokio::time::sleep(pause).await;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::controllers::gateway_api::gateways::{
-    CertificateFacts, ConvertedGateway, DEFAULT_CLASS, GatewayLayout, InfrastructureKind, build_default_class,
-    convert_gateway, is_owned_by_gateway, name_infrastructure,
+    CertificateFacts, ConvertedGateway, DEFAULT_CLASS, GRANTED_COPY_PREFIX, GatewayLayout, InfrastructureKind,
+    build_default_class, convert_gateway, is_owned_by_gateway, name_infrastructure,
 };
 use kubernetes_convert::objects::{MetadataView, ObjectMeta};
 use model::Key;
@@ -63,12 +63,15 @@ impl Reconciler<'_> {
             }
         };
         let mut written = self.write_mesh_gateway(&converted, &stored).await;
-        if written.is_ok() && layout.gateway.metadata.deletion_timestamp.is_none() {
+        let is_stored = written.is_ok();
+        if is_stored && layout.gateway.metadata.deletion_timestamp.is_none() {
             written = self.apply_infrastructure(cluster, &layout.gateway.metadata, &converted).await;
         }
-        // Also after an error, or the author could hold on to a key whose ReferenceGrant is gone.
+        // After an error the previous MeshGateway runs on with its Secrets, but without a key whose ReferenceGrant may be gone.
         let mut surplus = stored;
-        surplus.retain(|name, _| !converted.secrets.contains_key(name));
+        surplus.retain(|name, _| {
+            !converted.secrets.contains_key(name) && (is_stored || name.starts_with(GRANTED_COPY_PREFIX))
+        });
         written = written.and(self.delete_copies(&surplus).await);
         if written.is_ok() || !awaits_retry {
             self.report_gateway(cluster, layout, &converted, written.as_ref().err().map(ToString::to_string)).await?;

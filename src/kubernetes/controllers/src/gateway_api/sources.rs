@@ -19,6 +19,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 pub(super) struct SourceCache {
     pub(super) contents: PemSources,
     users: BTreeMap<Subject, BTreeSet<PemSource>>,
+    /// Valid objects that were unusable at the last read. That counts only when it repeats: they may be being recreated.
+    doubted: BTreeSet<PemSource>,
     /// Reads each object once more.
     round: Option<BoxStream<'static, (PemSource, PemContent)>>,
 }
@@ -50,10 +52,15 @@ impl SourceCache {
             let Some((source, content)) = round.next().await else {
                 let used = BTreeSet::from_iter(self.users.values().flatten());
                 self.contents.retain(|source, _| used.contains(source));
+                self.doubted.retain(|source| used.contains(source));
                 self.round = None;
                 continue;
             };
-            if self.contents.insert(source.clone(), content.clone()) != Some(content) {
+            let is_valid = |it: &PemContent| matches!(it, PemContent::Valid(_));
+            if !self.doubted.remove(&source) && !is_valid(&content) && self.contents.get(&source).is_some_and(is_valid)
+            {
+                self.doubted.insert(source);
+            } else if self.contents.insert(source.clone(), content.clone()) != Some(content) {
                 return queue.extend(
                     self.users.iter().filter(|(_, used)| used.contains(&source)).map(|(user, _)| user.clone()),
                 );

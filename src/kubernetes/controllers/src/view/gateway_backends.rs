@@ -35,9 +35,10 @@ impl GatewayBackends {
         changed
     }
 
-    /// The mesh of a gateway that has a route to the Service.
-    pub(crate) fn find_mesh(&self, namespace: &str, name: &str) -> Option<&str> {
-        Some(&self.0.get(&(namespace.to_owned(), name.to_owned()))?.first()?.mesh)
+    /// The mesh of a gateway that has a route to the Service. The `current` one of its MeshService takes precedence.
+    pub(crate) fn find_mesh(&self, namespace: &str, name: &str, current: Option<&str>) -> Option<&str> {
+        let routes = self.0.get(&(namespace.to_owned(), name.to_owned()))?;
+        routes.iter().map(|it| &*it.mesh).min_by_key(|mesh| Some(*mesh) != current)
     }
 }
 

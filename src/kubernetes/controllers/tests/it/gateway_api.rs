@@ -23,7 +23,13 @@ async fn create(cluster: &TestCluster, kind: &str, namespace: &str, spec: Value)
 /// Creates the Service `web` and a route to it, and waits until that is accepted.
 async fn route_to_web(cluster: &TestCluster, namespace: &str, parent: Value) {
     let spec = json!({"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]});
-    request(cluster, Method::POST, &format!("/api/v1/namespaces/{namespace}/services"), json!({"metadata": {"name": "web"}, "spec": spec})).await;
+    request(
+        cluster,
+        Method::POST,
+        &format!("/api/v1/namespaces/{namespace}/services"),
+        json!({"metadata": {"name": "web"}, "spec": spec}),
+    )
+    .await;
     let spec = json!({"parentRefs": [parent], "rules": [{"backendRefs": [{"name": "web", "port": 80}]}]});
     let route = create(cluster, "HTTPRoute", namespace, spec).await;
     for condition in [0, 1] {
@@ -36,7 +42,8 @@ pub(crate) async fn a_gateway_is_run_with_its_certificate_and_its_routes(cluster
     let errors = settings.errors.clone();
     let (store, _asked) = start_with(cluster, settings).await;
     let until_stored = async |expected: [usize; 3]| {
-        let count = async || Ok([MESH_GATEWAY, SECRET, MESH_HTTP_ROUTE].map(|kind| store.snapshot().list_kind(kind).count()));
+        let count =
+            async || Ok([MESH_GATEWAY, SECRET, MESH_HTTP_ROUTE].map(|kind| store.snapshot().list_kind(kind).count()));
         test_support::until("the resources are stored", count, |it| *it == expected).await.unwrap();
     };
     let pair = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
@@ -47,7 +54,8 @@ pub(crate) async fn a_gateway_is_run_with_its_certificate_and_its_routes(cluster
     let grant = create(cluster, "ReferenceGrant", "shop", json!({"from": [from], "to": [{"kind": "Secret"}]})).await;
 
     // The ServiceAccount of somebody else is not used.
-    request(cluster, Method::POST, &format!("{CORE}/serviceaccounts"), json!({"metadata": {"name": "edge-kuma"}})).await;
+    request(cluster, Method::POST, &format!("{CORE}/serviceaccounts"), json!({"metadata": {"name": "edge-kuma"}}))
+        .await;
     let tls = json!({"certificateRefs": [{"name": "tls", "namespace": "shop"}]});
     let spec = json!({"gatewayClassName": "kuma", "listeners": [{"name": "https", "port": 443, "protocol": "HTTPS", "tls": tls}]});
     let gateway = create(cluster, "Gateway", "default", spec).await;

@@ -9,7 +9,12 @@ use crate::running::{cluster, create_mesh, define, request, settings, start, sta
 
 async fn with_gateway_api() -> Option<TestCluster> {
     let cluster = cluster().await?;
-    for (kind, plural) in [("HTTPRoute", "httproutes"), ("ReferenceGrant", "referencegrants"), ("Gateway", "gateways"), ("GatewayClass", "gatewayclasses")] {
+    for (kind, plural) in [
+        ("HTTPRoute", "httproutes"),
+        ("ReferenceGrant", "referencegrants"),
+        ("Gateway", "gateways"),
+        ("GatewayClass", "gatewayclasses"),
+    ] {
         define(&cluster, "gateway.networking.k8s.io", "v1beta1", kind, plural).await;
     }
     create_mesh(&cluster).await;

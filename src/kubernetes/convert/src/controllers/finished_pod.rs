@@ -16,5 +16,7 @@ pub fn is_only_sidecar_left(pod: &PodView) -> bool {
         Some(status.state.terminated.as_ref().map(|end| end.exit_code))
     };
     let mut others = pod.spec.containers.iter().filter(|container| container.name != SIDECAR);
-    !pod.is_gateway() && end_of(SIDECAR) == Some(None) && others.all(|container| end_of(&container.name).flatten().is_some_and(is_last_try))
+    !pod.is_gateway()
+        && end_of(SIDECAR) == Some(None)
+        && others.all(|container| end_of(&container.name).flatten().is_some_and(is_last_try))
 }

@@ -13,7 +13,7 @@ use super::filters::set_redirect_ports;
 use super::gateways::{ListenerParent, name_uniquely};
 use super::parents::{Attachment, attach};
 use super::route_objects::{GatewayRouteKind, HttpRouteView};
-use super::rules::{Translation, leave_namespace, translate};
+use super::rules::{Translation, fail_requests, leave_namespace, translate};
 use super::status::{ParentStatus, RouteReport};
 use crate::annotations::mesh_of;
 use crate::controllers::derived::DerivedObject;
@@ -169,7 +169,6 @@ impl Builder<'_> {
         translation: &Translation,
         status: &mut ParentStatus,
     ) -> Result<(), ReferenceError> {
-        let HttpRouteView { kind, metadata, spec, .. } = self.route;
         let listeners = parent.select_listeners(self.route, &status.parent, self.namespace_labels)?;
         if parent.mesh != self.mesh {
             let message = format!("the Gateway is in another mesh: label the route {}: {}", labels::MESH, parent.mesh);
@@ -181,25 +180,40 @@ impl Builder<'_> {
                 "a TLSRoute cannot use a BackendTLSPolicy: use a listener with the mode Passthrough",
             ));
         }
+        let (sections, len_left) = (Vec::from_iter(listeners.iter().map(|it| &*it.section)), self.len_left);
+        let added = self.add_for_listeners(parent, &sections, &translation.rules);
+        // Otherwise another route could serve its requests without authorization.
+        if added.is_err() && translation.has_guarding_filter {
+            let failing = Vec::from_iter(translation.rules.iter().map(|rule| fail_requests(rule, self.route)));
+            self.len_left = len_left;
+            self.add_for_listeners(parent, &sections, &failing)?;
+        }
+        status.objects.extend(added?);
+        status.unresolved = status.unresolved.take().or_else(|| translation.missing_mesh_service.clone());
+        report_dropped_rules(translation, status)
+    }
+
+    /// Adds a policy for each listener, or none. Returns their names.
+    fn add_for_listeners(
+        &mut self,
+        parent: &ListenerParent,
+        sections: &[&str],
+        rules: &[Value],
+    ) -> Result<Vec<String>, ReferenceError> {
+        let HttpRouteView { kind, metadata, spec, .. } = self.route;
         let (gateway, mut policies) = (parent.name_mesh_gateway(), BTreeMap::new());
-        for listener in listeners {
+        for section in sections {
             let name = name_uniquely(
-                &format!("{}-{}-{}", metadata.name, metadata.namespace, listener.section),
-                &[kind.name(), &metadata.namespace, &metadata.name, &gateway, &listener.section],
+                &format!("{}-{}-{section}", metadata.name, metadata.namespace),
+                &[kind.name(), &metadata.namespace, &metadata.name, &gateway, section],
             );
-            let spec = build_gateway_spec(
-                (&gateway, &parent.gateway.0),
-                &listener.section,
-                &spec.hostnames,
-                &translation.rules,
-            );
+            let spec = build_gateway_spec((&gateway, &parent.gateway.0), section, &spec.hostnames, rules);
             self.reserve(stored_len(&spec))?;
             policies.insert(name.clone(), self.build_policy(name, self.system_namespace, spec)?);
         }
-        status.objects.extend(policies.keys().cloned());
+        let names = policies.keys().cloned().collect();
         self.objects.append(&mut policies);
-        status.unresolved = status.unresolved.take().or_else(|| translation.missing_mesh_service.clone());
-        report_dropped_rules(translation, status)
+        Ok(names)
     }
 
     fn check_usable(&self, translation: &Translation) -> Result<(), ReferenceError> {

@@ -39,8 +39,14 @@ pub(super) struct Translation {
 
 /// Translates all rules of a route, for the parents for which it has this role.
 pub(super) fn translate(route: &HttpRouteView, facts: &RouteFacts<'_>, role: RouteRole) -> Translation {
-    let mut translator =
-        Translator { route, facts, role, result: Translation::default(), violations: Violations::new() };
+    let mut translator = Translator {
+        route,
+        facts,
+        role,
+        result: Translation::default(),
+        violations: Violations::new(),
+        has_widened_match: false,
+    };
     if role != RouteRole::Gateway && !route.spec.hostnames.is_empty() {
         translator.note("spec.hostnames", "applies only to Gateways, match the header Host instead");
     }
@@ -52,8 +58,17 @@ pub(super) fn translate(route: &HttpRouteView, facts: &RouteFacts<'_>, role: Rou
         if route.kind.is_http() { translator.rule(rule, &path) } else { translator.tcp_rule(rule, &path) }
     }
     let mut result = translator.result;
+    if translator.has_widened_match {
+        result.rules.iter_mut().for_each(|rule| *rule = fail_requests(rule, route));
+        result.has_valid_rule = false;
+    }
     result.invalid.append(unsupported("spec", &route.spec.other));
     result
+}
+
+/// A rule with the same matches, whose requests fail.
+pub(super) fn fail_requests(rule: &Value, route: &HttpRouteView) -> Value {
+    json!({"matches": rule["matches"], "default": {"filters": [], "backendRefs": [no_backend(route)]}})
 }
 
 struct Translator<'a> {
@@ -63,6 +78,8 @@ struct Translator<'a> {
     result: Translation,
     /// The violations of the current rule.
     violations: Violations,
+    /// Then all rules fail, because any of them may rank above that match.
+    has_widened_match: bool,
 }
 
 impl Translator<'_> {
@@ -80,7 +97,7 @@ impl Translator<'_> {
         if self.violations.is_empty() && self.route.spec.other.is_empty() {
             self.result.has_valid_rule = true;
         } else {
-            rule["default"] = json!({"filters": [], "backendRefs": [no_backend(self.route)]});
+            rule = fail_requests(&rule, self.route);
         }
         self.result.invalid.append(std::mem::take(&mut self.violations));
         self.result.rules.extend((!matches.is_empty()).then_some(rule));
@@ -97,10 +114,13 @@ impl Translator<'_> {
         self.result.invalid.append(std::mem::take(&mut self.violations));
     }
 
-    /// The valid matches of a rule.
+    /// The valid matches of a rule. With external authorization, an invalid one is widened, so that no other rule gets its requests.
     fn matches(&mut self, rule: &HttpRouteRuleView, path: &str) -> Vec<Value> {
         let all_requests = [json!({})];
         let own = if rule.matches.is_empty() { &all_requests[..] } else { &rule.matches };
+        let mut filters = rule.filters.iter().chain(rule.backend_refs.iter().flat_map(|it| &it.filters));
+        let is_guarded = filters.any(|it| it["type"] == "ExternalAuth");
+        let check = |found: &Value| validate(&json!({"matches": [found], "default": {}}), "matches[0]");
         let mut valid = Vec::new();
         for (index, own) in own.iter().enumerate() {
             let found = if self.route.kind == GatewayRouteKind::Grpc {
@@ -108,8 +128,14 @@ impl Translator<'_> {
             } else {
                 matches::convert_http(own)
             };
-            let violations = validate(&json!({"matches": [found], "default": {}}), "matches[0]");
-            valid.extend(violations.is_empty().then_some(found));
+            let violations = check(&found);
+            if violations.is_empty() {
+                valid.push(found);
+            } else if is_guarded {
+                let wider = [json!({"path": found["path"]}), matches::convert_http(&Value::Null)];
+                valid.extend(wider.into_iter().find(|it| check(it).is_empty()));
+                self.has_widened_match = true;
+            }
             self.violations.nest(&format!("{path}.matches[{index}]"), violations);
         }
         valid

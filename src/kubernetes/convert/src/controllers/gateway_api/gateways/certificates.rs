@@ -12,6 +12,9 @@ use super::super::route_objects::ReferenceGrantView;
 use super::names::name_uniquely;
 use super::objects::{GatewayView, ObjectRef};
 
+/// Starts the name of the copy of a key from another namespace, which must not outlast its ReferenceGrant.
+pub const GRANTED_COPY_PREFIX: &str = "granted-";
+
 /// What has been read so far.
 pub type PemSources = BTreeMap<PemSource, PemContent>;
 
@@ -141,19 +144,21 @@ impl SecretCopies<'_> {
     ) -> (NamedSecret, Option<ReferenceError>) {
         let Some(source) = PemSource::new(PemForm::KeyPair, reference, &from.metadata.namespace) else {
             let message = format!("the certificate {:?} must be a Secret", reference.name);
-            return (self.name(from, &reference.name, ""), Some(ReferenceError::new(reason, message)));
+            return (self.name(from, "gateway-invalid", &reference.name), Some(ReferenceError::new(reason, message)));
         };
-        let secret = self.name(from, &source.name, &source.path());
+        let prefix = if source.namespace == from.metadata.namespace { "" } else { GRANTED_COPY_PREFIX };
+        let secret = self.name(from, &format!("{prefix}gateway-{}", source.name), &source.path());
         if let Err(error) = self.authorize(from, &source) {
             return (secret, Some(error));
         }
         let (pem, error) = match (source.look_up(self.facts.sources, reason), self.facts.stored.get(secret.name())) {
             (Ok(pem), _) => (Some(pem), None),
-            (Err(error), Some(previous)) if self.facts.sources.get(&source) != Some(&PemContent::Missing) => {
+            // Also after a deletion, which is the usual way to have a certificate issued again.
+            (Err(error), Some(previous)) => {
                 let message = format!("{}; its previous certificate stays in use", error.message);
                 (Some(previous.as_str()), Some(ReferenceError::new(reason, message)))
             }
-            (Err(error), _) => (None, Some(error)),
+            (Err(error), None) => (None, Some(error)),
         };
         self.copies.extend(pem.map(|pem| (secret.name().to_owned(), pem.to_owned())));
         (secret, error)
@@ -171,7 +176,7 @@ impl SecretCopies<'_> {
             self.authorize(from, &source)?;
             source.look_up(self.facts.sources, "InvalidCACertificateRef")
         }));
-        let secret = self.name(from, "client-ca", &port.to_string());
+        let secret = self.name(from, "gateway-client-ca", &port.to_string());
         self.copies.extend(pem.map(|pem| (secret.name().to_owned(), pem)));
         (secret, error)
     }
@@ -195,9 +200,6 @@ impl SecretCopies<'_> {
     /// Only those who have the same ReferenceGrants share a copy.
     fn name(&self, from: &GatewayView, readable: &str, id: &str) -> NamedSecret {
         let [mesh, gateway] = self.gateway;
-        NamedSecret::new(name_uniquely(
-            &format!("gateway-{readable}"),
-            &[mesh, gateway, &from.kind, &from.metadata.namespace, id],
-        ))
+        NamedSecret::new(name_uniquely(readable, &[mesh, gateway, &from.kind, &from.metadata.namespace, id]))
     }
 }

@@ -101,7 +101,7 @@ pub(super) fn build(
     Ok(InfrastructureKind::ALL.into_iter().zip([account, service, deployment]).collect())
 }
 
-/// The author of a Gateway may have no right to create Pods, and must not choose their identity or their environment.
+/// The author of a Gateway must not choose the mesh identity of its Pods, or the environment of their proxy.
 fn check_metadata(given: &InfrastructureSpec, workload_labels: &[String]) -> Result<(), ReferenceError> {
     let invalid = |message| ReferenceError::new("InvalidParameters", message);
     refuse_fields("spec.infrastructure", &given.other).map_err(|why| invalid(why.message))?;

@@ -6,13 +6,19 @@ use std::sync::Arc;
 use model::Labels;
 use model::kinds::data_source::NamedSecret;
 use model::kinds::mesh_gateway::{GatewayConf, GatewayListener, GatewayProtocol, GatewayTls, GatewayTlsMode, hostname};
+use serde_json::json;
 
 use super::super::conditions::{ReferenceError, refuse_fields};
 use super::super::route_objects::{GATEWAY_GROUP, GatewayRouteKind, HttpRouteView, ParentObject};
 use super::names::name_mesh_gateway;
-use super::objects::{GatewayView, ListenerSpec, ObjectRef};
+use super::objects::{GatewayView, ListenerSpec, ListenerTlsSpec, ObjectRef};
 use crate::annotations::mesh_of;
-use crate::objects::ObjectMeta;
+use crate::objects::{ObjectMeta, stored_len};
+
+/// In bytes. The MeshGateway must stay small enough to be stored, or one ListenerSet could block all its changes.
+const LISTENERS_LEN_MAX: usize = 300 << 10;
+/// The bytes that a listener gains later for each of its Secrets, and for the annotations of the Gateway.
+const ADDED_FIELD_LEN: usize = 100;
 
 /// A Gateway with its ListenerSets.
 #[derive(Clone, Debug)]
@@ -43,6 +49,8 @@ pub(in crate::controllers::gateway_api) struct Listener {
     pub(in crate::controllers::gateway_api) section: String,
     /// Its certificates still have the names in `spec`. The error says why it is left out.
     pub(super) converted: Result<GatewayListener, ReferenceError>,
+    /// Takes the place of an invalid listener and serves nothing, so that no other one gets the clients of its hostname.
+    pub(super) placeholder: Option<GatewayListener>,
 }
 
 impl GatewayLayout {
@@ -95,18 +103,28 @@ struct Claims<'a> {
     protocols: BTreeMap<u16, GatewayProtocol>,
     hostnames: BTreeSet<(u16, String)>,
     sections: BTreeSet<String>,
+    /// An upper bound for their size in the MeshGateway, in bytes.
+    len: usize,
 }
 
 impl Claims<'_> {
     fn add(&mut self, spec: &ListenerSpec, suffix: &str) -> Listener {
         let section = format!("{}{suffix}", spec.name);
-        Listener { converted: convert(spec, &section).and_then(|it| self.claim(it)), spec: spec.clone(), section }
+        let (converted, placeholder) = match convert(spec, &section) {
+            Ok(listener) => (self.claim(listener), None),
+            Err(error) => (Err(error), build_placeholder(spec, &section).and_then(|it| self.claim(it)).ok()),
+        };
+        Listener { converted, placeholder, spec: spec.clone(), section }
     }
 
     fn claim(&mut self, listener: GatewayListener) -> Result<GatewayListener, ReferenceError> {
         let port = listener.port;
         let protocol = if listener.uses_tls() { GatewayProtocol::Tls } else { listener.protocol.clone() };
-        let (reason, message) = if self.reserved_ports.contains(&port) {
+        let secrets = listener.terminated_tls().map_or(0, |tls| tls.certificates.len() + 1);
+        let len = self.len + stored_len(&json!(listener)) + (secrets + 1) * ADDED_FIELD_LEN;
+        let (reason, message) = if len > LISTENERS_LEN_MAX {
+            ("TooManyListeners", "the Gateway has no room for this listener: use another Gateway".to_owned())
+        } else if self.reserved_ports.contains(&port) {
             ("PortUnavailable", format!("the proxy itself uses port {port}: choose another one"))
         } else if !self.sections.insert(listener.section_name()) {
             ("UnsupportedValue", format!("another listener has the full name {}: rename it", listener.section_name()))
@@ -115,6 +133,7 @@ impl Claims<'_> {
         } else if !self.hostnames.insert((port, listener.hostname().to_owned())) {
             ("HostnameConflict", format!("an earlier listener has the same hostname on port {port}"))
         } else {
+            self.len = len;
             return Ok(listener);
         };
         Err(ReferenceError::new(reason, message))
@@ -160,6 +179,15 @@ fn convert(spec: &ListenerSpec, section: &str) -> Result<GatewayListener, Refere
         .into_result()
         .map_err(|why| ReferenceError::unsupported(why.to_string().replace("listeners[0].", "")))?;
     Ok(listener)
+}
+
+fn build_placeholder(spec: &ListenerSpec, section: &str) -> Result<GatewayListener, ReferenceError> {
+    let mut bare = ListenerSpec { tls: None, other: Default::default(), ..spec.clone() };
+    if ["HTTPS", "TLS"].contains(&&*spec.protocol) {
+        bare.protocol = "TLS".to_owned();
+        bare.tls = Some(ListenerTlsSpec { mode: Some("Passthrough".to_owned()), ..ListenerTlsSpec::default() });
+    }
+    convert(&bare, section)
 }
 
 fn names_kind(reference: &ObjectRef, kind: GatewayRouteKind) -> bool {

@@ -128,7 +128,10 @@ impl ConfBuilder<'_> {
                 }
                 self.conf.listeners.push(converted);
             }
-            Err(error) => errors.refusal = Some(error),
+            Err(error) => {
+                self.conf.listeners.extend(listener.placeholder.clone());
+                errors.refusal = Some(error);
+            }
         }
         let ListenerErrors { refusal, unresolved, closed } = errors;
         ListenerErrors {

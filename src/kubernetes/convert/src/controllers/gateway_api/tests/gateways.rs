@@ -38,8 +38,20 @@ fn with(mut object: Value, field: &str, value: Value) -> Value {
 }
 
 /// Each object that it may read has this `content`.
-fn convert(layout: &GatewayLayout, content: &PemContent, stored: &BTreeMap<String, String>) -> (ConvertedGateway, MeshGateway) {
-    let run = |sources: &PemSources| convert_gateway(layout, None, CertificateFacts { grants: &[], sources, stored }, &Default::default(), &settings());
+fn convert(
+    layout: &GatewayLayout,
+    content: &PemContent,
+    stored: &BTreeMap<String, String>,
+) -> (ConvertedGateway, MeshGateway) {
+    let run = |sources: &PemSources| {
+        convert_gateway(
+            layout,
+            None,
+            CertificateFacts { grants: &[], sources, stored },
+            &Default::default(),
+            &settings(),
+        )
+    };
     let converted = run(&run(&PemSources::new()).sources.into_iter().map(|it| (it, content.clone())).collect());
     let spec: MeshGateway = read(&converted.mesh_gateway.spec).unwrap();
     assert!(spec.conf.violations().is_empty(), "{spec:?}");
@@ -60,7 +72,10 @@ fn an_invalid_listener_does_not_affect_the_others() {
         (with(http("a", 81), "protocol", json!("UDP")), "UnsupportedProtocol"),
         (with(http("a", 81), "hostname", json!("10.0.0.1")), "UnsupportedValue"),
         (with(http("a", 81), "future", json!(1)), "UnsupportedValue"),
-        (with(https(443, "shop"), "tls", json!({"certificateRefs": [{"name": "a"}], "options": {"a": "b"}})), "UnsupportedValue"),
+        (
+            with(https(443, "shop"), "tls", json!({"certificateRefs": [{"name": "a"}], "options": {"a": "b"}})),
+            "UnsupportedValue",
+        ),
     ] {
         let status = report(&lay_out(json!({"listeners": [http("web", 80), listener]}), &[]), &Default::default());
         assert_eq!([0, 1].map(|n| &status["listeners"][n]["conditions"][0]["reason"]), ["Accepted", reason]);
@@ -68,10 +83,32 @@ fn an_invalid_listener_does_not_affect_the_others() {
 }
 
 #[test]
+fn an_invalid_listener_keeps_its_hostname_from_others() {
+    let layout = lay_out(json!({"listeners": [with(https(443, "shop"), "future", json!(1))]}), &[https(443, "zoo")]);
+    let listeners = convert(&layout, &PemContent::Missing, &BTreeMap::new()).1.conf.listeners;
+    assert_eq!(
+        json!(listeners),
+        json!([{"name": "tls", "port": 443, "protocol": "TLS", "tls": {"mode": "PASSTHROUGH"}}])
+    );
+}
+
+#[test]
+fn listener_sets_cannot_make_a_gateway_too_large_to_store() {
+    let many = Vec::from_iter((1000..4000).map(|port| with(https(port, "zoo"), "name", port.to_string().into())));
+    let (converted, spec) = convert(&lay_out(json!({}), &many), &PemContent::Missing, &BTreeMap::new());
+    assert!(spec.conf.listeners.len() > 500 && converted.mesh_gateway.spec.to_string().len() < 300 << 10);
+}
+
+#[test]
 fn a_gateway_is_programmed_only_with_an_address_and_a_ready_pod() {
-    for (ingress, ready, reason) in [(json!([]), 1, "AddressNotAssigned"), (json!([{"hostname": "lb"}]), 0, "Pending"), (json!([{"ip": "192.0.2.1"}]), 1, "Programmed")] {
+    for (ingress, ready, reason) in [
+        (json!([]), 1, "AddressNotAssigned"),
+        (json!([{"hostname": "lb"}]), 0, "Pending"),
+        (json!([{"ip": "192.0.2.1"}]), 1, "Programmed"),
+    ] {
         let service = json!({"spec": {"type": "LoadBalancer", "clusterIP": "10.0.0.1"}, "status": {"loadBalancer": {"ingress": ingress}}});
-        let (service, deployment) = (read(&service).unwrap(), read(&json!({"status": {"readyReplicas": ready}})).unwrap());
+        let (service, deployment) =
+            (read(&service).unwrap(), read(&json!({"status": {"readyReplicas": ready}})).unwrap());
         let seen = GatewayObservations { service: Some(&service), deployment: Some(&deployment), ..Default::default() };
         assert_eq!(report(&lay_out(json!({}), &[]), &seen)["conditions"][1]["reason"], reason);
     }
@@ -93,12 +130,16 @@ fn the_author_of_a_gateway_chooses_no_identity_and_no_environment() {
 }
 
 #[test]
-fn a_copy_outlasts_only_a_broken_update_and_serves_only_those_who_may_read_it() {
+fn a_copy_outlasts_a_broken_update_and_serves_only_those_who_may_read_it() {
     let layout = lay_out(json!({"listeners": [https(443, "shop")]}), &[https(444, "shop")]);
     let (first, spec) = convert(&layout, &PemContent::Valid("old".to_owned()), &BTreeMap::new());
     let has_key = spec.conf.list_certificates().map(|it| first.secrets.contains_key(it.name()));
     assert_eq!(Vec::from_iter(has_key), [true, false]);
-    for (content, expected) in [(PemContent::Valid("new".to_owned()), "new"), (PemContent::Unusable(String::new()), "old"), (PemContent::Missing, "")] {
+    for (content, expected) in [
+        (PemContent::Valid("new".to_owned()), "new"),
+        (PemContent::Unusable(String::new()), "old"),
+        (PemContent::Missing, "old"),
+    ] {
         assert_eq!(String::from_iter(convert(&layout, &content, &first.secrets).0.secrets.into_values()), expected);
     }
 }
@@ -125,8 +166,18 @@ fn a_route_gets_a_policy_for_each_listener_that_allows_it() {
         let selector = json!({"matchExpressions": [{"key": "team", "operator": operator, "values": ["shop"]}]});
         with(http(name, port), "allowedRoutes", json!({"namespaces": {"from": "Selector", "selector": selector}}))
     };
-    let listeners = json!([http("web", 80), select("in", 81, "In"), select("out", 82, "NotIn"), with(http("db", 83), "protocol", json!("TCP"))]);
-    for (kind, namespace, expected) in [("HTTPRoute", "shop", "in web"), ("GRPCRoute", "zoo", "in"), ("TCPRoute", "shop", "db"), ("TLSRoute", "shop", "")] {
+    let listeners = json!([
+        http("web", 80),
+        select("in", 81, "In"),
+        select("out", 82, "NotIn"),
+        with(http("db", 83), "protocol", json!("TCP"))
+    ]);
+    for (kind, namespace, expected) in [
+        ("HTTPRoute", "shop", "in web"),
+        ("GRPCRoute", "zoo", "in"),
+        ("TCPRoute", "shop", "db"),
+        ("TLSRoute", "shop", ""),
+    ] {
         let mut route = route(json!([{"name": "edge", "namespace": "shop"}]), json!([{"backendRefs": [web()]}]));
         (route["kind"], route["metadata"]["namespace"]) = (kind.into(), namespace.into());
         let policies = attach(&route, listeners.clone(), &[]).routes;
@@ -137,10 +188,30 @@ fn a_route_gets_a_policy_for_each_listener_that_allows_it() {
 }
 
 #[test]
+fn a_mistake_in_a_guarded_rule_does_not_pass_its_requests_to_another_rule() {
+    let auth = json!({"type": "ExternalAuth", "externalAuth": {"protocol": "GRPC", "backendRef": web()}});
+    let large = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "a".repeat(4000)}]}});
+    let listeners = Value::from_iter((1..300).map(|port| http(&format!("port-{port}"), port)));
+    for (path, filters) in [("/admin(", json!([auth])), ("/admin", json!([auth, large]))] {
+        let matches = json!([{"path": {"type": "RegularExpression", "value": path}}]);
+        let rules = json!([{"backendRefs": [web()]}, {"matches": matches, "filters": filters, "backendRefs": [web()]}]);
+        let spec = attach(&route(json!([{"name": "edge"}]), rules), listeners.clone(), &[]).routes.remove(0).spec;
+        assert_eq!(spec.to_string().matches(".invalid").count(), 2, "{spec}");
+    }
+}
+
+#[test]
 fn requests_fail_rather_than_skip_a_check() {
-    let policies = [("next", json!({"wellKnownCACertificates": "System"})), ("rpc", json!({"caCertificateRefs": [{"name": "gone"}]}))].map(|(name, cas)| {
+    let policies = [
+        ("next", json!({"wellKnownCACertificates": "System"})),
+        ("rpc", json!({"caCertificateRefs": [{"name": "gone"}]})),
+    ]
+    .map(|(name, cas)| {
         let spec = json!({"targetRefs": [{"name": name}], "validation": with(cas, "hostname", json!("a.example.com"))});
-        BackendTlsPolicy::new(&Arc::new(read(&json!({"metadata": {"namespace": "shop"}, "spec": spec})).unwrap()), &PemSources::new())
+        BackendTlsPolicy::new(
+            &Arc::new(read(&json!({"metadata": {"namespace": "shop"}, "spec": spec})).unwrap()),
+            &PemSources::new(),
+        )
     });
     let auth = |name: &str, path: &str| {
         json!({"type": "ExternalAuth", "externalAuth": {"protocol": "HTTP", "http": {"path": path},
@@ -158,7 +229,10 @@ fn requests_fail_rather_than_skip_a_check() {
         ("next", json!([]), "backendRefs", "a.example.com"),
         ("rpc", json!([]), "backendRefs", fails),
     ] {
-        let route = route(json!([{"name": "edge"}]), json!([{"filters": filters, "backendRefs": [{"name": backend, "port": 80}]}]));
+        let route = route(
+            json!([{"name": "edge"}]),
+            json!([{"filters": filters, "backendRefs": [{"name": backend, "port": 80}]}]),
+        );
         let spec = attach(&route, json!([http("web", 80)]), &policies).routes.remove(0).spec;
         assert!(spec["to"][0]["rules"][0]["default"][field].to_string().contains(expected), "{route}: {spec}");
     }
