@@ -12,7 +12,10 @@ const proxy = (conf: object) => ({ targetRef: PROXIES, default: conf });
 
 /** The spec of a MeshHTTPRoute for the gateway with this display name. */
 export function buildGatewayRoute(gateway: string): object {
-return { targetRef: { kind: "MeshGateway", labels: { "kuma.io/display-name": gateway } }, to: [{ targetRef: { kind: "Mesh" }, hostnames: ["my-service.example.com"], rules: [ALL_REQUESTS] }] };
+  return {
+    targetRef: { kind: "MeshGateway", labels: { "kuma.io/display-name": gateway } },
+    to: [{ targetRef: { kind: "Mesh" }, hostnames: ["my-service.example.com"], rules: [ALL_REQUESTS] }],
+  };
 }
 
 /** By kind: its purpose and its spec. Other kinds start with their required fields. */
@@ -38,10 +41,7 @@ export const STARTERS: Record<string, [string, object]> = {
     inbound({ http: [{ abort: { httpStatus: 503, percentage: 10 } }] }),
   ],
   MeshGateway: ["Let clients into the mesh", { conf: { listeners: [{ name: "http", port: 80, protocol: "HTTP" }] } }],
-MeshHTTPRoute: [
-    "Route, split or rewrite requests",
-    route(ALL_REQUESTS),
-  ],
+  MeshHTTPRoute: ["Route, split or rewrite requests", route(ALL_REQUESTS)],
   MeshHealthCheck: [
     "Probe the instances of a service",
     outbound({ interval: "10s", timeout: "2s", http: { path: "/health" } }),

@@ -17,7 +17,7 @@
   import RequestSteps from "./RequestSteps.svelte";
 
   const ANY_GATEWAY = "-";
-const FIELDS = [
+  const FIELDS = [
     { name: "from", label: "From", placeholder: "Workload or proxy" },
     { name: "to", label: "To", placeholder: "service[:port], or the URL of a gateway", required: true },
     { name: "method", label: "Method", placeholder: "GET" },
@@ -98,11 +98,19 @@ const FIELDS = [
               <Remedy from={explanation.from} {to} onpropose={(write) => (proposal = write)} />
             {/each}
           </RequestSteps>
-          <p><Command command={kumactl(["explain", "request"], { ...request, from: request.from || explanation.from.kri, to: explanation.to.name })} /></p>
-{:else if request.to}
-<p>Enter the caller, or a URL such as <code>https://shop.example.com/cart</code>.</p>
-{/if}
-{/snippet}
+          <p>
+            <Command
+              command={kumactl(["explain", "request"], {
+                ...request,
+                from: request.from || explanation.from.kri,
+                to: explanation.to.name,
+              })}
+            />
+          </p>
+        {:else if request.to}
+          <p>Enter the caller, or a URL such as <code>https://shop.example.com/cart</code>.</p>
+        {/if}
+      {/snippet}
     </Loaded>
     <small class="muted">
       No request is sent. The answer comes from the configuration of the proxies, and from the calls that they report.

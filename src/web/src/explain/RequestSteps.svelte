@@ -83,14 +83,14 @@
   <dt>Scope</dt>
   <dd>{scope.message}{@render rule(scope.policy)}</dd>
   {#each gateway as step}
-{const { tone, label } = $derived(VERDICTS[step.verdict])}
-<dt>{step.label}</dt>
-<dd>
-{#if step.verdict !== "Allowed"}<Badge {tone} {label} />{/if}
-{step.message}{@render settings("Limits of the listener", step.values)}
-</dd>
-{/each}
-{#each routes as route}
+    {const { tone, label } = $derived(VERDICTS[step.verdict])}
+    <dt>{step.label}</dt>
+    <dd>
+      {#if step.verdict !== "Allowed"}<Badge {tone} {label} />{/if}
+      {step.message}{@render settings("Limits of the listener", step.values)}
+    </dd>
+  {/each}
+  {#each routes as route}
     <dt>Route</dt>
     <dd>
       {share(route.percent)}{route.message}

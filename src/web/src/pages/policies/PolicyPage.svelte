@@ -17,7 +17,7 @@
   import Code from "../../text/Code.svelte";
   import { kumactl } from "../../text/kumactl";
   import GatewayDetails from "./GatewayDetails.svelte";
-import PolicyEffect from "./PolicyEffect.svelte";
+  import PolicyEffect from "./PolicyEffect.svelte";
   import SelectedProxies from "./SelectedProxies.svelte";
 
   const resource = { type: route.param("kind"), mesh: route.param("mesh"), name: route.param("name") };
@@ -48,8 +48,12 @@ import PolicyEffect from "./PolicyEffect.svelte";
       {#if stored}
         <PolicyEffect {resource} />
         {#if readOnly}<Notice tone="info" title="Read-only">{readOnly}</Notice>{/if}
-        {#if type === "MeshGateway"}<GatewayDetails mesh={resource.mesh} {name} displayName={stored.labels["kuma.io/display-name"] ?? name} />{/if}
-<div class="columns">
+        {#if type === "MeshGateway"}<GatewayDetails
+            mesh={resource.mesh}
+            {name}
+            displayName={stored.labels["kuma.io/display-name"] ?? name}
+          />{/if}
+        <div class="columns">
           {#if isPolicy}{#key stored.manifest}<SelectedProxies policy={resource} />{/key}{/if}
           <div class="stack">
             <Card title="YAML"><Code text={yamlForPlatform(stored.manifest, platform)} label="the YAML" /></Card>

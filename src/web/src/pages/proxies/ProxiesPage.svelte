@@ -49,7 +49,9 @@
             <Badge {...PROXY_STATUS[proxy.status]} />
             {#if proxy.status !== "Online"}<small class="muted" title={proxy.message}>{proxy.message}</small>{/if}
           </td>
-          <td>{proxy.workload}{#if proxy.role && proxy.role !== "Sidecar"}<small class="muted">{proxy.role}</small>{/if}</td>
+          <td>
+            {proxy.workload}{#if proxy.role && proxy.role !== "Sidecar"}<small class="muted">{proxy.role}</small>{/if}
+          </td>
           <td>{proxy.zone}</td>
           <td class="mono">{proxy.address}</td>
           <td>{proxy.envoyVersion}</td>

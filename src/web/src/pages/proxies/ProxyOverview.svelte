@@ -43,8 +43,8 @@
   <Card title="Proxy">
     <dl class="facts">
       <dt>Role</dt>
-<dd>{proxy.role}</dd>
-<dt>Connected</dt>
+      <dd>{proxy.role}</dd>
+      <dt>Connected</dt>
       <dd>
         {#if proxy.connectTime}<Time at={proxy.connectTime} />, to {proxy.replica}{:else}Never{/if}
       </dd>

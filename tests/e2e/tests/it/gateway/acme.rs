@@ -5,7 +5,9 @@ use sandbox::{ControlPlaneProcess, JoinRole, Process, Proxy, Sandbox, TwoZones, 
 use serde_json::{Value, json};
 use test_support::{has_program, poll, skip};
 
+use super::answers::ask_global;
 use super::edge::{TestCa, curl, https, route, rule, target};
+use crate::kumactl::Kumactl;
 use crate::request_permissions::Issuer;
 use crate::status::resource;
 use crate::world::{SOON, allow};
@@ -65,6 +67,8 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
         rule("/orders", backend("MeshService", json!({"kuma.io/display-name": "orders", "kuma.io/zone": "west"}))),
     ];
     global.apply(&resource("MeshHTTPRoute", "shop", route(&[], &rules))).await?;
+    let kumactl = Kumactl::for_control_plane(&sandbox, &global).await?;
+    ensure!(kumactl.run(&["check"], "").await?.1.contains("NoGatewayInstance"));
     // The CA reaches one instance, and clients the other.
     let _west = Proxy::join(&sandbox, &zones.west.control_plane, "west-edge", JoinRole::Gateway("127.0.0.5")).await?;
     let _east = Proxy::join(&sandbox, &zones.east.control_plane, "east-edge", JoinRole::Gateway("127.0.0.1")).await?;
@@ -73,6 +77,7 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
         poll("the other zone answers", SOON, async || call("/orders").await, |it| it.contains("orders in west"))
             .await?;
     ensure!(call("/").await?.contains("backend in east"));
+    ask_global(&kumactl, &format!("https://shop.test:{secure}/orders")).await?;
 
     zones.backends[0].process().stop().await?;
     let read_expiry = |output: &str| output.lines().find(|line| line.contains("expire date")).map(str::to_owned);

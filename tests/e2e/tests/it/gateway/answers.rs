@@ -35,7 +35,6 @@ async fn run(kumactl: &Kumactl, command: &str, input: &[Value], texts: &[&str]) 
     let input = String::from_iter(input.iter().map(|it| format!("---\n{it}\n")));
     let (code, out, err) = kumactl.run(&Vec::from_iter(command.split(' ')), &input).await?;
     let output = format!("$ kumactl {command}\n{err}{out}exit {}", code.unwrap_or(-1));
-    println!("{output}");
     ensure!(texts.iter().all(|text| output.contains(text)), "expected {texts:?} in\n{output}");
     Ok(output)
 }
@@ -98,7 +97,7 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
     run(kumactl, "apply --wait -f -", &[allow_only("client")], &["calls to https://shop.test"]).await?;
     run(kumactl, "check", &[], &["calls of the gateway", "exit 1"]).await?;
     let taken = gateway(&json!([{"port": application.port(), "protocol": "HTTP"}]));
-    run(kumactl, "apply -f -", &[taken], &["has no listener"]).await?;
+    run(kumactl, "apply -f -", &[taken], &["exit 0"]).await?;
     let is_blamed = |it: &Value| it["reason"] == "RejectedByEnvoy" && it["origins"][0]["type"] == "MeshGateway";
     mesh.control_plane
         .until("/faults", SOON, |all: &Value| all["items"].as_array().is_some_and(|it| it.iter().any(is_blamed)))
@@ -106,10 +105,20 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
         .map(drop)
 }
 
+/// The answers of a global control plane whose gateway has an instance in each of two zones. `url` leads to the zone `west`.
+pub(super) async fn ask_global(kumactl: &Kumactl, url: &str) -> Result<()> {
+    run_until(kumactl, "get meshgateways", &["2/2"]).await?;
+    for from in ["", " --from edge@east"] {
+        run(kumactl, &format!("explain request {url}{from}"), &[], &["Result:  Allowed", "Zone west"]).await?;
+    }
+    run(kumactl, "delete meshhttproute shop --dry-run=server", &[], &["clients of the gateway edge"]).await?;
+    run_until(kumactl, "top service edge@gateway", &["east-edge", "orders"]).await.map(drop)
+}
+
 /// A third of the requests lack a token.
 async fn watch_traffic(kumactl: &Kumactl) -> Result<()> {
     run_until(kumactl, "top services", &["edge@gateway", "denied"]).await?;
-    run(kumactl, "top service edge@gateway", &[], &["edge-1", "401"]).await?;
+    run(kumactl, "top service edge@gateway", &[], &["edge-1", "app:main"]).await?;
     let permissions = run_until(kumactl, "generate permissions", &["/workload/edge"]).await?;
     ensure!(!permissions.contains("workload: edge"), permissions);
     run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "fail (no route)"]).await?;

@@ -1,9 +1,11 @@
-# MeshGatewayInstance default/edge.shop: spec.replicas: is left out: set it in spec.infrastructure of the Gateway
+# MeshGatewayInstance default/edge.shop: spec.replicas: is left out: set it in the Deployment of the Gateway
 # MeshGateway default/edge-ports: conf.listeners: create a Secret "shop-tls" of the type kubernetes.io/tls in the namespace shop
 # MeshGateway default/edge-ports: becomes a Gateway with a new Service and address; Gateway API routes in the namespace shop can attach to it
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:
+  annotations:
+    gateways.kuma.io/service-type: ClusterIP
   labels:
     kuma.io/mesh: default
   name: edge
