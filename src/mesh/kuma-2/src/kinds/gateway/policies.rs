@@ -68,7 +68,7 @@ pub(crate) fn convert_policy(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()
         .gateways
         .iter()
         .filter(|it| top.kind == OldRefKind::Mesh || top.name.as_deref() == Some(it.old.display_name()));
-    let targets = find_targets(job, kind, gateways, std::slice::from_ref(&top.tags))?;
+    let targets = find_targets(kind, gateways, std::slice::from_ref(&top.tags))?;
     take(&mut spec, "targetRef");
     let mut parts = vec![spec, json!({"rules": rules})];
     parts.retain(|part| *part != json!({}) && *part != json!({"rules": []}));
@@ -82,7 +82,6 @@ pub(crate) fn convert_policy(job: &mut ResourceJob<'_>, kind: Kind) -> Result<()
 
 /// See [`KnownGateway::list_targets`].
 pub(super) fn find_targets<'a>(
-    job: &mut ResourceJob<'_>,
     kind: Kind,
     gateways: impl Iterator<Item = &'a KnownGateway<'a>>,
     selectors: &[Labels],
@@ -96,9 +95,6 @@ pub(super) fn find_targets<'a>(
             "",
             "it selects no listener: add its MeshGateway to the input, or correct the name and the tags",
         );
-    }
-    if is_route && targets.iter().any(|(_, target)| target["sectionName"].is_string()) {
-        job.warn("", "now comes before the routes for all listeners, also before those with a more specific match");
     }
     Ok(targets)
 }

@@ -43,7 +43,7 @@ pub(crate) fn convert_route(job: &mut ResourceJob<'_>) -> Result<()> {
     let selectors = Vec::from_iter(selectors.into_iter().map(|it| it.tags));
     let (kind, field) =
         if spec["conf"]["tcp"].is_null() { (MESH_HTTP_ROUTE, "conf.http") } else { (MESH_TCP_ROUTE, "conf.tcp") };
-    let targets = find_targets(job, kind, inventory.gateways.iter(), &selectors)?;
+    let targets = find_targets(kind, inventory.gateways.iter(), &selectors)?;
     for gateway in inventory.gateways.iter().filter(|it| !it.list_targets(&selectors, |_| true).is_empty()) {
         let mut newer = inventory.list_kind(kind.name).iter().filter(|it| it.is_for_builtin_gateway());
         if let Some(other) = newer.find(|it| it.spec["targetRef"]["name"] == gateway.old.display_name()) {

@@ -1,7 +1,6 @@
 # Dataplane default/ledger-1: needs a new token if the old one has tags: kumactl generate dataplane-token --workload SERVICE
 # Dataplane default/edge-1: needs a new token: kumactl generate dataplane-token --workload door --tag gateways.kuma.io/name=edge
 # Dataplane default/edge-1: networking.address: the gateway now listens on all addresses of the machine, unless this is a loopback address
-# MeshGatewayRoute default/edge-shop: now comes before the routes for all listeners, also before those with a more specific match
 # MeshTimeout default/edge-defaults: spec.targetRef: now names each gateway of the input, and takes precedence over policies for the whole mesh
 # MeshTimeout default/edge-defaults: its timeouts for clients are left out: gateways have their own, which a MeshProxyPatch can change
 data: cGVt
