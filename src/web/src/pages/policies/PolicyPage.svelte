@@ -16,6 +16,7 @@
   import { session } from "../../session/session.svelte";
   import Code from "../../text/Code.svelte";
   import { kumactl } from "../../text/kumactl";
+  import GatewayDetails from "./GatewayDetails.svelte";
   import PolicyEffect from "./PolicyEffect.svelte";
   import SelectedProxies from "./SelectedProxies.svelte";
 
@@ -47,6 +48,11 @@
       {#if stored}
         <PolicyEffect {resource} />
         {#if readOnly}<Notice tone="info" title="Read-only">{readOnly}</Notice>{/if}
+        {#if type === "MeshGateway"}<GatewayDetails
+            mesh={resource.mesh}
+            {name}
+            displayName={stored.labels["kuma.io/display-name"] ?? name}
+          />{/if}
         <div class="columns">
           {#if isPolicy}{#key stored.manifest}<SelectedProxies policy={resource} />{/key}{/if}
           <div class="stack">

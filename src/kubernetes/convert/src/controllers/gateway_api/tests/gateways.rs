@@ -83,6 +83,23 @@ fn an_invalid_listener_does_not_affect_the_others() {
 }
 
 #[test]
+fn an_invalid_listener_keeps_its_hostname_from_others() {
+    let layout = lay_out(json!({"listeners": [with(https(443, "shop"), "future", json!(1))]}), &[https(443, "zoo")]);
+    let listeners = convert(&layout, &PemContent::Missing, &BTreeMap::new()).1.conf.listeners;
+    assert_eq!(
+        json!(listeners),
+        json!([{"name": "tls", "port": 443, "protocol": "TLS", "tls": {"mode": "PASSTHROUGH"}}])
+    );
+}
+
+#[test]
+fn listener_sets_cannot_make_a_gateway_too_large_to_store() {
+    let many = Vec::from_iter((1000..4000).map(|port| with(https(port, "zoo"), "name", port.to_string().into())));
+    let (converted, spec) = convert(&lay_out(json!({}), &many), &PemContent::Missing, &BTreeMap::new());
+    assert!(spec.conf.listeners.len() > 500 && converted.mesh_gateway.spec.to_string().len() < 300 << 10);
+}
+
+#[test]
 fn a_gateway_is_programmed_only_with_an_address_and_a_ready_pod() {
     for (ingress, ready, reason) in [
         (json!([]), 1, "AddressNotAssigned"),
@@ -113,7 +130,7 @@ fn the_author_of_a_gateway_chooses_no_identity_and_no_environment() {
 }
 
 #[test]
-fn a_copy_outlasts_only_a_broken_update_and_serves_only_those_who_may_read_it() {
+fn a_copy_outlasts_a_broken_update_and_serves_only_those_who_may_read_it() {
     let layout = lay_out(json!({"listeners": [https(443, "shop")]}), &[https(444, "shop")]);
     let (first, spec) = convert(&layout, &PemContent::Valid("old".to_owned()), &BTreeMap::new());
     let has_key = spec.conf.list_certificates().map(|it| first.secrets.contains_key(it.name()));
@@ -121,7 +138,7 @@ fn a_copy_outlasts_only_a_broken_update_and_serves_only_those_who_may_read_it() 
     for (content, expected) in [
         (PemContent::Valid("new".to_owned()), "new"),
         (PemContent::Unusable(String::new()), "old"),
-        (PemContent::Missing, ""),
+        (PemContent::Missing, "old"),
     ] {
         assert_eq!(String::from_iter(convert(&layout, &content, &first.secrets).0.secrets.into_values()), expected);
     }
@@ -167,6 +184,19 @@ fn a_route_gets_a_policy_for_each_listener_that_allows_it() {
         let sections = Vec::from_iter(policies.iter().filter_map(|it| it.spec["targetRef"]["sectionName"].as_str()));
         assert_eq!(sections.join(" "), expected);
         assert!(policies.iter().all(|it| it.spec["targetRef"]["labels"][model::labels::NAMESPACE] == "shop"));
+    }
+}
+
+#[test]
+fn a_mistake_in_a_guarded_rule_does_not_pass_its_requests_to_another_rule() {
+    let auth = json!({"type": "ExternalAuth", "externalAuth": {"protocol": "GRPC", "backendRef": web()}});
+    let large = json!({"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "a".repeat(4000)}]}});
+    let listeners = Value::from_iter((1..300).map(|port| http(&format!("port-{port}"), port)));
+    for (path, filters) in [("/admin(", json!([auth])), ("/admin", json!([auth, large]))] {
+        let matches = json!([{"path": {"type": "RegularExpression", "value": path}}]);
+        let rules = json!([{"backendRefs": [web()]}, {"matches": matches, "filters": filters, "backendRefs": [web()]}]);
+        let spec = attach(&route(json!([{"name": "edge"}]), rules), listeners.clone(), &[]).routes.remove(0).spec;
+        assert_eq!(spec.to_string().matches(".invalid").count(), 2, "{spec}");
     }
 }
 
