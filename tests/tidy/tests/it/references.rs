@@ -32,5 +32,5 @@ fn the_control_plane_has_only_known_http_clients() {
     // `kuma-cp import` is a command of the administrator, who chooses its server.
     let admin = "src/mesh/inspection/src/envoy_admin/direct_admin.rs";
     let import = "src/programs/kuma-cp/src/import/kuma_api.rs";
-    assert_eq!(clients, [admin, import, "src/programs/kuma-cp/src/peers/tls.rs"]);
+    assert_eq!(clients, ["src/mesh/acme/src/transport.rs", admin, import, "src/programs/kuma-cp/src/peers/tls.rs"]);
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::mesh_gateway::hostname;
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
-use crate::labels::{DISPLAY_NAME, GATEWAY};
+use crate::labels::keys::{DISPLAY_NAME, GATEWAY};
 use crate::violation::Violations;
 
 text_enum! {

@@ -10,10 +10,13 @@ use serde_json::{Map, Value};
 
 use super::full_name;
 use crate::json::{self, JsonError};
+use crate::names::parse_gateway_port;
 use crate::proxy_config::{ProxyConfig, ProxyResource};
 
 /// The most messages and texts that are converted at a time. Each needs up to a kilobyte.
 const VALUES_MAX: usize = 100_000;
+/// The same for a listener of a gateway, which has the routes of all its hosts.
+const GATEWAY_VALUES_MAX: usize = 4 * VALUES_MAX;
 /// The same for each side of a difference, whose operations are further copies.
 const COMPARED_VALUES_MAX: usize = VALUES_MAX / 4;
 /// This many bytes of a resource count as another value.
@@ -33,7 +36,8 @@ pub struct ConfigDocument<'a> {
 /// The JSON of one resource, with its secrets; `None` if it is too large or malformed.
 pub fn resource_json(entry: ProxyResource<'_>) -> Option<Value> {
     let bytes = entry.bytes();
-    (values_in(&bytes) <= VALUES_MAX).then(|| json::bytes_to_json(full_name(entry.resource.ty), &bytes).ok())?
+    let limit = if parse_gateway_port(&entry.resource.name).is_some() { GATEWAY_VALUES_MAX } else { VALUES_MAX };
+    (values_in(&bytes) <= limit).then(|| json::bytes_to_json(full_name(entry.resource.ty), &bytes).ok())?
 }
 
 fn values_in(resource: &[u8]) -> usize {

@@ -3,7 +3,6 @@
 mod cost;
 mod egress;
 mod equivalence;
-mod gateway;
 mod guards;
 mod large_mesh;
 mod mesh_wide;
@@ -24,10 +23,10 @@ use crate::proxy_config::ResourceType;
 use crate::test_mesh::{World, dataplane, identity, service, trust};
 use crate::view::Touched;
 
-const BACKEND: &str = "kri_msvc_m_east__backend_http";
+pub(super) const BACKEND: &str = "kri_msvc_m_east__backend_http";
 
 /// Two callers, and two services with one dataplane each.
-fn mesh() -> Vec<Value> {
+pub(super) fn mesh() -> Vec<Value> {
     vec![
         dataplane("web", "10.0.0.1"),
         dataplane("web-2", "10.0.0.2"),

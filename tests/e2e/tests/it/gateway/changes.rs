@@ -11,6 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::edge::{TestCa, expect, forward, https, route, rule, set_listeners, start_gateway};
 use crate::application::{Application, echo, start_router, upgrade};
+use crate::kumactl::Kumactl;
 use crate::services::Services;
 use crate::status::resource;
 use crate::world::SOON;
@@ -69,6 +70,9 @@ async fn add_routes(mesh: &Services, port: u16) -> Result<()> {
         hundred.sort();
         println!("after {index}00 routes, a new one answers in {:.0?} (median)", hundred[hundred.len() / 2]);
     }
+    let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
+    let explanation = kumactl.ok(&["explain", "request", &format!("http://7.plain.test:{port}")], "").await?;
+    ensure!(explanation.contains("route-7"), explanation);
     Ok(())
 }
 

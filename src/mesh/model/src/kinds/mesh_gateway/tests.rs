@@ -1,3 +1,5 @@
+//! Validation of gateways and their routes, and the matching of hostnames.
+
 use proptest::prelude::*;
 use serde_json::{Value, json};
 

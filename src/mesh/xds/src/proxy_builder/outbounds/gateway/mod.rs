@@ -8,5 +8,7 @@ mod inbound_rules;
 mod listeners;
 mod part;
 mod routes;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use routes::GatewayRoute;

@@ -3,7 +3,7 @@
 use model::labels::GATEWAY;
 use serde_json::{Value, json};
 
-use super::{BACKEND, mesh};
+use crate::proxy_builder::tests::{BACKEND, mesh};
 use crate::proxy_config::ResourceType::{Endpoint, Listener};
 use crate::test_mesh::{World, dataplane, in_namespace};
 use crate::view::Touched;
