@@ -25,7 +25,7 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
   await picture("now", { manual: true });
 
   await finding.getByRole("link", { name: "Created MeshProxyPatch" }).click();
-  await expect(page.getByRole("heading", { name: "2 of 3 proxies rejected this change" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "3 of 4 proxies rejected this change" })).toBeVisible();
   const selected = page.getByRole("region", { name: "Selected proxy" });
   await expect(selected).toContainText(/prime number.*Caused by MeshProxyPatch sticky-sessions/s);
   await page.getByRole("slider").click({ position: { x: 10, y: 10 } });
@@ -35,9 +35,9 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
   await expectAccessible();
 
   await page.getByRole("button", { name: "Roll back" }).click();
-  await expect(page.getByRole("dialog")).toContainText(/3 (of 3 )?proxies/);
+  await expect(page.getByRole("dialog")).toContainText(/4 (of 4 )?proxies/);
   await page.getByRole("button", { name: "Delete sticky-sessions" }).click();
-  await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Everywhere: 4 of 4 proxies" })).toBeVisible();
   await page.goto(changePage(written));
   await expect(page.getByRole("heading", { name: "A later change has replaced this one" })).toBeVisible();
   await page.getByRole("link", { name: "All its changes" }).click();
@@ -47,14 +47,14 @@ test("a rejection appears on Now, leads to its change, and is rolled back", asyn
 
 test("only altered proxies count, and a stopped Envoy waits until it continues", async ({ page, api, mesh }) => {
   await page.goto(changePage(await api.put(PATCH_PATH, maglevPatch(1009))));
-  await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Everywhere: 4 of 4 proxies" })).toBeVisible();
   await whileFrozen(envoyOf(mesh, "client-1"), async () => {
-    // It selects all three proxies, but the backend has no outbound.
+    // It selects all four proxies, but the backend has no outbound.
     await page.goto(`${changePage(await api.put(PATCH_PATH, maglevPatch(1013)))}?view=table`);
-    await expect(page.getByRole("heading", { name: "1 of 2 proxies accepted" })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "2 of 3 proxies accepted" })).toBeVisible();
     await expect(page.getByRole("row", { name: "client-1" })).toContainText("Waiting");
   });
-  await expect(page.getByRole("heading", { name: "Everywhere: 2 of 2 proxies" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "Everywhere: 3 of 3 proxies" })).toBeVisible();
   await page.getByRole("button", { name: "Roll back" }).click();
   await page.getByRole("button", { name: "Restore sticky-sessions" }).click();
   await expect(page.getByRole("region", { name: "Difference" }).getByRole("insertion")).toContainText("1009");

@@ -22,10 +22,10 @@ test("a timeout names the policy that set it, and the one that lost", async ({ p
 
 test("a proxy that rejects its configuration is not online", async ({ page, api, expectAccessible }) => {
   await page.goto("proxies");
-  await expect(page.getByRole("heading", { name: "All 3 proxies are online" })).toBeVisible();
+  await expect(page.getByRole("heading", { name: "All 4 proxies are online" })).toBeVisible();
   await api.put(PATCH_PATH, maglevPatch(1000));
-  await page.getByRole("button", { name: "Rejecting configuration 2" }).click();
-  await expect(page.getByRole("row")).toHaveCount(3);
+  await page.getByRole("button", { name: "Rejecting configuration 3" }).click();
+  await expect(page.getByRole("row")).toHaveCount(4);
   await page.getByRole("link", { name: "client-1" }).click();
   await expect(page.getByRole("alert")).toContainText(/prime number.*MeshProxyPatch sticky-sessions/s);
   await expectAccessible();
