@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
 use kubernetes_client::{ApiError, KubernetesApi};
-use kubernetes_convert::controllers::gateway_api::gateways::{PemContent, PemSource, PemSources};
+use kubernetes_convert::controllers::gateway_api::gateways::{PemContent, PemSource, PemSourceError, PemSources};
 
 use super::queue::{Subject, SubjectQueue};
 
@@ -86,7 +86,7 @@ fn read_all(api: KubernetesApi, sources: Vec<PemSource>) -> BoxStream<'static, (
 async fn read(api: &KubernetesApi, source: &PemSource) -> Result<PemContent, ApiError> {
     match api.find(&source.path()).await {
         Err(error) if error.status().is_some_and(|it| it.is_forbidden()) => {
-            Ok(PemContent::Unusable("may not be read by the control plane".to_owned()))
+            Ok(PemContent::Unusable(PemSourceError::Forbidden))
         }
         found => Ok(found?.map_or(PemContent::Missing, |object| source.parse(&object))),
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use identity::gateway_certificate::{GatewayCertificate, read_certificates};
+use identity::gateway_certificate::{GatewayCertificate, GatewayCertificateError, read_certificates};
 use model::kinds::data_source::NamedSecret;
 use serde_json::Value;
 
@@ -38,8 +38,18 @@ enum PemForm {
 pub enum PemContent {
     Valid(String),
     Missing,
-    /// With the end of a sentence about the object.
-    Unusable(String),
+    Unusable(PemSourceError),
+}
+
+/// What is wrong with a Secret or ConfigMap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PemSourceError {
+    #[error("may not be read by the control plane")]
+    Forbidden,
+    #[error("has no key {0}")]
+    NoKey(&'static str),
+    #[error(transparent)]
+    Content(#[from] GatewayCertificateError),
 }
 
 impl PemSource {
@@ -73,24 +83,20 @@ impl PemSource {
 
     /// Takes only what Envoy can load from the object.
     pub fn parse(&self, object: &Value) -> PemContent {
-        let read = |key: &str| {
-            let text = object["data"][key].as_str().ok_or_else(|| format!("has no key {key}"))?;
-            Ok::<_, String>(if self.form == PemForm::CaConfigMap {
-                text.into()
-            } else {
-                BASE64_STANDARD.decode(text).unwrap_or_default()
-            })
+        self.read_pem(&object["data"]).map_or_else(PemContent::Unusable, PemContent::Valid)
+    }
+
+    fn read_pem(&self, data: &Value) -> Result<String, PemSourceError> {
+        let decode = |text: &str| match self.form {
+            PemForm::CaConfigMap => text.into(),
+            PemForm::KeyPair | PemForm::CaSecret => BASE64_STANDARD.decode(text).unwrap_or_default(),
         };
-        let parse = || {
-            let pem = if self.form == PemForm::KeyPair {
-                GatewayCertificate::parse(&[read("tls.crt")?, read("tls.key")?].join(&b'\n'))
-                    .map(|it| format!("{}\n{}", it.chain_pem, it.key_pem))
-            } else {
-                read_certificates(&read("ca.crt")?)
-            };
-            pem.map_err(|why| why.to_string())
-        };
-        parse().map_or_else(PemContent::Unusable, PemContent::Valid)
+        let read = |key: &'static str| data[key].as_str().map(decode).ok_or(PemSourceError::NoKey(key));
+        if self.form != PemForm::KeyPair {
+            return Ok(read_certificates(&read("ca.crt")?)?);
+        }
+        let pair = GatewayCertificate::parse(&[read("tls.crt")?, read("tls.key")?].join(&b'\n'))?;
+        Ok(format!("{}\n{}", pair.chain_pem, pair.key_pem))
     }
 
     pub(super) fn look_up<'a>(&self, sources: &'a PemSources, reason: &'static str) -> Result<&'a str, ReferenceError> {
@@ -101,7 +107,7 @@ impl PemSource {
         }
     }
 
-    fn describe(&self, reason: &'static str, why: &str) -> ReferenceError {
+    fn describe(&self, reason: &'static str, why: impl std::fmt::Display) -> ReferenceError {
         ReferenceError::new(reason, format!("the {} \"{}/{}\" {why}", self.kind(), self.namespace, self.name))
     }
 }

@@ -17,7 +17,7 @@ mod status;
 
 pub(super) use backend_tls::find_tls_policy;
 pub use backend_tls::{BackendTlsPolicy, BackendTlsPolicyView};
-pub use certificates::{CertificateFacts, GRANTED_COPY_PREFIX, PemContent, PemSource, PemSources};
+pub use certificates::{CertificateFacts, GRANTED_COPY_PREFIX, PemContent, PemSource, PemSourceError, PemSources};
 pub use class::{DEFAULT_CLASS, GatewayClassView, build_default_class};
 pub use infrastructure::{DeploymentView, GatewayPodSettings, InfrastructureKind, is_owned_by_gateway};
 pub use listeners::{GatewayLayout, ListenerParent};

@@ -137,7 +137,7 @@ fn a_copy_outlasts_a_broken_update_and_serves_only_those_who_may_read_it() {
     assert_eq!(Vec::from_iter(has_key), [true, false]);
     for (content, expected) in [
         (PemContent::Valid("new".to_owned()), "new"),
-        (PemContent::Unusable(String::new()), "old"),
+        (PemContent::Unusable(PemSourceError::Forbidden), "old"),
         (PemContent::Missing, "old"),
     ] {
         assert_eq!(String::from_iter(convert(&layout, &content, &first.secrets).0.secrets.into_values()), expected);
