@@ -565,13 +565,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -579,7 +580,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -769,7 +770,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -974,13 +975,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -988,7 +990,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -1142,7 +1144,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -1208,6 +1210,193 @@ spec:
         x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: meshexternalauthorizations.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshExternalAuthorization
+    listKind: MeshExternalAuthorizationList
+    plural: meshexternalauthorizations
+    shortNames:
+    - mea
+    singular: meshexternalauthorization
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.targetRef.kind
+      name: TargetRef Kind
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Asks a service whether to allow each request to HTTP and gRPC ports. Not in Kuma.
+            properties:
+              rules:
+                description: The services that the selected proxies ask.
+                items:
+                  description: One rule.
+                  properties:
+                    default:
+                      description: An authorization service. Those of all rules and policies must allow a request.
+                      properties:
+                        backendRef:
+                          description: A MeshService, MeshMultiZoneService or MeshExternalService. The selected proxies need a permission to call it.
+                          properties:
+                            kind:
+                              description: The kind of the target.
+                              enum:
+                              - Mesh
+                              - MeshService
+                              - MeshExternalService
+                              - MeshMultiZoneService
+                              - MeshHTTPRoute
+                              - Dataplane
+                              type: string
+                            labels:
+                              additionalProperties:
+                                type: string
+                              description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                              type: object
+                            port:
+                              description: Its port. Required if it has several, and for a MeshMultiZoneService.
+                              format: int32
+                              type: integer
+                            sectionName:
+                              description: The name of one inbound, listener or port of the target.
+                              type: string
+                          required:
+                          - kind
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        failOpen:
+                          description: 'Allows requests while the service fails or does not answer. Default: false, and they get the status 503.'
+                          type: boolean
+                        forwardBody:
+                          description: 'Sends the start of the body. A request waits for it, so do not use this for gRPC streams of a client. Default: no body.'
+                          properties:
+                            maxSize:
+                              description: 'In bytes, up to 65535. With the start of a longer body, the service gets `x-envoy-auth-partial-body: true`.'
+                              format: int32
+                              type: integer
+                          required:
+                          - maxSize
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        grpc:
+                          description: Settings for the protocol `GRPC`.
+                          properties:
+                            allowedHeaders:
+                              description: 'The headers that the service gets. Default: all.'
+                              items:
+                                type: string
+                              type: array
+                            protectedHeaders:
+                              description: 'The headers that only the service may set: those of the caller are removed. The service can also set others.'
+                              items:
+                                type: string
+                              type: array
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        http:
+                          description: Settings for the protocol `HTTP`.
+                          properties:
+                            allowedHeaders:
+                              description: The headers that the service gets besides `Host` and `Authorization`.
+                              items:
+                                type: string
+                              type: array
+                            allowedResponseHeaders:
+                              description: 'The headers of its response that the application gets. Those of the caller are removed. Default: none.'
+                              items:
+                                type: string
+                              type: array
+                            path:
+                              description: A prefix for the path of the request, such as `/check`.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        localPort:
+                          description: 'Instead of `backendRef`: the port of an agent at `127.0.0.1`, in the Pod or on the machine of each proxy.'
+                          format: int32
+                          type: integer
+                        protocol:
+                          description: '`GRPC` for Envoy''s `envoy.service.auth.v3.Authorization`, or `HTTP` for a service that allows with the status 200.'
+                          enum:
+                          - GRPC
+                          - HTTP
+                          type: string
+                        timeout:
+                          description: 'How long a request waits for the decision. Default: 2s.'
+                          type: string
+                      required:
+                      - protocol
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  required:
+                  - default
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              targetRef:
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
+                properties:
+                  kind:
+                    description: The kind of the target.
+                    enum:
+                    - Mesh
+                    - Dataplane
+                    - MeshGateway
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                    type: object
+                  sectionName:
+                    description: The name of one inbound, listener or port of the target.
+                    type: string
+                required:
+                - kind
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            default:
+              observedGeneration: -1
+            description: The condition Ready says whether the policy is in effect.
+            properties:
+              observedGeneration:
+                format: int64
+                type: integer
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
+    subresources:
+      status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1737,13 +1926,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -1751,7 +1941,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -1845,7 +2035,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -1874,6 +2064,190 @@ spec:
     storage: true
     subresources:
       status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: meshgateways.kuma.io
+spec:
+  group: kuma.io
+  names:
+    categories:
+    - kuma
+    kind: MeshGateway
+    listKind: MeshGatewayList
+    plural: meshgateways
+    shortNames:
+    - mgw
+    singular: meshgateway
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: Accepts clients from outside the mesh. Its instances are the proxies whose label `gateways.kuma.io/name` has its name. Not in Kuma 3.0.
+            properties:
+              conf:
+                description: The configuration of each instance.
+                properties:
+                  acme:
+                    description: The CA for the listeners that have `tls.acme`.
+                    properties:
+                      acceptTermsOfService:
+                        default: false
+                        description: You agree to the terms of service of the CA. Must be true.
+                        type: boolean
+                      caCertificates:
+                        description: 'The CAs in PEM that verify the server of a private directory. Default: those of the control plane''s system.'
+                        type: string
+                      directory:
+                        description: 'The URL of the CA''s directory. Default: that of Let''s Encrypt.'
+                        pattern: ^https://\S+$
+                        type: string
+                      email:
+                        description: An address at which the CA can reach you.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  backendCertificate:
+                    description: The client certificate and its key for the backends of routes that have `tls`.
+                    properties:
+                      secret:
+                        description: The name of the Secret.
+                        minLength: 1
+                        type: string
+                    required:
+                    - secret
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  listeners:
+                    description: The ports and hostnames. Listeners with different hostnames can share a port.
+                    items:
+                      description: A port, or one hostname on it.
+                      properties:
+                        hostname:
+                          description: 'A name such as `shop.example.com` or `*.example.com`. The most specific listener of a port gets a request. Default: all names.'
+                          type: string
+                        name:
+                          description: 'The name by which `sectionName` of a policy refers to the listener. Default: its port.'
+                          type: string
+                        port:
+                          description: The port, on all addresses of the machine or Pod.
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        protocol:
+                          description: '`HTTP` and `HTTPS` take MeshHTTPRoutes. `TLS` and `TCP` take MeshTCPRoutes.'
+                          enum:
+                          - HTTP
+                          - HTTPS
+                          - TLS
+                          - TCP
+                          type: string
+                        proxyProtocol:
+                          description: Requires a header of the PROXY protocol, and takes the address of the client from it. Only a load balancer may reach the port.
+                          type: boolean
+                        resources:
+                          description: Limits of each instance.
+                          properties:
+                            connectionLimit:
+                              description: Further connections are closed. With TLS, each server name has this limit.
+                              format: int32
+                              minimum: 1
+                              type: integer
+                          required:
+                          - connectionLimit
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        tls:
+                          description: Required for `HTTPS` and `TLS`.
+                          properties:
+                            acme:
+                              description: The control plane obtains and renews a certificate for the hostname, and stores it in the first Secret of `certificates`.
+                              type: boolean
+                            certificates:
+                              description: Secrets with a certificate chain and its key in PEM. A client gets the one for its server name, or else the first.
+                              items:
+                                description: A Secret of the same mesh, in the short form of Kuma 2.x.
+                                properties:
+                                  secret:
+                                    description: The name of the Secret.
+                                    minLength: 1
+                                    type: string
+                                required:
+                                - secret
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              type: array
+                            clientValidation:
+                              description: Asks clients for a certificate.
+                              properties:
+                                ca:
+                                  description: A Secret with the trusted CAs in PEM.
+                                  properties:
+                                    secret:
+                                      description: The name of the Secret.
+                                      minLength: 1
+                                      type: string
+                                  required:
+                                  - secret
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                mode:
+                                  description: '`Optional` accepts clients without a certificate, and `InsecureAllowAny` also invalid ones. Default: `Required`.'
+                                  enum:
+                                  - Required
+                                  - Optional
+                                  - InsecureAllowAny
+                                  type: string
+                              required:
+                              - ca
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            mode:
+                              description: 'With `PASSTHROUGH`, the application decrypts the connection; this needs the protocol `TLS`. Default: `TERMINATE`.'
+                              enum:
+                              - TERMINATE
+                              - PASSTHROUGH
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        trustedHops:
+                          description: 'The number of HTTP proxies before the gateway that append to `X-Forwarded-For`. Default: 0, and the header is replaced.'
+                          format: int32
+                          type: integer
+                      required:
+                      - port
+                      - protocol
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                required:
+                - listeners
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              instanceNamespace:
+                description: 'On Kubernetes, the namespace of its instances. Any Pod there can get its private keys. Default: only machines.'
+                type: string
+            required:
+            - conf
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            x-kubernetes-preserve-unknown-fields: true
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: true
+    storage: true
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -1916,13 +2290,14 @@ spec:
             description: Lets callers probe the endpoints of a service, and avoid the unhealthy ones.
             properties:
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -1930,7 +2305,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -2097,7 +2472,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -2168,13 +2543,14 @@ spec:
             description: Routes, splits, redirects, rewrites and mirrors HTTP requests.
             properties:
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -2182,7 +2558,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -2194,7 +2570,7 @@ spec:
                   description: Routes of a destination.
                   properties:
                     hostnames:
-                      description: Not supported; must be empty.
+                      description: 'For a MeshGateway: names such as `shop.example.com` or `*.example.com`. Default: all names of its listeners.'
                       items:
                         type: string
                       type: array
@@ -2337,8 +2713,29 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     sectionName:
-                                      description: The name of one inbound or port of the target.
+                                      description: The name of one inbound, listener or port of the target.
                                       type: string
+                                    tls:
+                                      description: 'For a MeshGateway: calls a backend that has no sidecar with HTTPS. Not in Kuma.'
+                                      properties:
+                                        caCertificates:
+                                          description: 'The trusted CAs in PEM. Default: those of the gateway''s system.'
+                                          type: string
+                                        hostname:
+                                          description: The server name that the gateway sends.
+                                          maxLength: 253
+                                          minLength: 1
+                                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                          type: string
+                                        subjectAltNames:
+                                          description: 'The certificate must have one of these DNS names or URIs. Default: `hostname`.'
+                                          items:
+                                            type: string
+                                          type: array
+                                      required:
+                                      - hostname
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
                                     weight:
                                       default: 1
                                       description: Its share of the traffic, relative to the other weights in the list.
@@ -2386,6 +2783,102 @@ spec:
                                     description: How long the answer to a preflight request may be cached, in seconds.
                                     format: int32
                                     type: integer
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              externalAuth:
+                                description: 'For a MeshGateway: a service that must allow each request, as in a MeshExternalAuthorization. Not in Kuma.'
+                                properties:
+                                  backendRef:
+                                    description: A MeshService, MeshMultiZoneService or MeshExternalService. The selected proxies need a permission to call it.
+                                    properties:
+                                      kind:
+                                        description: The kind of the target.
+                                        enum:
+                                        - Mesh
+                                        - MeshService
+                                        - MeshExternalService
+                                        - MeshMultiZoneService
+                                        - MeshHTTPRoute
+                                        - Dataplane
+                                        type: string
+                                      labels:
+                                        additionalProperties:
+                                          type: string
+                                        description: The labels that the target must have, such as `kuma.io/display-name` for its name.
+                                        type: object
+                                      port:
+                                        description: Its port. Required if it has several, and for a MeshMultiZoneService.
+                                        format: int32
+                                        type: integer
+                                      sectionName:
+                                        description: The name of one inbound, listener or port of the target.
+                                        type: string
+                                    required:
+                                    - kind
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  failOpen:
+                                    description: 'Allows requests while the service fails or does not answer. Default: false, and they get the status 503.'
+                                    type: boolean
+                                  forwardBody:
+                                    description: 'Sends the start of the body. A request waits for it, so do not use this for gRPC streams of a client. Default: no body.'
+                                    properties:
+                                      maxSize:
+                                        description: 'In bytes, up to 65535. With the start of a longer body, the service gets `x-envoy-auth-partial-body: true`.'
+                                        format: int32
+                                        type: integer
+                                    required:
+                                    - maxSize
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  grpc:
+                                    description: Settings for the protocol `GRPC`.
+                                    properties:
+                                      allowedHeaders:
+                                        description: 'The headers that the service gets. Default: all.'
+                                        items:
+                                          type: string
+                                        type: array
+                                      protectedHeaders:
+                                        description: 'The headers that only the service may set: those of the caller are removed. The service can also set others.'
+                                        items:
+                                          type: string
+                                        type: array
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  http:
+                                    description: Settings for the protocol `HTTP`.
+                                    properties:
+                                      allowedHeaders:
+                                        description: The headers that the service gets besides `Host` and `Authorization`.
+                                        items:
+                                          type: string
+                                        type: array
+                                      allowedResponseHeaders:
+                                        description: 'The headers of its response that the application gets. Those of the caller are removed. Default: none.'
+                                        items:
+                                          type: string
+                                        type: array
+                                      path:
+                                        description: A prefix for the path of the request, such as `/check`.
+                                        type: string
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  localPort:
+                                    description: 'Instead of `backendRef`: the port of an agent at `127.0.0.1`, in the Pod or on the machine of each proxy.'
+                                    format: int32
+                                    type: integer
+                                  protocol:
+                                    description: '`GRPC` for Envoy''s `envoy.service.auth.v3.Authorization`, or `HTTP` for a service that allows with the status 200.'
+                                    enum:
+                                    - GRPC
+                                    - HTTP
+                                    type: string
+                                  timeout:
+                                    description: 'How long a request waits for the decision. Default: 2s.'
+                                    type: string
+                                required:
+                                - protocol
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               filters:
@@ -2472,7 +2965,7 @@ spec:
                                               format: int32
                                               type: integer
                                             sectionName:
-                                              description: The name of one inbound or port of the target.
+                                              description: The name of one inbound, listener or port of the target.
                                               type: string
                                             weight:
                                               default: 1
@@ -2781,7 +3274,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       type: array
                     targetRef:
-                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
+                      description: The called service, by `labels`. A route for a MeshGateway has the kind `Mesh` here.
                       properties:
                         kind:
                           description: The kind of the target.
@@ -2798,7 +3291,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -3661,13 +4154,14 @@ spec:
             description: Chooses the load balancing algorithm, and which zones and endpoints callers prefer.
             properties:
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -3675,7 +4169,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -3953,7 +4447,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -4198,13 +4692,14 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -4212,7 +4707,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -4501,6 +4996,7 @@ spec:
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -4508,7 +5004,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -4903,13 +5399,14 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -4917,7 +5414,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -5146,13 +5643,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -5160,7 +5658,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -5301,7 +5799,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -5443,13 +5941,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -5457,7 +5956,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -5523,13 +6022,14 @@ spec:
             description: Retries failed requests and connections.
             properties:
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -5537,7 +6037,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -5793,7 +6293,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -6032,6 +6532,7 @@ spec:
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -6039,7 +6540,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -6224,13 +6725,14 @@ spec:
             description: Sends the TCP connections to a service to other services, by weight.
             properties:
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -6238,7 +6740,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -6249,6 +6751,11 @@ spec:
                 items:
                   description: Routes of a destination.
                   properties:
+                    hostnames:
+                      description: 'For `TLS` listeners of a MeshGateway: server names such as `db.example.com` or `*.example.com`. Default: all. Not in Kuma.'
+                      items:
+                        type: string
+                      type: array
                     rules:
                       description: At most one rule; none means the destination itself.
                       items:
@@ -6282,7 +6789,7 @@ spec:
                                       format: int32
                                       type: integer
                                     sectionName:
-                                      description: The name of one inbound or port of the target.
+                                      description: The name of one inbound, listener or port of the target.
                                       type: string
                                     weight:
                                       default: 1
@@ -6304,7 +6811,7 @@ spec:
                       maxItems: 1
                       type: array
                     targetRef:
-                      description: The destination of the calls. Each kind except `Mesh` needs `labels`. Only MeshTimeout, MeshRetry, MeshAccessLog and MeshLoadBalancingStrategy can target a `MeshHTTPRoute`.
+                      description: The called service, by `labels`. A route for a MeshGateway has the kind `Mesh` here.
                       properties:
                         kind:
                           description: The kind of the target.
@@ -6321,7 +6828,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -6474,13 +6981,14 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -6488,7 +6996,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -6548,7 +7056,7 @@ spec:
                           description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                           type: object
                         sectionName:
-                          description: The name of one inbound or port of the target.
+                          description: The name of one inbound, listener or port of the target.
                           type: string
                       required:
                       - kind
@@ -6682,6 +7190,7 @@ spec:
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -6689,7 +7198,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -6891,13 +7400,14 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRef:
-                description: 'The proxies that the policy applies to: kind `Mesh` or `Dataplane`. Default: all proxies.'
+                description: 'The proxies that the policy applies to: kind `Mesh`, `Dataplane` or `MeshGateway`. Default: all proxies.'
                 properties:
                   kind:
                     description: The kind of the target.
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -6905,7 +7415,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
@@ -7287,6 +7797,7 @@ spec:
                     enum:
                     - Mesh
                     - Dataplane
+                    - MeshGateway
                     type: string
                   labels:
                     additionalProperties:
@@ -7294,7 +7805,7 @@ spec:
                     description: The labels that the target must have, such as `kuma.io/display-name` for its name.
                     type: object
                   sectionName:
-                    description: The name of one inbound or port of the target.
+                    description: The name of one inbound, listener or port of the target.
                     type: string
                 required:
                 - kind
