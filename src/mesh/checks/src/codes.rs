@@ -55,11 +55,11 @@ codes! {
         "a circuit breaker rejects calls above its limit",
         "raise the `connectionLimits` of the MeshCircuitBreaker, or find out why calls pile up";
     AUTHORIZATION_UNAVAILABLE = Error "AuthorizationUnavailable":
-        "the authorization service of the server fails or does not answer",
+        "the authorization service of the server or gateway fails or does not answer",
         "check that the service of the MeshExternalAuthorization runs, speaks its `protocol`, and answers within its `timeout`",
         "tasks/external-authorization.md";
     AUTHORIZATION_SKIPPED = Error "AuthorizationSkipped":
-        "the authorization service of the server fails or does not answer, and `failOpen` allows the calls",
+        "the authorization service of the server or gateway fails or does not answer, and `failOpen` allows the calls",
         "check that the service of the MeshExternalAuthorization runs, speaks its `protocol`, and answers within its `timeout`",
         "tasks/external-authorization.md";
     RATE_LIMITED = Error "RateLimited":

@@ -30,11 +30,11 @@ reasons! {
         "it gives no valid configuration for a proxy",
         "fix it, or the policies of its kind that it is merged with";
     UnresolvedReference:
-        "a mesh, role, service, port or telemetry backend does not exist, or a backend denies its gateway",
-        "fix the labels or port, or create the resource or permission";
+        "a mesh, role, service, port, listener or telemetry backend does not exist, or a backend denies its gateway",
+        "fix the reference, or create the missing resource or permission";
     MissingSecret:
         "a Secret does not exist, has the wrong content, or belongs to the control plane",
-        "create it in the same mesh";
+        "fix its name, or create it in the same mesh";
     InvalidCertificate:
         "a gateway cannot use a certificate, its key, or the CAs of its clients",
         "store the certificate, its intermediate CAs and its key in the Secret, in this order and in PEM";

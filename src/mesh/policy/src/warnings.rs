@@ -21,7 +21,7 @@ use crate::outbound::targets::selects_nothing;
 use crate::policy::{Policy, PolicyRole};
 use crate::selection::{ProxySubject, Selection, select};
 use crate::target_ref::section_of;
-pub use gateways::{explain_unattached, list_hidden_routes};
+pub use gateways::{explain_unattached, list_route_mistakes};
 pub use requests::{find_tcp_port, find_unknown_issuer, for_delete};
 pub use trust_domains::KnownTrustDomains;
 pub use workloads::{KnownWorkloads, UnknownWorkload};
@@ -54,6 +54,7 @@ where
     let (target, namespace) = (&policy.spec.target_ref, own_namespace(&policy));
     if target.label(GATEWAY).is_some() {
         warnings.extend(explain_unattached(&policy, in_mesh(registry::MESH_GATEWAY)));
+        warnings.extend(gateways::find_lost_authorization(&policy.resource, in_mesh(registry::MESH_HTTP_ROUTE)));
     } else if (target.kind != RefKind::Mesh || namespace.is_some())
         && !in_mesh(registry::DATAPLANE).any(|dataplane| selects(&policy, dataplane))
     {

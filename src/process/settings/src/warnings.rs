@@ -24,7 +24,7 @@ const REMOVED: Successors = Successors(&[
     ("runtime.kubernetes.injector.ebpf*", "traffic is redirected with iptables"),
     ("runtime.kubernetes.serviceAccountName", "use runtime.kubernetes.allowedUsers"),
     ("*corefileTemplatePath *builtinDNS.logging", "kuma-dp has its own DNS server instead of CoreDNS"),
-    ("*supportGatewaySecretsInAllNamespaces proxy proxy.gateway*", "there is no built-in gateway"),
+    ("*supportGatewaySecretsInAllNamespaces proxy proxy.gateway*", "a MeshGateway has all settings of a gateway"),
     ("*kds.refreshInterval metrics.mesh.minResyncTimeout metrics.mesh.maxResyncTimeout", NO_POLLING),
     ("dpServer.authn.zoneProxy*", "zone proxies use dpServer.authn.dpProxy, and zone tokens multizone.global.kds.auth.zoneToken"),
     ("multizone.zone.disableOriginLabelValidation", "a missing label kuma.io/origin is filled in"),

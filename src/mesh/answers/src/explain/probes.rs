@@ -37,7 +37,7 @@ impl Probe<'_> {
         let (source, policy, reason) = match self.route_rule {
             _ if is_patched => (ValueSource::Patch, None, "a MeshProxyPatch changes the result"),
             Some(rule) => (ValueSource::Policy, Some(rule.clone()), "the rule of the route has its own value"),
-            None => (ValueSource::BuiltIn, None, "it is adjusted to another value, such as a longer timeout"),
+            None => (ValueSource::BuiltIn, None, "it is adjusted, as to a longer timeout or the default of a gateway"),
         };
         let read = EffectiveValue { source, policy, ..EffectiveValue::built_in(self.kind, field, value) };
         match self.values.iter_mut().find(|it| it.is(self.kind, field)) {

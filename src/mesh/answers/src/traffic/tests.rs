@@ -16,7 +16,8 @@ use crate::explain::{SampleRequest, request};
 const NOW: u32 = 1_800_000_059;
 
 fn service(name: &str, zone: &str) -> String {
-    format!("kri_msvc_m_{zone}__{name}_")
+    let kind = if name == "edge" { "mgw" } else { "msvc" };
+    format!("kri_{kind}_m_{zone}__{name}_")
 }
 
 /// The calls of five seconds.
@@ -95,6 +96,8 @@ fn ask<T>(flows: &[Flow], question: impl Fn(&TrafficFacts<'_>) -> T) -> T {
         instance("orders-1", "10.0.0.1"),
         instance("orders-2", "10.0.0.2"),
         selecting("polls"),
+        resource(&json!({"type": "MeshGateway", "name": "edge", "labels": {"kuma.io/zone": "east"},
+            "spec": {"conf": {"listeners": [{"port": 80, "protocol": "HTTP"}]}}})),
         deny_at("orders"),
         deny_at("polls"),
     ];
@@ -122,6 +125,13 @@ fn breaks(name: &'static str, cause: FailureCause) -> Flow {
 
 fn stays(name: &'static str, tally: CallTally) -> Flow {
     (name, [tally.clone(), tally])
+}
+
+#[test]
+fn refusals_of_a_gateway_are_a_warning_only_if_its_requests_worked_before() {
+    let found = ask(&[breaks("edge-1", NoRoute)], diagnose);
+    assert!(found.contains("GatewayRefusesRequests") && found.lines().count() == 1, "{found}");
+    assert_eq!(ask(&[stays("edge-1", bad(NoRoute))], diagnose), "");
 }
 
 #[test]

@@ -97,7 +97,9 @@ impl fmt::Display for AccessDecision {
             AccessReason::RequestNotPermitted => write!(f, "denied: the call does not meet the conditions of {rule}"),
             AccessReason::MissingToken => write!(f, "denied: {rule} requires a token"),
             AccessReason::InvalidToken => write!(f, "denied: the token has no issuer and audience that {rule} accepts"),
-            AccessReason::NotEnforced => f.write_str("allowed: without a MeshIdentity, no permission is checked"),
+            AccessReason::NotEnforced => {
+                f.write_str("allowed: without the mTLS of a MeshIdentity, no permission is checked")
+            }
             AccessReason::Permissive => write!(f, "allowed in plaintext by {rule}: no permission is checked"),
             AccessReason::Denied => write!(f, "denied by {rule}"),
             AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),

@@ -1,9 +1,13 @@
-//! Gateways that have no connected instance, and routes whose backends deny their gateway.
+//! Gateways that have no connected instance, and routes and policies that do not work at their gateway.
+
+use std::sync::Arc;
 
 use answers::gateways::{StoredGateways, list_denied_routes};
 use model::Unapplied;
-use model::UnappliedReason::NoGatewayInstance;
-use model::registry::MESH_GATEWAY;
+use model::UnappliedReason::{NoGatewayInstance, UnresolvedReference};
+use model::registry::{KINDS, MESH_GATEWAY};
+use policy::Policy;
+use policy::warnings::explain_unattached;
 use store::State;
 
 use crate::service::StatusService;
@@ -20,6 +24,18 @@ impl StatusService {
             found.extend(own.map(|it| Unapplied::new(&it.key, NoGatewayInstance, MESSAGE)));
         }
         found
+    }
+
+    /// The policies of a global control plane that apply to no listener in any zone. The view of a zone reports its own.
+    pub(super) fn list_unattached_policies(&self, state: &State) -> Vec<Unapplied> {
+        let kinds = KINDS.iter().filter(|kind| kind.is_policy && self.site.zone().is_none());
+        let own = kinds.flat_map(|kind| state.list_kind(*kind)).filter(|it| !it.is_local());
+        let found = own.filter(|it| it.spec.json().contains(MESH_GATEWAY.name)).filter_map(|resource| {
+            let policy = Arc::new(Policy::read(resource).ok().filter(|it| !it.shadow)?);
+            let why = explain_unattached(&policy, state.in_mesh(MESH_GATEWAY, &resource.key.mesh))?;
+            Some(Unapplied::new(&resource.key, UnresolvedReference, why))
+        });
+        found.collect()
     }
 
     /// The result is the same on all replicas.

@@ -81,6 +81,9 @@ impl LogFormat {
         let caller = match caller {
             Some(CallerField::SpiffeId) => "\t%DOWNSTREAM_PEER_URI_SAN%",
             Some(CallerField::Address) => "\t%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%",
+            None if self == Self::Request && port.starts_with(GATEWAY_PORT_PREFIX) => {
+                &format!("\t%REQ({FAIL_OPEN_HEADER}):4%")
+            }
             None => "",
         };
         format!("%ENVIRONMENT({LOG_KEY_VARIABLE})%{} {port} {cluster}\t{hosts}\t{rest}{caller}\n", side as i32)
@@ -117,11 +120,20 @@ pub struct CallLine<'a> {
     pub(super) method: &'a str,
     pub(super) mark: &'a str,
     pub(super) path: &'a str,
-    /// The last field, in which a server names the caller.
+    /// The last field, in which a server names the caller. A gateway logs [`FAIL_OPEN_HEADER`] there.
     pub(super) caller: &'a str,
 }
 
 impl<'a> CallLine<'a> {
+    /// Whether the request has [`FAIL_OPEN_HEADER`].
+    pub(super) fn has_failed_open(&self) -> bool {
+        if self.side == CallSide::Inbound {
+            !self.mark.is_empty()
+        } else {
+            self.caller == "true" && self.target.contains(GATEWAY_PORT_PREFIX)
+        }
+    }
+
     /// Reads a line without its key and line break. `None` for other events, which a MeshProxyPatch can turn on.
     pub fn parse(text: &'a str) -> Option<Self> {
         // A peer can put a tab into the mark, the path, and the details of a failed handshake.

@@ -38,7 +38,7 @@ pub(super) fn classify_request(line: &CallLine<'_>) -> Outcome {
         None if status == 0 && !line.is_connected && !line.hosts.is_empty() => NoConnection,
         None if status == 0 => NoResponse,
         // A request that an earlier filter refuses still has the mark that its caller may have forged.
-        None if is_inbound && !line.mark.is_empty() && line.is_connected => AuthorizationSkipped,
+        None if line.has_failed_open() && line.is_connected => AuthorizationSkipped,
         None if !is_error => return Outcome::Success,
         None if !is_inbound && !line.mark.is_empty() => classify_mark(line.mark, is_forbidden),
         None if line.details.starts_with("rbac_access_denied") || line.details.starts_with(TOKEN_REFUSED) => Denied,

@@ -105,12 +105,39 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
         .map(drop)
 }
 
+#[tokio::test]
+async fn skipped_authorization_and_an_unreachable_ca_are_reported() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let (mut mesh, [plain, secure, closed]) = (Services::start(&[("app", &application)]).await?, free_ports()?);
+    let kumactl = &Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
+    let (http, mut guarded) = (json!({"port": plain, "protocol": "HTTP"}), forward("app"));
+    start_gateway(&mut mesh, &json!([http])).await?;
+    guarded["externalAuth"] = json!({"protocol": "GRPC", "localPort": closed, "failOpen": true});
+    mesh.apply("MeshHTTPRoute", "edge", route(&[], &[rule("/", guarded)])).await?;
+
+    let mut ordered = gateway(&json!([http, https(secure, "shop.test", &["tls"])]));
+    ordered["spec"]["conf"]["listeners"][1]["tls"]["acme"] = json!(true);
+    ordered["spec"]["conf"]["acme"] =
+        json!({"acceptTermsOfService": true, "directory": format!("https://127.0.0.1:{closed}")});
+    run(kumactl, "apply -f -", &[ordered], &["exit 0"]).await?;
+    let requests = format!("--rate 20/s http://shop.test:{plain}/[1-20]");
+    tokio::select! {
+        () = async { while curl(&mesh.sandbox, &requests).await.is_ok() {} } => anyhow::bail!("curl does not run"),
+        found = run_until(kumactl, "check", &["AuthorizationSkipped", "AcmeFailed"]) => found?,
+    };
+    run(kumactl, "apply -f -", &[shop("/")], &["this removes externalAuth"]).await.map(drop)
+}
+
 /// The answers of a global control plane whose gateway has an instance in each of two zones. `url` leads to the zone `west`.
 pub(super) async fn ask_global(kumactl: &Kumactl, url: &str) -> Result<()> {
     run_until(kumactl, "get meshgateways", &["2/2"]).await?;
     for from in ["", " --from edge@east"] {
         run(kumactl, &format!("explain request {url}{from}"), &[], &["Result:  Allowed", "Zone west"]).await?;
     }
+    let mut misspelled = shop("/");
+    misspelled["spec"]["targetRef"] = target("htps");
+    run(kumactl, "apply --wait -f -", &[misspelled], &["none of the listeners", "exit 2"]).await?;
+    run(kumactl, "check", &[], &["UnresolvedReference", "exit 1"]).await?;
     run(kumactl, "delete meshhttproute shop --dry-run=server", &[], &["clients of the gateway edge"]).await?;
     run_until(kumactl, "top service edge@gateway", &["east-edge", "orders"]).await.map(drop)
 }

@@ -68,7 +68,7 @@ async fn add_routes(mesh: &Services, port: u16) -> Result<()> {
     }
     for (index, hundred) in times.chunks_mut(100).enumerate() {
         hundred.sort();
-        println!("after {index}00 routes, a new one answers in {:.0?} (median)", hundred[hundred.len() / 2]);
+        println!("after {} routes, a new one answers in {:.0?} (median)", 100 * index, hundred[hundred.len() / 2]);
     }
     let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
     let explanation = kumactl.ok(&["explain", "request", &format!("http://7.plain.test:{port}")], "").await?;

@@ -1,12 +1,12 @@
 //! Finds the certificates, instances and routes of gateways that have no effect.
 
 use identity::gateway_certificate::GatewayCertificateError;
-use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, NoMatch, UnresolvedReference};
+use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
 use model::labels::NAMESPACE;
 use model::{Unapplied, input};
 use policy::Shadow;
-use policy::warnings::list_hidden_routes;
+use policy::warnings::list_route_mistakes;
 
 use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, GatewayEntry, MeshView};
@@ -22,9 +22,10 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         check_secrets(gateway, found);
         let Some(instance) = instance else { continue };
         for all in ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind)) {
-            let hidden =
-                list_hidden_routes(&gateway.spec.conf, &all.rules(&instance.subject, Shadow::Excluded).policies);
-            found.extend(hidden.into_iter().map(|(route, message)| Unapplied::new(&route, NoMatch, message)));
+            found.extend(list_route_mistakes(
+                &gateway.spec.conf,
+                &all.rules(&instance.subject, Shadow::Excluded).policies,
+            ));
         }
     }
 }

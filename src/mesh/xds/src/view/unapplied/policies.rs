@@ -56,8 +56,9 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
                 found.push(Unapplied::new(key, NoMatch, format!("spec.targetRef selects no Dataplane{hint}")));
             }
         }
+        let reason = if policy.resource.is_local() { UnresolvedReference } else { NoMatch };
         found.extend(
-            explain_unattached(policy, view.list_kind(MESH_GATEWAY)).map(|why| Unapplied::new(key, NoMatch, why)),
+            explain_unattached(policy, view.list_kind(MESH_GATEWAY)).map(|why| Unapplied::new(key, reason, why)),
         );
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
             found.extend(without_identity(view, policy, &plaintext));

@@ -79,13 +79,21 @@ fn a_pod_of_another_namespace_is_no_instance() {
 }
 
 #[test]
-fn routes_without_effect_are_reported() {
-    let mut world = start();
-    for (hostname, expected) in
-        [("a.test", r#"the route "a" has the same match"#), ("b.example", "hostname of no listener")]
-    {
-        world.put(&route("b", hostname));
+fn mistakes_in_routes_are_reported() {
+    let (mut world, mut secure, mut redirect) = (start(), gateway("*"), route("b", "b.test"));
+    secure["spec"]["conf"]["listeners"] =
+        json!([{"port": 443, "protocol": "HTTPS", "hostname": "*.test", "tls": {"certificates": [{"secret": "a"}]}}]);
+    redirect["spec"]["to"][0]["rules"][0]["default"] =
+        json!({"filters": [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}}]});
+    world.put(&secure);
+    for (route, expected, is_warning) in [
+        (route("b", "a.test"), r#"the route "a" has the same match"#, true),
+        (route("b", "b.example"), "hostname of no listener", false),
+        (redirect, "redirects b.test to itself", false),
+    ] {
+        world.put(&route);
         let found = world.view.unapplied();
-        assert!(found.iter().any(|it| &*it.key.name == "b" && it.message.contains(expected)), "{found:?}");
+        let item = found.iter().find(|it| &*it.key.name == "b" && it.message.contains(expected));
+        assert_eq!(item.map(|it| it.reason.is_warning()), Some(is_warning), "{found:?}");
     }
 }
