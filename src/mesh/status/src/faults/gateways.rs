@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use answers::gateways::{StoredGateways, list_denied_routes};
-use model::Unapplied;
 use model::UnappliedReason::{NoGatewayInstance, UnresolvedReference};
-use model::registry::{KINDS, MESH_GATEWAY};
+use model::registry::{KINDS, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
+use model::{Key, Unapplied};
 use policy::Policy;
 use policy::warnings::explain_unattached;
 use store::State;
@@ -36,6 +36,17 @@ impl StatusService {
             Some(Unapplied::new(&resource.key, UnresolvedReference, why))
         });
         found.collect()
+    }
+
+    /// What no proxy or zone reports about these written resources.
+    pub(crate) fn list_written_gateway_faults(&self, keys: &[Key]) -> Vec<Unapplied> {
+        let state = self.store.snapshot();
+        let mut found = self.list_unattached_policies(&state);
+        if keys.iter().any(|key| [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind)) {
+            found.extend(self.list_denied_gateway_routes(&state));
+        }
+        found.retain(|it| keys.contains(&it.key));
+        found
     }
 
     /// The result is the same on all replicas.

@@ -52,14 +52,13 @@ impl StatusService {
         let timeout = timeout.map(|timeout| timeout.saturating_add(wait));
         let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
         total.propagation.folded &= has_joined;
+        let (keys, _) = awaited.resolve(&*self.store);
+        total.impact.unapplied.extend(self.list_written_gateway_faults(&keys).iter().map(Into::into));
         restrict_propagation(&mut total, meshes, &self.store.snapshot());
         total = conclude(total);
         total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
-        if !total.propagation.rejected.is_empty() {
-            let (keys, _) = awaited.resolve(&*self.store);
-            for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
-                proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
-            }
+        for proxy in total.propagation.rejected.iter_mut().filter(|it| !keys.is_empty() && !it.origins.is_empty()) {
+            proxy.other_cause = !proxy.origins.iter().any(|origin| keys.iter().any(|key| origin.is(key)));
         }
         Ok(total)
     }
