@@ -55,10 +55,10 @@ test("an edit in the form previews a denial, and saving it changes the traffic",
   await expectAccessible();
   await picture("editor", { manual: true });
   const statuses = () => Promise.all(mesh.calls.map(async (url) => (await fetch(url)).status));
-  expect(await statuses()).toEqual([200, 403]);
+  expect(await statuses()).toEqual([200, 403, 200]);
   await button(page, "Save").click();
   await expect(page).toHaveURL(/changes\/\d+/);
-  await expect.poll(statuses).toEqual([403, 200]);
+  await expect.poll(statuses).toEqual([403, 200, 200]);
 });
 
 test("YAML is completed, a typo is shown at its field, and the draft survives a reload", async ({

@@ -11,7 +11,7 @@ export interface Mesh {
   /** The API of the same control plane. */
   api: string;
   controlPlanes: { name: string; api: string; pid: number }[];
-  /** The URLs by which client and then orders call backend. */
+  /** The URLs by which client and then orders call backend, and that of the gateway. */
   calls: string[];
 }
 

@@ -223,7 +223,9 @@ impl Draw for Values<'_> {
             "backendRefs" | "backendRef" if path.ends_with(']') || path.ends_with("backendRef") => {
                 let mut backend = service_ref(self);
                 backend["port"] = json!(80);
-                backend["weight"] = self.one_of(&[0, 1, 1, 10, 100, u32::MAX]).into();
+                if path.ends_with(']') || path.contains("requestMirror") {
+                    backend["weight"] = self.one_of(&[0, 1, 1, 10, 100, u32::MAX]).into();
+                }
                 Some(backend)
             }
             "percentage"

@@ -38,14 +38,14 @@ impl StatusService {
         found.collect()
     }
 
-    /// What no proxy or zone reports about these written resources.
+    /// What no proxy or zone reports about these written resources; without any, about all.
     pub(crate) fn list_written_gateway_faults(&self, keys: &[Key]) -> Vec<Unapplied> {
         let state = self.store.snapshot();
         let mut found = self.list_unattached_policies(&state);
-        if keys.iter().any(|key| [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind)) {
+        if keys.is_empty() || keys.iter().any(|key| [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind)) {
             found.extend(self.list_denied_gateway_routes(&state));
         }
-        found.retain(|it| keys.contains(&it.key));
+        found.retain(|it| keys.is_empty() || keys.contains(&it.key));
         found
     }
 

@@ -53,7 +53,9 @@ impl StatusService {
         let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
         total.propagation.folded &= has_joined;
         let (keys, _) = awaited.resolve(&*self.store);
-        total.impact.unapplied.extend(self.list_written_gateway_faults(&keys).iter().map(Into::into));
+        if awaited != Awaited::Newest {
+            total.impact.unapplied.extend(self.list_written_gateway_faults(&keys).iter().map(Into::into));
+        }
         restrict_propagation(&mut total, meshes, &self.store.snapshot());
         total = conclude(total);
         total.complete &= awaited == Awaited::Newest || total.impact.is_applied();
