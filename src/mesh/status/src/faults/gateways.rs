@@ -27,9 +27,9 @@ impl StatusService {
     }
 
     /// The policies of a global control plane that apply to no listener in any zone. The view of a zone reports its own.
-    pub(super) fn list_unattached_policies(&self, state: &State) -> Vec<Unapplied> {
+    pub(super) fn list_unattached_policies(&self, state: &State, is_wanted: impl Fn(&Key) -> bool) -> Vec<Unapplied> {
         let kinds = KINDS.iter().filter(|kind| kind.is_policy && self.site.zone().is_none());
-        let own = kinds.flat_map(|kind| state.list_kind(*kind)).filter(|it| !it.is_local());
+        let own = kinds.flat_map(|kind| state.list_kind(*kind)).filter(|it| is_wanted(&it.key) && !it.is_local());
         let found = own.filter(|it| it.spec.json().contains(MESH_GATEWAY.name)).filter_map(|resource| {
             let policy = Arc::new(Policy::read(resource).ok().filter(|it| !it.shadow)?);
             let why = explain_unattached(&policy, state.in_mesh(MESH_GATEWAY, &resource.key.mesh))?;
@@ -41,11 +41,11 @@ impl StatusService {
     /// What no proxy or zone reports about these written resources; without any, about all.
     pub(crate) fn list_written_gateway_faults(&self, keys: &[Key]) -> Vec<Unapplied> {
         let state = self.store.snapshot();
-        let mut found = self.list_unattached_policies(&state);
+        let is_written = |key: &Key| keys.is_empty() || keys.contains(key);
+        let mut found = self.list_unattached_policies(&state, is_written);
         if keys.is_empty() || keys.iter().any(|key| [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind)) {
-            found.extend(self.list_denied_gateway_routes(&state));
+            found.extend(self.list_denied_gateway_routes(&state).into_iter().filter(|it| is_written(&it.key)));
         }
-        found.retain(|it| keys.is_empty() || keys.contains(&it.key));
         found
     }
 

@@ -21,7 +21,7 @@ impl StatusService {
         resources.extend(list_waiting_meshes(&state));
         resources.extend(self.list_rollouts(&state));
         resources.extend(self.list_offline_gateways(&state));
-        resources.extend(self.list_unattached_policies(&state));
+        resources.extend(self.list_unattached_policies(&state, |_| true));
         resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));
         resources.extend(self.running.iter().flat_map(|running| running.unapplied()));
