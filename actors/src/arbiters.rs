@@ -5,10 +5,14 @@ use std::sync::mpsc;
 
 use actix::prelude::*;
 use actix_rt::ArbiterHandle;
+use tokio::runtime::{Builder, Handle};
 use tracing::{Instrument, Span};
 
 /// The default of actix.
 const MAILBOX_LEN_MAX: usize = 16;
+
+/// A thread runs up to 61 actors, and then so many other tasks: enough to send what these actors have queued.
+const TASKS_PER_TURN: u32 = 256;
 
 #[derive(Debug)]
 pub enum Arbiters {
@@ -16,6 +20,7 @@ pub enum Arbiters {
     Threads {
         /// One per thread.
         handles: Vec<ArbiterHandle>,
+        runtimes: Vec<Handle>,
         /// Index of the thread for the next actor.
         next: AtomicUsize,
         /// Stops all threads.
@@ -44,11 +49,14 @@ impl Arbiters {
     pub fn start(threads: Option<usize>) -> Result<Self, RuntimeError> {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let count = threads.unwrap_or(cores).max(1);
+        let build = |_| Builder::new_current_thread().enable_all().event_interval(TASKS_PER_TURN).build();
+        let owned = (0..count).map(build).collect::<Result<Vec<_>, _>>()?;
+        let runtimes = owned.iter().map(|runtime| runtime.handle().clone()).collect();
+        let start = |runtime| Arbiter::with_tokio_rt(move || runtime).handle();
         let (sender, receiver) = mpsc::channel();
         std::thread::Builder::new().name("actors".to_owned()).spawn(move || {
             let runner = System::new();
-            let handles: Vec<ArbiterHandle> =
-                runner.block_on(async { (0..count).map(|_| Arbiter::new().handle()).collect() });
+            let handles: Vec<ArbiterHandle> = runner.block_on(async { owned.into_iter().map(start).collect() });
             if sender.send((handles, System::current())).is_ok()
                 && let Err(error) = runner.run()
             {
@@ -56,7 +64,7 @@ impl Arbiters {
             }
         })?;
         let (handles, system) = receiver.recv().map_err(|_| RuntimeError::Ended)?;
-        Ok(Self::Threads { handles, next: AtomicUsize::new(0), system })
+        Ok(Self::Threads { handles, runtimes, next: AtomicUsize::new(0), system })
     }
 
     /// Number of threads.
@@ -67,7 +75,15 @@ impl Arbiters {
         }
     }
 
-    /// Starts an actor on the next thread. It runs in `span` until it stops.
+    /// The runtimes of the threads.
+    pub(crate) fn runtimes(&self) -> Vec<Handle> {
+        match self {
+            Self::Threads { runtimes, .. } => runtimes.clone(),
+            Self::Local => Vec::new(),
+        }
+    }
+
+    /// Starts an actor on the current thread if that is one of these, or else on the next one. It runs in `span` until it stops.
     pub fn spawn<A, F>(&self, span: Span, make: F) -> Addr<A>
     where
         A: Actor<Context = Context<A>>,
@@ -81,8 +97,10 @@ impl Arbiters {
             actix::spawn(context.into_future(actor).instrument(span));
         };
         match self {
-            Self::Threads { handles, next, .. } => {
-                let turn = next.fetch_add(1, Ordering::Relaxed) % handles.len();
+            Self::Threads { handles, runtimes, next, .. } => {
+                let current = Handle::try_current().ok().map(|runtime| runtime.id());
+                let own = runtimes.iter().position(|runtime| Some(runtime.id()) == current);
+                let turn = own.unwrap_or_else(|| next.fetch_add(1, Ordering::Relaxed) % handles.len());
                 handles[turn].spawn_fn(start);
             }
             Self::Local => start(),

@@ -8,16 +8,16 @@ use std::time::Duration;
 use server::limits::{BlockingPool, OpenCalls, RequestQueue};
 use store::Store;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use traffic::TrafficTable;
 
-use crate::ads::write_permits::WritePermits;
 use crate::arbiters::Arbiters;
 use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
 use crate::insights::InsightRecorder;
 use crate::mesh::publisher::MeshPublisher;
+use crate::permits::Permits;
 use crate::propagation::commit_latency::CommitLatency;
 use crate::settings::ActorSettings;
 use crate::token_status::{Lockouts, TokenLifetimes};
@@ -30,7 +30,10 @@ pub(crate) struct SharedContext {
     pub(crate) store: Arc<dyn Store>,
     /// The runtime of tasks that are not actors.
     pub(crate) runtime: Handle,
+    /// They run the actors of proxies, and their connections.
     pub(crate) arbiters: Arbiters,
+    /// Meshes have their own threads, so that they never queue behind thousands of proxies. An ingress replica has none.
+    pub(crate) mesh_arbiters: Arbiters,
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) watchers: Watchers,
@@ -54,10 +57,8 @@ pub(crate) struct SharedContext {
     pub(crate) moved: Arc<Notify>,
     /// Searches for the causes of NACKs, by namespace or token.
     pub(crate) nack_diagnoses: BlockingPool,
-    /// Limits the first configurations of newly connected proxies to two per actor thread, so that a
-    /// change never waits for many of them.
-    pub(crate) first_configurations: Arc<Semaphore>,
-    pub(crate) write_permits: WritePermits,
+    pub(crate) start_permits: Permits,
+    pub(crate) write_permits: Permits,
     /// Counts the changes of signing keys and of lists of revoked tokens.
     pub(crate) token_secrets: watch::Sender<u64>,
     /// Differences found between incremental and full computation, see [`ActorSettings::verify_views`].
@@ -73,14 +74,15 @@ pub(crate) struct SharedContext {
 impl SharedContext {
     pub(crate) fn new(settings: ActorSettings, store: Arc<dyn Store>, arbiters: Arbiters) -> Self {
         let certificate_issuer = CertificateIssuer::new(&settings);
-        let first_configurations = Arc::new(Semaphore::new(2 * arbiters.count()));
         Self {
             traffic: Arc::new(TrafficTable::new(rand::random(), settings.traffic_series_max)),
             settings,
             store,
             runtime: Handle::current(),
-            write_permits: WritePermits::new(arbiters.count()),
+            start_permits: Permits::for_new_streams(arbiters.count()),
+            write_permits: Permits::for_responses(arbiters.count()),
             arbiters,
+            mesh_arbiters: Arbiters::Local,
             insights: InsightRecorder::default(),
             certificate_issuer,
             lockouts: Lockouts::default(),
@@ -95,7 +97,6 @@ impl SharedContext {
             all_written: CancellationToken::new(),
             moved: Arc::default(),
             nack_diagnoses: BlockingPool::new("nack_diagnoses"),
-            first_configurations,
             token_secrets: watch::Sender::new(0),
             differences: AtomicU64::new(0),
             commit_latency: CommitLatency::default(),
@@ -124,6 +125,14 @@ impl SharedContext {
         match &self.arbiters {
             Arbiters::Threads { .. } => drop(self.runtime.spawn(task)),
             Arbiters::Local => drop(tokio::task::spawn_local(task)),
+        }
+    }
+
+    /// The same on the runtime of the caller.
+    pub(crate) fn spawn_here(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.arbiters {
+            Arbiters::Threads { .. } => drop(tokio::spawn(Box::pin(task))),
+            Arbiters::Local => self.spawn(task),
         }
     }
 

@@ -42,16 +42,17 @@ impl ControlPlane {
     /// When the threads of the actors cannot start.
     pub fn start(store: Arc<dyn Store>, settings: ActorSettings) -> Result<Self, RuntimeError> {
         let arbiters = Arbiters::start(settings.arbiters)?;
-        Ok(Self::start_on(store, settings, arbiters))
+        let mut shared = SharedContext::new(settings, store, arbiters);
+        shared.mesh_arbiters = Arbiters::start(shared.settings.arbiters)?;
+        Ok(Self::start_tasks(Arc::new(shared)))
     }
 
     /// Starts it on the current thread, which must run a tokio `LocalSet`: for deterministic tests.
     pub fn start_local(store: Arc<dyn Store>, settings: ActorSettings) -> Self {
-        Self::start_on(store, settings, Arbiters::Local)
+        Self::start_tasks(Arc::new(SharedContext::new(settings, store, Arbiters::Local)))
     }
 
-    fn start_on(store: Arc<dyn Store>, settings: ActorSettings, arbiters: Arbiters) -> Self {
-        let shared = Arc::new(SharedContext::new(settings, store, arbiters));
+    fn start_tasks(shared: Arc<SharedContext>) -> Self {
         shared.spawn(background::named("mesh supervisor", mesh::supervise(Arc::clone(&shared))));
         shared.spawn(background::named("insight writer", insights::write(Arc::clone(&shared))));
         shared.spawn(background::named("token secrets", follow_token_secrets(Arc::clone(&shared))));
@@ -200,8 +201,8 @@ impl ControlPlane {
         self.shared.commit_latency.percentiles()
     }
 
-    /// Shuts down: ends all streams, so that proxies reconnect to other replicas, writes their last
-    /// status, and stops the actors after at most `deadline`. Dataplanes stay registered.
+    /// Shuts down: ends all streams, so that proxies reconnect to other replicas, and writes their last
+    /// status. Each step takes at most `deadline`. Dataplanes stay registered.
     pub async fn drain(&self, deadline: Duration) {
         self.shared.draining.cancel();
         let all_gone = async {
@@ -212,7 +213,17 @@ impl ControlPlane {
         // Proxies that are still connected after the deadline are disconnected.
         drop(tokio::time::timeout(deadline, all_gone).await);
         self.shared.finish_writing(deadline).await;
+    }
+
+    /// Stops the actors, and the connections on [`Self::runtimes`].
+    pub fn stop(&self) {
         self.shared.arbiters.stop();
+        self.shared.mesh_arbiters.stop();
+    }
+
+    /// Where the connections of proxies should run. Each then shares a thread with its actor, and none competes with the API.
+    pub fn runtimes(&self) -> Vec<tokio::runtime::Handle> {
+        self.shared.arbiters.runtimes()
     }
 
     /// Cancelled when shutdown begins.

@@ -32,6 +32,7 @@ mod ingress_replica;
 mod insights;
 mod mesh;
 mod metrics;
+mod permits;
 mod propagation;
 mod proxy_id;
 mod settings;

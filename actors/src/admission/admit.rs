@@ -6,12 +6,12 @@ use identity::token::STANDBY_KEY_HASH;
 use jiff::SignedDuration;
 use model::Timestamp;
 use model::kinds::dataplane::registering_token;
-use model::kinds::dataplane_insight::DataplaneInsight;
+use model::kinds::dataplane_insight::{DataplaneInsight, NodeMetadata};
 use model::kinds::mesh_identity::{self, path_template};
 use model::labels::WORKLOAD;
 use model::registry::MESH_IDENTITY;
 use model::spiffe::derives_from_workload;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
 
@@ -41,7 +41,7 @@ pub(crate) struct Admitted {
     /// The node metadata.
     pub(crate) metadata: Arc<ProxyMetadata>,
     /// The node metadata as JSON, for the DataplaneInsight.
-    pub(crate) raw_metadata: Arc<Map<String, Value>>,
+    pub(crate) raw_metadata: NodeMetadata,
     /// What its credential grants.
     pub(crate) grants: Grants,
     /// Which Dataplane it may be served.
@@ -68,8 +68,9 @@ pub(crate) async fn admit(
         require_token_of_mesh(shared, &credential, &node_id.as_ref().map_err(|e| AdmissionError::Node(*e))?.mesh)?;
     }
     let raw = first.metadata()?;
-    let metadata = ProxyMetadata::parse(&raw.clone().map_or(Value::Null, Value::Object))?;
-    let inline = metadata.dataplane_resource.as_deref().map(InlineDataplane::parse).transpose()?;
+    let raw_metadata = raw.as_ref().map(NodeMetadata::new);
+    let mut metadata = ProxyMetadata::parse(&raw.map_or(Value::Null, Value::Object))?;
+    let inline = metadata.dataplane_resource.take().as_deref().map(InlineDataplane::parse).transpose()?;
     if !matches!(&*metadata.proxy_type, "" | "dataplane") {
         return Err(AdmissionError::ProxyType(metadata.proxy_type));
     }
@@ -88,8 +89,7 @@ pub(crate) async fn admit(
         }
         inline.check_limits(&shared.settings)?;
     }
-    let raw = raw.ok_or(AdmissionError::NoMetadata)?;
-    let (metadata, raw_metadata) = (Arc::new(metadata), Arc::new(raw));
+    let (metadata, raw_metadata) = (Arc::new(metadata), raw_metadata.ok_or(AdmissionError::NoMetadata)?);
     if let Some(key_hash) = &credential.standby_key_hash {
         let dataplane = check_standby(shared, &state, &id, inline.as_ref(), &grants, key_hash)?;
         let (slot, token) = (ConnectionSlot::standby(shared, id.clone()), StreamToken { id, token: credential });
@@ -136,8 +136,10 @@ fn check_standby(
 ) -> Result<OwnDataplane, AdmissionError> {
     let settings = &shared.settings;
     let stored = state.get(&id.dataplane()).ok_or_else(|| AdmissionError::NotFound(id.clone()))?;
-    let metadata = state.spec::<DataplaneInsight>(&id.insight()).and_then(|insight| insight.metadata.as_ref());
-    let expected = metadata.and_then(|metadata| metadata.get("dynamicMetadata")?.get(STANDBY_KEY_HASH)?.as_str());
+    let metadata =
+        state.spec::<DataplaneInsight>(&id.insight()).and_then(|insight| Some(insight.metadata.as_ref()?.parse()));
+    let expected =
+        metadata.as_ref().and_then(|metadata| metadata.get("dynamicMetadata")?.get(STANDBY_KEY_HASH)?.as_str());
     if expected != Some(key_hash) || matches!(settings.authentication, Authentication::ServiceAccount(_)) {
         return Err(AdmissionError::ForeignStandby(id.clone()));
     }
@@ -163,7 +165,7 @@ pub(crate) async fn admit_local(
     let metadata = Arc::new(ProxyMetadata::parse(&first.metadata()?.map_or(Value::Null, Value::Object))?);
     let slot = ConnectionSlot::take(shared, id.clone()).await.ok_or(AdmissionError::Duplicate)?;
     let (grants, dataplane, token) = (Grants::everything(), OwnDataplane::Any, StreamToken { id, token });
-    Ok(Admitted { slot, metadata, raw_metadata: Arc::default(), grants, dataplane, deferred: None, token })
+    Ok(Admitted { slot, metadata, raw_metadata: NodeMetadata::default(), grants, dataplane, deferred: None, token })
 }
 
 /// The account of a Pod. A token counts only if the cluster has accepted it since the Dataplane was made: a former Pod of

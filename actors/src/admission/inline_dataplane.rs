@@ -1,5 +1,7 @@
 //! The Dataplane that a proxy sends in its node metadata, and the labels that it is stored with.
 
+use std::sync::OnceLock;
+
 use model::kinds::dataplane::Dataplane;
 use model::labels::{self, DISPLAY_NAME, KDS_SYNC, LabelSubject, ORIGIN};
 use model::registry::DATAPLANE;
@@ -33,6 +35,8 @@ pub(crate) struct InlineDataplane {
     pub(crate) labels: Labels,
     /// The validated spec.
     pub(crate) spec: Spec,
+    /// Computed on first use.
+    stored_labels: OnceLock<Labels>,
 }
 
 impl InlineDataplane {
@@ -62,7 +66,7 @@ impl InlineDataplane {
         if !violations.is_empty() {
             return Err(invalid(violations.to_string()));
         }
-        Ok(Self { id, labels, spec })
+        Ok(Self { id, labels, spec, stored_labels: OnceLock::new() })
     }
 
     /// Checks the name and the labels as if a user wrote them. Other proxies get the labels with each endpoint, so they
@@ -84,8 +88,8 @@ impl InlineDataplane {
         violations.append(labels::check_size(&stored));
         if violations.is_empty() {
             // With another value, a proxy would escape the MeshIdentities and policies that select by such a label.
-            let computed = Self { labels: Labels::new(), ..self.clone() }.stored_labels(settings);
-            for (label, value) in computed.iter().filter(|(label, value)| stored.get(*label) != Some(value)) {
+            let computed = self.compute_labels(&Labels::new(), settings);
+            for (label, value) in computed.iter().filter(|(label, value)| stored.get(label) != Some(value)) {
                 violations.add(format!("labels[{label:?}]"), format!("must be {value:?} or left out"));
             }
         }
@@ -119,9 +123,13 @@ impl InlineDataplane {
 
     /// The labels as they are stored: sent and computed ones.
     pub(crate) fn stored_labels(&self, settings: &ActorSettings) -> Labels {
+        self.stored_labels.get_or_init(|| self.compute_labels(&self.labels, settings).intern()).clone()
+    }
+
+    fn compute_labels(&self, given: &Labels, settings: &ActorSettings) -> Labels {
         let subject = LabelSubject::new(DATAPLANE, &self.spec, &self.id.mesh, &self.id.name);
         // Only policies have roles, so a Dataplane cannot mix them.
-        labels::compute(&self.labels, &subject, &settings.site()).unwrap_or_else(|_| self.labels.clone())
+        labels::compute(given, &subject, &settings.site()).unwrap_or_else(|_| given.clone())
     }
 }
 

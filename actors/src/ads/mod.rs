@@ -6,7 +6,6 @@ pub(crate) mod request_reader;
 pub(crate) mod response_body;
 mod service;
 mod stream;
-pub(crate) mod write_permits;
 
 pub use service::AdsService;
 pub(crate) use stream::{StreamCounts, unauthenticated};

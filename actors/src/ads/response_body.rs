@@ -14,7 +14,7 @@ use tonic::Status;
 use xds::session::DeltaResponse;
 
 use super::encode::Encoder;
-use super::write_permits::WritePermit;
+use crate::permits::Permit;
 use crate::when_woken::WhenWoken;
 
 /// The status with a short message. It can quote a long request, and is kept until the proxy reads it.
@@ -27,7 +27,7 @@ pub(crate) fn short_status(status: Status) -> Status {
 #[derive(Debug)]
 pub(crate) enum Outgoing {
     /// A response, when it was queued, and the permit to keep until it is written.
-    Response(DeltaResponse, Instant, Option<WritePermit>),
+    Response(DeltaResponse, Instant, Option<Permit>),
     /// A whole gRPC message.
     Encoded(Bytes),
     /// The end of the stream, with the reason.
@@ -42,7 +42,7 @@ pub(crate) struct OutgoingBody {
     responses: mpsc::Receiver<Box<Outgoing>>,
     control_plane: Arc<str>,
     /// What remains of the current response.
-    current: Option<(Encoder, Option<WritePermit>)>,
+    current: Option<(Encoder, Option<Permit>)>,
     /// Cancelled when this side closes the connection.
     closing: WhenWoken<Once<WaitForCancellationFutureOwned>>,
     ended: bool,

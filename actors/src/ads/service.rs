@@ -56,7 +56,7 @@ impl AdsService {
         let body = OutgoingBody::new(responses, Arc::clone(&self.shared.settings.instance_id), closing);
         let opened = stream::Opened { peer, client, headers: parts.headers, requests };
         let span = tracing::info_span!(parent: None, "xds", mesh = Empty, dataplane = Empty);
-        self.shared.spawn(stream::serve(Arc::clone(&self.shared), opened, out).instrument(span));
+        self.shared.spawn_here(stream::serve(Arc::clone(&self.shared), opened, out).instrument(span));
         let mut response = http::Response::new(Body::new(body));
         response.headers_mut().insert(http::header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
         response

@@ -16,6 +16,7 @@ use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedTok
 use crate::context::SharedContext;
 use crate::dataplane::{DataplaneActor, Delivery};
 use crate::ingress_replica::{EnvoyStream, EnvoyStreams, ReplicaFeed};
+use crate::permits::Permit;
 use crate::proxy_id::ProxyId;
 use crate::token_status::{record_refusal, record_unread_refusal};
 
@@ -60,6 +61,8 @@ pub(super) struct Opened<B> {
 
 /// What counts an admitted stream for its token and its connection, until it is dropped.
 pub(crate) struct StreamCounts {
+    /// The actor returns it earlier.
+    pub(crate) start_permit: Option<Permit>,
     _token: HeaderToken,
     _authenticated: AuthenticatedStream,
 }
@@ -84,6 +87,15 @@ where
     };
     let is_anonymous = matches!(token, HeaderToken::Invalid);
     let _authenticated = (!is_anonymous).then(|| client.authenticated_stream());
+    let mut start_permit = None;
+    if !is_anonymous {
+        tokio::select! {
+            biased;
+            () = out.closed() => return,
+            () = shared.draining.cancelled() => return,
+            permit = shared.start_permits.clone().acquire() => start_permit = permit,
+        }
+    }
     let read = read_first(&client, is_anonymous, requests);
     let (requests, first) = match shared.draining.run_until_cancelled(read).await {
         Some(Ok(Some(read))) => read,
@@ -101,14 +113,16 @@ where
         return end(&out, Status::unavailable(format!("the control plane has no quorum: {error}"))).await;
     }
     let admitted = match peer {
-        Peer::Proxy | Peer::Replica => admit(&shared, Arc::clone(&presented), &first, &token, out.closed()).await,
+        Peer::Proxy | Peer::Replica => {
+            Box::pin(admit(&shared, Arc::clone(&presented), &first, &token, out.closed())).await
+        }
         Peer::LocalEnvoy(_) => admit_local(&shared, Arc::clone(&presented), &first).await,
     };
     match admitted {
         Ok(mut admitted) => {
             admitted.slot.id.record_in_span();
             admitted.slot.departure.peer = Some(client.peer());
-            let counted = StreamCounts { _token: token, _authenticated: client.authenticated_stream() };
+            let counted = StreamCounts { start_permit, _token: token, _authenticated: client.authenticated_stream() };
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, standby = admitted.slot.is_standby.then_some(true), "connected");
             let delivery = peer.delivery(&shared, &admitted.slot.id, &first, &out);
             DataplaneActor::start(&shared, admitted, first, requests, out, counted, delivery);

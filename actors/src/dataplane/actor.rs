@@ -94,7 +94,7 @@ pub(crate) struct DataplaneActor {
     is_diagnosing: [bool; Queue::ALL.len()],
     /// `None` for a zone ingress with a replica.
     call_reports: Option<CallReports>,
-    _counted: StreamCounts,
+    counted: StreamCounts,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
     slot: ConnectionSlot,
 }
@@ -148,7 +148,7 @@ impl DataplaneActor {
                 newest: None,
                 offered: None,
                 unapplied: None,
-                readiness: Readiness::Uncertified,
+                readiness: Readiness::New,
                 startup: Startup::Waiting,
                 is_resumed,
                 identity: CertificateState::default(),
@@ -160,7 +160,7 @@ impl DataplaneActor {
                 own_dataplane: admitted.dataplane,
                 checked_dataplane: None,
                 is_diagnosing: Default::default(),
-                _counted: counted,
+                counted,
                 slot: admitted.slot,
             }
         });
@@ -280,6 +280,7 @@ impl DataplaneActor {
         self.answered = answered;
         self.slot.publisher().answered(&self.slot, answered.map(Revision), rejections);
         if let Some(revision) = answered {
+            self.counted.start_permit = None;
             self.propagation_timer.answered(revision, &self.shared.commit_latency);
         }
     }

@@ -13,7 +13,7 @@ use tracing::warn;
 use xds::ContentHash;
 use xds::generators::admin::AdminCerts;
 
-use super::issuer::{CertificateIssuer, KEPT_LEN_MAX, lock};
+use super::issuer::{CertificateIssuer, KEPT_SWEEP_LEN, lock};
 use crate::admission::TokenHash;
 use crate::proxy_id::ProxyId;
 
@@ -80,18 +80,17 @@ impl CertificateIssuer {
         if let Some(kept) = kept.filter(|kept| kept.ca == wanted.authority.certificate_pem.as_bytes()) {
             return Some(kept);
         }
-        let _permit = self.permits.acquire().await.ok()?;
         let hosts = wanted.hosts.clone();
-        // Parsing an RSA key costs as much as signing with it.
-        let hash = ContentHash::from_content(wanted.authority.to_bundle().as_bytes());
-        let known = self.authority(hash);
-        let made = tokio::task::spawn_blocking(move || make(&wanted, known)).await.ok()?;
-        match made {
-            Ok((authority, certificate)) => {
-                self.keep_authority(hash, authority);
+        let made = async {
+            let hash = ContentHash::from_content(wanted.authority.to_bundle().as_bytes());
+            let authority = self.load_authority(hash, &wanted.authority)?;
+            self.sign(authority.signer.signs_quickly(), move || make(&wanted, &authority.signer)).await
+        };
+        match made.await {
+            Ok(certificate) => {
                 let mut admins = lock(&self.admins);
-                if admins.len() >= KEPT_LEN_MAX {
-                    admins.clear();
+                if admins.len().is_multiple_of(KEPT_SWEEP_LEN) && !admins.contains_key(&hosts) {
+                    admins.retain(|_, (_, kept)| Arc::strong_count(kept) > 1);
                 }
                 admins.insert(hosts, (token, Arc::clone(&certificate)));
                 Some(certificate)
@@ -104,24 +103,17 @@ impl CertificateIssuer {
     }
 }
 
-fn make(
-    wanted: &AdminCertificateRequest,
-    known: Option<Arc<Authority>>,
-) -> Result<(Arc<Authority>, Arc<AdminCerts>), X509Error> {
-    let authority = match known {
-        Some(authority) => authority,
-        None => Arc::new(Authority::load(&wanted.authority)?),
-    };
+fn make(wanted: &AdminCertificateRequest, authority: &Authority) -> Result<Arc<AdminCerts>, X509Error> {
     // The proxy chooses its address. A name there could be that of the control plane or of another proxy.
     let is_ip = wanted.hosts[0].parse::<std::net::IpAddr>().is_ok();
     let hosts = if is_ip { &wanted.hosts[..] } else { &wanted.hosts[1..] };
-    let pair = issue_for_hosts(&authority, hosts, Purpose::Server, Timestamp::now())?;
+    let pair = issue_for_hosts(authority, hosts, Purpose::Server, Timestamp::now())?;
     let certificate = AdminCerts {
         ca: wanted.authority.certificate_pem.clone().into_bytes(),
         cert: pair.certificate_pem.into_bytes(),
         key: pair.key_pem.into_bytes(),
     };
-    Ok((authority, Arc::new(certificate)))
+    Ok(Arc::new(certificate))
 }
 
 #[cfg(test)]

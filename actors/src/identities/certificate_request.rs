@@ -5,7 +5,7 @@ use std::time::Duration;
 use controllers::identities::mesh_ca::{self, MeshCaError, has_provider};
 use controllers::identities::zone_trust::authorities;
 use identity::CertificatePair;
-use identity::x509::{LeafKey, authority_key, validity};
+use identity::x509::{KeyAlgorithm, authority_key, validity};
 use jiff::SignedDuration;
 use model::kinds::mesh_identity::{self, Provider, ProviderType};
 use model::kinds::mesh_tls::MeshTls;
@@ -31,7 +31,7 @@ pub(crate) struct CertificateRequest {
     pub(crate) need: ContentHash,
     pub(crate) kri: Kri,
     pub(crate) spiffe_id: SpiffeId,
-    pub(crate) leaf_key: LeafKey,
+    pub(crate) leaf_key: KeyAlgorithm,
     pub(crate) validity: SignedDuration,
     /// The CA that signs it.
     pub(crate) authority: CertificatePair,
@@ -145,20 +145,22 @@ pub(super) fn key_hash(authority: &CertificatePair) -> ContentHash {
     ContentHash::from_content(&authority_key(&authority.certificate_pem).unwrap_or_default())
 }
 
-/// The key type of a workload's certificate. Configured TLS ciphers may only work with the key type of the CA. A namespace
+/// The key type of a workload's certificate: P-256, unless the configured TLS ciphers only work with RSA. A namespace
 /// decides that only for itself, because RSA keys take long to generate.
-fn leaf_key(state: &State, dataplane: &Resource) -> LeafKey {
+fn leaf_key(state: &State, dataplane: &Resource) -> KeyAlgorithm {
     let counts = |policy: &Resource| {
         let is_of_operator = policy.label(POLICY_ROLE).is_none_or(|role| role == "system");
         let is_own = [ZONE, NAMESPACE].iter().all(|label| policy.label(label) == dataplane.label(label));
         (is_of_operator || is_own) && policy.label(EFFECT) != Some("shadow")
     };
-    let names_ciphers = |policy: &MeshTls| policy.rules.iter().any(|rule| rule.default.tls_ciphers.is_some());
-    let mut policies = state
-        .in_mesh(MESH_TLS, &dataplane.key.mesh)
-        .filter(|policy| counts(policy))
-        .filter_map(|policy| policy.spec::<MeshTls>());
-    if policies.any(names_ciphers) { LeafKey::LikeAuthority } else { LeafKey::Quick }
+    let policies = state.in_mesh(MESH_TLS, &dataplane.key.mesh).filter(|policy| counts(policy));
+    let rules = policies.filter_map(|policy| policy.spec::<MeshTls>()).flat_map(|policy| &policy.rules);
+    let lists: Vec<_> =
+        rules.filter_map(|rule| rule.default.tls_ciphers.as_ref().filter(|it| !it.is_empty())).collect();
+    let Some(first) = lists.first() else { return KeyAlgorithm::P256 };
+    let allows_ecdsa = first.iter().any(|cipher| !cipher.needs_rsa() && lists.iter().all(|list| list.contains(cipher)));
+    let allows_rsa = lists.iter().all(|list| list.iter().any(|cipher| cipher.needs_rsa()));
+    if allows_rsa && !allows_ecdsa { KeyAlgorithm::Rsa } else { KeyAlgorithm::P256 }
 }
 
 #[cfg(test)]
@@ -213,6 +215,23 @@ mod tests {
     }
 
     #[test]
+    fn workloads_get_rsa_keys_only_if_their_ciphers_need_them() {
+        let (ecdsa, rsa) = ("ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-RSA-AES128-GCM-SHA256");
+        for (lists, expected) in [
+            (vec![vec![ecdsa]], KeyAlgorithm::P256),
+            (vec![vec![rsa, ecdsa]], KeyAlgorithm::P256),
+            (vec![vec![rsa, ecdsa], vec![rsa]], KeyAlgorithm::Rsa),
+            (vec![vec![rsa, ecdsa], vec![rsa, "ECDHE-ECDSA-CHACHA20-POLY1305"]], KeyAlgorithm::Rsa),
+        ] {
+            let mut state = state();
+            for (name, list) in ["a", "b"].into_iter().zip(&lists) {
+                put(&mut state, MESH_TLS, name, json!({"rules": [{"default": {"tlsCiphers": list}}]}), None);
+            }
+            assert_eq!(leaf_key(&state, state.list_kind(DATAPLANE).next().unwrap()), expected, "{lists:?}");
+        }
+    }
+
+    #[test]
     fn a_namespace_does_not_choose_the_keys_of_others() {
         let mut state = state();
         let mut web = Resource::clone(state.list_kind(DATAPLANE).next().unwrap());
@@ -220,10 +239,10 @@ mod tests {
         let spec = json!({"rules": [{"default": {"tlsCiphers": ["ECDHE-RSA-AES128-GCM-SHA256"]}}]});
         let spec = MESH_TLS.codec.admit(spec).unwrap();
         for (labels, expected) in [
-            ([(POLICY_ROLE, "system"), (NAMESPACE, "kuma-system")], LeafKey::LikeAuthority),
-            ([(POLICY_ROLE, "system"), (EFFECT, "shadow")], LeafKey::Quick),
-            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "bank")], LeafKey::LikeAuthority),
-            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "other")], LeafKey::Quick),
+            ([(POLICY_ROLE, "system"), (NAMESPACE, "kuma-system")], KeyAlgorithm::Rsa),
+            ([(POLICY_ROLE, "system"), (EFFECT, "shadow")], KeyAlgorithm::P256),
+            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "bank")], KeyAlgorithm::Rsa),
+            ([(POLICY_ROLE, "workload-owner"), (NAMESPACE, "other")], KeyAlgorithm::P256),
         ] {
             let stored = labels.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
             let txn = Txn::new().put(Key::new(MESH_TLS, "default", "tls"), stored, spec.clone());

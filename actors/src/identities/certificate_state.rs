@@ -149,6 +149,13 @@ impl CertificateState {
         }
     }
 
+    /// Records a certificate that was issued right after [`Self::step`], so that it still is the needed one.
+    pub(crate) fn accept(&mut self, issued: Arc<IssuedCertificate>) -> CertificateAction {
+        self.issued(Some(issued));
+        self.complete = true;
+        CertificateAction::Ready
+    }
+
     /// Time until the certificate must be renewed; `None` without a certificate.
     pub(crate) fn due_in(&self, now: Timestamp) -> Option<Duration> {
         let renew_at = self.current.as_ref()?.renew_at;

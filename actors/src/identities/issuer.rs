@@ -1,11 +1,11 @@
-//! Issues certificates outside the actors, and keeps them for proxies that reconnect.
+//! Issues certificates, and keeps them for proxies that reconnect.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use background::{Backoff, CLOCK_JUMP_MIN};
-use identity::x509::{Authority, X509Error, issue_workload, renew_at};
+use identity::x509::{Authority, CertificatePair, KeyAlgorithm, X509Error, issue_workload, renew_at};
 use model::Timestamp;
 use tokio::sync::Semaphore;
 use tracing::{info, warn};
@@ -20,8 +20,8 @@ use crate::settings::ActorSettings;
 /// Maximum number of cached CAs: one per MeshIdentity is expected.
 const AUTHORITIES_LEN_MAX: usize = 64;
 
-/// Maximum number of cached certificates of proxies.
-pub(super) const KEPT_LEN_MAX: usize = 20_000;
+/// The certificates of disconnected proxies are dropped whenever the cache reaches a multiple of this length.
+pub(super) const KEPT_SWEEP_LEN: usize = 20_000;
 
 /// The hash of the token for which a certificate was issued, and the certificate.
 type WithToken<T> = (TokenHash, Arc<T>);
@@ -71,10 +71,16 @@ pub(crate) enum IssueError {
 }
 
 #[derive(Debug)]
+pub(super) struct LoadedAuthority {
+    pub(super) signer: Authority,
+    key_hash: ContentHash,
+}
+
+#[derive(Debug)]
 pub(crate) struct CertificateIssuer {
     /// Limits concurrent signing to the number of cores.
-    pub(super) permits: Semaphore,
-    authorities: Mutex<BTreeMap<ContentHash, Arc<Authority>>>,
+    permits: Semaphore,
+    authorities: Mutex<BTreeMap<ContentHash, Arc<LoadedAuthority>>>,
     kept: Mutex<BTreeMap<ProxyId, WithToken<IssuedCertificate>>>,
     /// Admin certificates by what they are made for.
     pub(super) admins: Mutex<BTreeMap<[String; 2], WithToken<AdminCerts>>>,
@@ -138,30 +144,45 @@ impl CertificateIssuer {
         wanted: CertificateRequest,
         previous: Option<Arc<IssuedCertificate>>,
     ) -> Result<Arc<IssuedCertificate>, IssueError> {
+        let authority = self.load_authority(wanted.authority_hash, &wanted.authority)?;
+        let is_quick = authority.signer.signs_quickly() && wanted.leaf_key == KeyAlgorithm::P256;
+        self.sign(is_quick, move || make_now(wanted, &authority, previous.as_deref())).await
+    }
+
+    /// What involves RSA takes milliseconds, and runs on another thread. For the rest, that would cost as much as the signature.
+    pub(super) async fn sign<T: Send + 'static>(
+        &self,
+        is_quick: bool,
+        sign: impl FnOnce() -> Result<T, X509Error> + Send + 'static,
+    ) -> Result<T, IssueError> {
+        if is_quick {
+            return Ok(sign()?);
+        }
         let _permit = self.permits.acquire().await.map_err(|_| IssueError::Thread)?;
-        let known = self.authority(wanted.authority_hash);
-        let made = tokio::task::spawn_blocking(move || make_now(wanted, known, previous.as_deref()));
-        let (authority_hash, authority, issued) = made.await.map_err(|_| IssueError::Thread)??;
-        self.keep_authority(authority_hash, authority);
-        Ok(issued)
+        Ok(tokio::task::spawn_blocking(sign).await.map_err(|_| IssueError::Thread)??)
     }
 
-    /// A cached CA.
-    pub(super) fn authority(&self, hash: ContentHash) -> Option<Arc<Authority>> {
-        lock(&self.authorities).get(&hash).cloned()
-    }
-
-    pub(super) fn keep_authority(&self, hash: ContentHash, authority: Arc<Authority>) {
+    /// Parses a CA, unless it is cached under this hash.
+    pub(super) fn load_authority(
+        &self,
+        hash: ContentHash,
+        pair: &CertificatePair,
+    ) -> Result<Arc<LoadedAuthority>, X509Error> {
         let mut authorities = lock(&self.authorities);
+        if let Some(known) = authorities.get(&hash) {
+            return Ok(Arc::clone(known));
+        }
         if authorities.len() >= AUTHORITIES_LEN_MAX {
             authorities.clear();
         }
-        authorities.insert(hash, authority);
+        let loaded = Arc::new(LoadedAuthority { signer: Authority::load(pair)?, key_hash: key_hash(pair) });
+        authorities.insert(hash, Arc::clone(&loaded));
+        Ok(loaded)
     }
 
     fn keep(&self, id: &ProxyId, token: TokenHash, issued: &Arc<IssuedCertificate>) {
         let mut kept = lock(&self.kept);
-        if kept.len() >= KEPT_LEN_MAX {
+        if kept.len().is_multiple_of(KEPT_SWEEP_LEN) && !kept.contains_key(id) {
             let now = Timestamp::now();
             kept.retain(|_, (_, issued)| issued.renew_at > now && Arc::strong_count(issued) > 1);
         }
@@ -181,35 +202,30 @@ impl CertificateIssuer {
 
 fn make_now(
     wanted: CertificateRequest,
-    known: Option<Arc<Authority>>,
+    authority: &LoadedAuthority,
     previous: Option<&IssuedCertificate>,
-) -> Result<(ContentHash, Arc<Authority>, Arc<IssuedCertificate>), IssueError> {
-    let authority = match known {
-        Some(authority) => authority,
-        None => Arc::new(Authority::load(&wanted.authority)?),
-    };
+) -> Result<Arc<IssuedCertificate>, X509Error> {
     let signed_at @ (now, _) = (Timestamp::now(), Instant::now());
     // A jump may have corrected the clock or broken it, so the first certificate after it is valid at both times.
     let has_jumped = |other: &Timestamp| now.duration_since(*other).unsigned_abs() >= CLOCK_JUMP_MIN;
     let other = previous.map(IssuedCertificate::now_by_its_clock).filter(has_jumped).unwrap_or(now);
     let validity = wanted.validity.saturating_add(now.duration_since(other).abs());
-    let certificate = issue_workload(&authority, &wanted.spiffe_id, wanted.leaf_key, validity, now.min(other))?;
+    let certificate = issue_workload(&authority.signer, &wanted.spiffe_id, wanted.leaf_key, validity, now.min(other))?;
     let source = IdentitySource::Issued {
-        chain_pem: certificate.pair.certificate_pem.clone().into_bytes(),
-        key_pem: certificate.pair.key_pem.clone().into_bytes(),
+        chain_pem: certificate.pair.certificate_pem.into_bytes(),
+        key_pem: certificate.pair.key_pem.into_bytes(),
     };
     let spiffe_id = wanted.spiffe_id.to_string();
-    let issued = Arc::new(IssuedCertificate {
+    Ok(Arc::new(IssuedCertificate {
         need: wanted.need,
-        issuer: key_hash(&wanted.authority),
+        issuer: authority.key_hash,
         workload: Arc::new(WorkloadIdentity { mesh_identity: wanted.kri, spiffe_id, source }),
         signed_at,
         issued_at: certificate.issued_at,
         renew_at: renew_at(wanted.validity, now),
         expires_at: certificate.expires_at,
         count: previous.map_or(0, |previous| previous.count) + 1,
-    });
-    Ok((wanted.authority_hash, authority, issued))
+    }))
 }
 
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -6,6 +6,6 @@ mod certificate_state;
 mod issuer;
 
 pub(crate) use admin_certificate::{AdminCertificate, is_admin_authority};
-pub(crate) use certificate_request::{IdentityNeed, has_identity};
+pub(crate) use certificate_request::{CertificateRequest, IdentityNeed, has_identity};
 pub(crate) use certificate_state::{CertificateAction, CertificateState};
 pub(crate) use issuer::{CertificateIssuer, IssuedCertificate};

@@ -60,7 +60,9 @@ impl AppliedState {
         let revision = Revision(position);
         let mut changes = ViewChanges::new(revision);
         match self.changed.clone() {
-            Some(changed) => changes.steps.push(RevisionEffect { revision, touched: Touched::All, changed }),
+            Some(changed) => {
+                changes.steps.push(RevisionEffect { first: revision, revision, touched: Touched::All, changed })
+            }
             None => changes.anew = Some(revision),
         }
         let published = PublishedView {

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use model::kinds::dataplane_insight::{
-    DataplaneInsight, DataplaneMtls, DiscoverySubscription, EnvoyVersion, KumaDpVersion, Version,
+    DataplaneInsight, DataplaneMtls, DiscoverySubscription, EnvoyVersion, KumaDpVersion, NodeMetadata, Version,
 };
 use model::registry::MESH_TRUST;
 use model::{Kri, Timestamp};
-use serde_json::{Map, Value};
 use xds::bootstrap::{ProxyMetadata, is_compatible};
 
 use crate::admission::{Admitted, DeferredRegistration};
@@ -25,8 +24,7 @@ pub(crate) struct StreamInsight {
     pub(super) id: ProxyId,
     /// Number of the stream in this process.
     pub(super) stream: u64,
-    /// The node metadata.
-    pub(super) metadata: Arc<Map<String, Value>>,
+    pub(super) metadata: NodeMetadata,
     /// The fields that do not change during the stream.
     pub(super) opened: Arc<DiscoverySubscription>,
     pub(super) log: ExchangeLog,
@@ -55,7 +53,7 @@ impl StreamInsight {
         Self {
             id: admitted.slot.id.clone(),
             stream: admitted.slot.stream,
-            metadata: Arc::clone(&admitted.raw_metadata),
+            metadata: admitted.raw_metadata.clone(),
             opened: Arc::new(opened),
             log: ExchangeLog::default(),
             mtls: None,
@@ -90,9 +88,10 @@ impl StreamInsight {
                 insight.subscriptions.push(subscription);
                 let surplus = insight.subscriptions.len().saturating_sub(SUBSCRIPTIONS_LEN_MAX);
                 insight.subscriptions.drain(..surplus);
+                insight.subscriptions.shrink_to_fit();
             }
         }
-        insight.metadata = Some(Arc::clone(&self.metadata));
+        insight.metadata = Some(self.metadata.clone());
         insight.mtls.clone_from(&self.mtls);
     }
 }
@@ -143,7 +142,7 @@ pub(super) mod tests {
         StreamInsight {
             id: ProxyId { mesh: "m".into(), name: "p".into() },
             stream: 1,
-            metadata: Arc::default(),
+            metadata: NodeMetadata::default(),
             opened: Arc::new(opened),
             log: ExchangeLog::default(),
             mtls: None,

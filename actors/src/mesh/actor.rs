@@ -17,6 +17,7 @@ use xds::view::ViewSettings;
 
 use super::addresses::{Found, ResolvedNames};
 use super::lookups::{FOUND_LEN_MAX, PendingLookups};
+use super::mass_start::{COLLECT_TIME, MassStart};
 use super::stored_addresses::StoredAddresses;
 use super::view;
 use crate::context::SharedContext;
@@ -58,6 +59,9 @@ pub(crate) struct MeshActor {
     is_saving: bool,
     lookups: PendingLookups,
     held: Option<Held>,
+    mass_start: MassStart,
+    /// Runs while that has collected changes.
+    collect_timer: Option<SpawnHandle>,
     names_ttl: Duration,
     /// Timer of the next DNS lookup.
     next_look: Option<SpawnHandle>,
@@ -78,7 +82,7 @@ impl MeshActor {
         let stored_addresses = StoredAddresses::new(Arc::clone(&shared.store), &mesh);
         let names_ttl = shared.settings.names_ttl.max(NAMES_TTL_MIN);
         let verifier = shared.settings.verify_views.then(|| Arc::clone(shared));
-        let actor = shared.arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
+        let actor = shared.mesh_arbiters.spawn(tracing::Span::none(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(events.boxed());
             ctx.add_stream(ReceiverStream::new(results).ready_chunks(FOUND_LEN_MAX).map(Results));
             Self {
@@ -93,6 +97,8 @@ impl MeshActor {
                 is_saving: false,
                 lookups,
                 held: None,
+                mass_start: MassStart::default(),
+                collect_timer: None,
                 names_ttl,
                 next_look: None,
                 verifier,
@@ -141,7 +147,7 @@ impl MeshActor {
 
     /// Applies one batch; `None` when it does not affect the mesh.
     fn fold(&mut self, batch: &ChangeBatch) -> Option<RevisionEffect> {
-        self.revision = batch.revision;
+        let first = Revision(std::mem::replace(&mut self.revision, batch.revision).0 + 1);
         self.identity_epoch += u64::from(view::decides_identities(batch));
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
         let translated = self.addresses.translated(&batch.changes);
@@ -153,7 +159,7 @@ impl MeshActor {
         let (rollouts, mut changed): (Vec<_>, Vec<_>) = changed.cloned().partition(|key| key.kind == MESH_ROLLOUT);
         let staged = view.staged().filter(|staged| rollouts.contains(&staged.rollout.key));
         changed.extend(staged.into_iter().flat_map(|staged| staged.changes.iter().map(|change| change.key.clone())));
-        Some(RevisionEffect { revision: batch.revision, touched, changed: changed.into() })
+        Some(RevisionEffect { first, revision: batch.revision, touched, changed: changed.into() })
     }
 
     /// The view of a whole state.
@@ -284,7 +290,24 @@ impl Actor for MeshActor {
 }
 
 impl StreamHandler<Burst> for MeshActor {
-    fn handle(&mut self, Burst(mut events): Burst, ctx: &mut Self::Context) {
+    fn handle(&mut self, Burst(events): Burst, ctx: &mut Self::Context) {
+        let due = self.mass_start.filter(&self.mesh, events, Instant::now());
+        self.receive(due, ctx);
+        if !self.mass_start.is_empty() && self.collect_timer.is_none() {
+            self.collect_timer = Some(ctx.run_later(COLLECT_TIME, |actor, ctx| {
+                actor.collect_timer = None;
+                let collected = Vec::from_iter(actor.mass_start.take());
+                actor.receive(collected, ctx);
+            }));
+        }
+    }
+}
+
+impl MeshActor {
+    fn receive(&mut self, mut events: Vec<Event>, ctx: &mut Context<Self>) {
+        if events.is_empty() {
+            return;
+        }
         let mut is_waiting = false;
         let is_snapshot = |event: &Event| matches!(event, Event::Snapshot(_));
         // A snapshot contains all events before it.

@@ -17,6 +17,8 @@ const NAMES_LEN_MAX: usize = 1 << 17;
 
 #[derive(Clone, Debug)]
 pub(crate) struct RevisionEffect {
+    /// Less than `revision` if several were applied together. Each of them then counts as affecting all their proxies.
+    pub(crate) first: Revision,
     pub(crate) revision: Revision,
     /// The affected proxies.
     pub(crate) touched: Touched,
@@ -79,9 +81,9 @@ impl RevisionHistory {
         if revision <= self.forgotten {
             return KnownEffect::Forgotten;
         }
-        match self.steps.binary_search_by_key(&revision, |(step, _)| step.revision) {
-            Ok(at) => KnownEffect::Touched(&self.steps[at].0.touched, self.steps[at].1),
-            Err(_) => KnownEffect::Nobody,
+        match self.steps.get(self.steps.partition_point(|(step, _)| step.revision < revision)) {
+            Some((step, at)) if step.first <= revision => KnownEffect::Touched(&step.touched, *at),
+            _ => KnownEffect::Nobody,
         }
     }
 
@@ -103,7 +105,15 @@ mod tests {
 
     fn step(revision: u64, touched: Touched) -> RevisionEffect {
         let changed = Key::new(model::registry::MESH_TIMEOUT, "m", &revision.to_string());
-        RevisionEffect { revision: Revision(revision), touched, changed: [changed].into() }
+        RevisionEffect { first: Revision(revision), revision: Revision(revision), touched, changed: [changed].into() }
+    }
+
+    #[test]
+    fn each_of_the_revisions_that_were_applied_together_affects_their_proxies() {
+        let (mut history, at) = (RevisionHistory::default(), Instant::now());
+        history.push(RevisionEffect { first: Revision(3), ..step(5, Touched::All) }, at);
+        let affecting = (1..8).filter(|revision| history.seen(Revision(*revision)) != KnownEffect::Nobody);
+        assert_eq!(Vec::from_iter(affecting), [3, 4, 5]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::*;
 
 fn step(revision: u64, touched: Touched) -> RevisionEffect {
     let changed = Key::new(::model::registry::MESH_TIMEOUT, "m", &revision.to_string());
-    RevisionEffect { revision: Revision(revision), touched, changed: [changed].into() }
+    RevisionEffect { first: Revision(revision), revision: Revision(revision), touched, changed: [changed].into() }
 }
 
 fn some(names: &[&str]) -> Touched {

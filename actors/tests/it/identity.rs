@@ -1,7 +1,5 @@
 //! Certificates of proxies: issued, kept across reconnects, renewed, and never left out.
 
-use std::collections::BTreeMap;
-
 use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::envoy::config::core::v3::data_source::Specifier;
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, Listener};
@@ -11,6 +9,7 @@ use futures::FutureExt;
 use identity::CertificatePair;
 use identity::token::secret_spec;
 use identity::x509::{CertificateSubject, generate_authority};
+use model::Labels;
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::MeshIdentityStatus;
 use model::kinds::mesh_service::{MeshService, MeshServiceStatus, TlsStatus};
@@ -47,7 +46,7 @@ async fn world(expiry: &str) -> (World, CertificatePair) {
 async fn store_authority(world: &World, authority: &CertificatePair) {
     let spec = |pem: &str| SECRET.codec.admit(secret_spec(pem.as_bytes())).unwrap();
     let key = |name: &str| Key::new(SECRET, "default", name);
-    let labels = BTreeMap::new;
+    let labels = Labels::new;
     let txn = Txn::new().put(key("all-root-ca"), labels(), spec(&authority.certificate_pem)).put(
         key("all-private-key"),
         labels(),

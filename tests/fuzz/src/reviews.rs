@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::admission::{self, AdmissionSettings, ClusterState};
 use kubernetes_convert::injector::{InjectionFacts, InjectorSettings, ProxyDefaults, inject};
+use model::Labels;
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -27,7 +28,7 @@ pub(crate) fn review(data: &[u8]) {
         dataplane_meshes: &BTreeMap::new(),
         connected_zones: &BTreeSet::new(),
     };
-    let namespace_labels = BTreeMap::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]);
+    let namespace_labels = Labels::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]);
     for outcome in [
         admission::add_defaults(&request, &settings),
         admission::add_owner(&request, &settings, &cluster),

@@ -38,7 +38,7 @@ pub enum BadCopyName {
 
 /// The name of a copy: the display name with a hash of where the resource comes from.
 pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
-    let display_name = labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| name.to_owned()).clone();
+    let display_name = labels.insert_if_absent(DISPLAY_NAME, name).clone();
     let origin: Vec<_> =
         [ZONE, NAMESPACE].into_iter().filter_map(|label| labels.get(label)).map(String::as_str).collect();
     synced_name(mesh, &display_name, &origin)

@@ -127,7 +127,7 @@ pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(Stri
     let (key, kind) = (&resource.key, resource.key.kind);
     let (mut name, mut labels) = (key.name.to_string(), zone.labels(&resource.meta.labels));
     if is_signing_key(key, zone.signing_keys) {
-        labels.entry(DISPLAY_NAME.to_owned()).or_insert_with(|| name.clone());
+        labels.insert_if_absent(DISPLAY_NAME, &name);
         name = name.replacen(PUBLIC.0, PUBLIC.1, 1);
     }
     if !kind.skip_kds_hash {

@@ -82,7 +82,7 @@ fn message(kind: Kind) -> Option<MessageDescriptor> {
 pub(super) fn encode(copy: &ResourceCopy) -> Result<DiscoveryResource, CodecError> {
     let ResourceCopy { key, labels, spec, status } = copy;
     let meta =
-        Meta { name: key.name.to_string(), mesh: key.mesh.to_string(), version: String::new(), labels: labels.clone() };
+        Meta { name: key.name.to_string(), mesh: key.mesh.to_string(), version: String::new(), labels: labels.clone().into_iter().collect() };
     let resource =
         KumaResource { meta: Some(meta), spec: Some(encode_spec(key.kind, spec)?), status: status.as_ref().map(json) };
     Ok(DiscoveryResource {
@@ -148,7 +148,7 @@ pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, Co
             let status = read_json(&status.value).map_err(malformed)?;
             (kind.codec.decode_status)(status).map_err(malformed)
         });
-        Ok(ResourceCopy { key: key.clone(), labels, spec, status: status.transpose()? })
+        Ok(ResourceCopy { key: key.clone(), labels: labels.into_iter().collect(), spec, status: status.transpose()? })
     };
     let copy = read().map_err(|error| UnreadableResource::Malformed(error.to_string()));
     Ok(ReceivedResource { id: id(&key), copy })

@@ -1,8 +1,10 @@
 //! The certificates of a proxy. Its first configuration waits for them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix::prelude::*;
+use futures::future::Either;
 use model::registry::MESH_IDENTITY;
 use model::{Kri, Timestamp};
 use store::State;
@@ -10,20 +12,25 @@ use xds::view::DataplaneEntry;
 
 use super::DataplaneActor;
 use crate::admission::AdmissionError;
-use crate::identities::{CertificateAction, IdentityNeed, has_identity};
+use crate::identities::{CertificateAction, CertificateRequest, IdentityNeed, has_identity};
 use crate::insights::mtls;
 use crate::mesh::publisher::PublishedView;
 
 /// No identifier of a MeshIdentity is longer. The name that a proxy reports is copied into each of its clusters.
 const SECRET_NAME_LEN_MAX: usize = 512;
 
+/// How long a new proxy waits for a view with its Dataplane. One whose host name cannot be resolved gets none.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The state of a proxy before and after its first configuration.
 #[derive(Debug)]
 pub(super) enum Readiness {
+    /// Nothing was done for it yet.
+    New,
+    /// It waits for a permit to get its certificates and its first configuration.
+    AwaitsPermit,
     /// Its first certificates are missing.
     Uncertified,
-    /// It waits for a permit to generate its first configuration.
-    AwaitsPermit,
     /// It gets configurations. Holds the identity epoch and the Dataplane for which its certificates are
     /// right; `None` when they must be checked.
     Ready(Option<(u64, Arc<DataplaneEntry>)>),
@@ -57,7 +64,8 @@ impl DataplaneActor {
         if self.identity.workload().is_none() && has_identity(view, &id.name) {
             return false;
         }
-        if self.checked_dataplane.as_ref().is_some_and(|own| Arc::ptr_eq(own, entry)) {
+        if let Some(own) = self.checked_dataplane.as_mut().filter(|own| own.is_same_for_proxy(entry)) {
+            *own = Arc::clone(entry);
             return true;
         }
         let (state, settings) = (self.shared.store.snapshot(), &self.shared.settings);
@@ -70,30 +78,35 @@ impl DataplaneActor {
     /// Checks whether the proxy has the right certificate, and requests one if not.
     fn renew_identity(&mut self, state: &State, ctx: &mut Context<Self>) {
         let need = IdentityNeed::determine(state, &self.slot.id, &self.shared.settings, &self.grants);
-        let action = self.identity.step(need, Timestamp::now());
+        let mut action = self.identity.step(need, Timestamp::now());
+        if let CertificateAction::Issue(wanted) = action {
+            action = self.issue(wanted, ctx);
+        }
         if !self.identity.may_generate() && self.identity.problem().is_some() {
             self.report_unapplied(&[]);
         }
-        match action {
-            CertificateAction::Ready => {
-                if let Some(due) = self.identity.due_in(Timestamp::now()) {
-                    let timer = ctx.run_later(due, |actor, ctx| actor.update_certificates(ctx));
-                    if let Some(old) = self.identity.timer.replace(timer) {
-                        ctx.cancel_future(old);
-                    }
-                }
+        if let (CertificateAction::Ready, Some(due)) = (action, self.identity.due_in(Timestamp::now())) {
+            let timer = ctx.run_later(due, |actor, ctx| actor.update_certificates(ctx));
+            if let Some(old) = self.identity.timer.replace(timer) {
+                ctx.cancel_future(old);
             }
-            CertificateAction::Issue(wanted) => {
-                let issued = Arc::clone(&self.shared);
-                let (id, token) = (self.slot.id.clone(), self.token_hash);
-                let making = async move { issued.certificate_issuer.issue(&id, token, *wanted).await };
-                ctx.spawn(making.into_actor(self).map(|result, actor, ctx| {
-                    actor.identity.issued(result);
-                    actor.continue_certificates(ctx);
-                }));
-            }
-            CertificateAction::Waiting => {}
         }
+    }
+
+    /// Most certificates are there at once. For the others, all is checked again when they arrive.
+    fn issue(&mut self, wanted: Box<CertificateRequest>, ctx: &mut Context<Self>) -> CertificateAction {
+        let (shared, id, token) = (Arc::clone(&self.shared), self.slot.id.clone(), self.token_hash);
+        let mut issuing = Box::pin(async move { shared.certificate_issuer.issue(&id, token, *wanted).await });
+        let result = match futures::FutureExt::now_or_never(&mut issuing) {
+            Some(Some(issued)) => return self.identity.accept(issued),
+            Some(None) => Either::Left(std::future::ready(None)),
+            None => Either::Right(issuing),
+        };
+        ctx.spawn(result.into_actor(self).map(|result, actor, ctx| {
+            actor.identity.issued(result);
+            actor.continue_certificates(ctx);
+        }));
+        CertificateAction::Waiting
     }
 
     /// A proxy that reconnects asks for the certificate that it has. It keeps that one if no new one can be issued.
@@ -109,8 +122,12 @@ impl DataplaneActor {
     fn renew_admin_certificate(&mut self, state: &State, ctx: &mut Context<Self>) {
         let Some(wanted) = self.admin.step(state, &self.slot.id) else { return };
         let (shared, token) = (Arc::clone(&self.shared), self.token_hash);
-        let making = async move { shared.certificate_issuer.issue_admin(token, wanted).await };
-        ctx.spawn(making.into_actor(self).map(|certificate, actor, ctx| {
+        let mut issuing = Box::pin(async move { shared.certificate_issuer.issue_admin(token, wanted).await });
+        if let Some(certificate) = futures::FutureExt::now_or_never(&mut issuing) {
+            self.inputs.admin = self.admin.issued(certificate);
+            return;
+        }
+        ctx.spawn(issuing.into_actor(self).map(|certificate, actor, ctx| {
             actor.inputs.admin = actor.admin.issued(certificate);
             actor.continue_certificates(ctx);
         }));
@@ -121,7 +138,7 @@ impl DataplaneActor {
     pub(super) fn is_ready_for(&self, published: &PublishedView) -> bool {
         let Readiness::Ready(Some((epoch, entry))) = &self.readiness else { return false };
         let own = published.view.dataplane(&self.slot.id.name);
-        *epoch == published.identity_epoch && own.is_some_and(|own| Arc::ptr_eq(entry, own))
+        *epoch == published.identity_epoch && own.is_some_and(|own| entry.is_same_for_proxy(own))
     }
 
     /// The newest identity epoch and Dataplane, if the proxy has the right certificates for them.
@@ -137,7 +154,7 @@ impl DataplaneActor {
         let is_waiting = match self.readiness {
             Readiness::Uncertified => self.identity.waits_for_issuer() || !self.admin.is_settled(),
             Readiness::AwaitsPermit => true,
-            Readiness::Ready(_) => false,
+            Readiness::New | Readiness::Ready(_) => false,
         };
         if !is_waiting {
             self.update_certificates(ctx);
@@ -151,46 +168,51 @@ impl DataplaneActor {
         if let Err(error) = self.check_dataplane(&state) {
             return self.end(error.into(), ctx);
         }
-        self.renew_identity(&state, ctx);
-        self.renew_admin_certificate(&state, ctx);
-        let certified_for = self.certified_for();
-        if let Readiness::Ready(known) = &mut self.readiness {
-            *known = certified_for;
+        if let Readiness::New = self.readiness {
+            self.readiness = self.request_permit(ctx);
         }
-        if !self.identity.may_generate() || !self.admin.is_settled() {
+        if let Readiness::AwaitsPermit = self.readiness {
             return;
         }
-        match self.readiness {
-            Readiness::Uncertified => self.request_permit(ctx),
-            Readiness::AwaitsPermit => {}
-            Readiness::Ready(_) => {
-                let mtls = self.identity.issued_now().map(|issued| mtls(issued, &self.shared, &self.slot.id.mesh));
-                self.shared.insights.identity(self.slot.stream, mtls);
-                self.offer_newest(ctx);
-            }
+        self.renew_identity(&state, ctx);
+        self.renew_admin_certificate(&state, ctx);
+        let has_all = self.identity.may_generate() && self.admin.is_settled();
+        if has_all || matches!(self.readiness, Readiness::Ready(_)) {
+            self.readiness = Readiness::Ready(self.certified_for());
+        }
+        if has_all {
+            let mtls = self.identity.issued_now().map(|issued| mtls(issued, &self.shared, &self.slot.id.mesh));
+            self.shared.insights.identity(self.slot.stream, mtls);
+            self.offer_newest(ctx);
         }
     }
 
-    /// Waits for a permit, so that only a few proxies generate their first configuration at a time, and none while many register.
-    fn request_permit(&mut self, ctx: &mut Context<Self>) {
-        self.readiness = Readiness::AwaitsPermit;
-        let burst = Arc::clone(&self.slot.publisher().registrations);
-        let permits = Arc::clone(&self.shared.first_configurations);
-        // After a restore, a running proxy has newer endpoints than the store. An ingress replica gets them from its group.
-        let keeps_endpoints = self.is_resumed && !matches!(self.delivery, super::Delivery::FromReplica(_));
-        let endpoints_current = keeps_endpoints.then(|| self.shared.endpoints_current.clone());
+    /// A proxy continues with the permit of its admission, unless it must wait for something. Then it queues again. So when many
+    /// register at once, all are registered before the first is configured, which need not get the same endpoints again and again.
+    fn request_permit(&mut self, ctx: &mut Context<Self>) -> Readiness {
+        let (shared, mut offers, name) =
+            (Arc::clone(&self.shared), self.slot.offers.clone(), Arc::clone(&self.slot.id.name));
+        let has_dataplane = move |offer: &Option<Arc<PublishedView>>| {
+            offer.as_ref().is_some_and(|it| it.view.dataplane(&name).is_some())
+        };
+        // After a restore, a running proxy has newer endpoints than the store.
+        let keeps_endpoints = self.is_resumed && !shared.endpoints_current.is_cancelled();
+        // An ingress replica gets its views from its group, which has already waited.
+        if matches!(self.delivery, super::Delivery::FromReplica(_)) || has_dataplane(&self.newest) && !keeps_endpoints {
+            return Readiness::Uncertified;
+        }
+        self.counted.start_permit = None;
         let permit = async move {
-            if let Some(current) = endpoints_current {
-                current.cancelled().await;
+            if keeps_endpoints {
+                shared.endpoints_current.cancelled().await;
             }
-            burst.ended().await;
-            permits.acquire_owned().await
+            drop(tokio::time::timeout(VIEW_TIMEOUT, offers.wait_for(has_dataplane)).await);
+            shared.start_permits.clone().acquire().await
         };
         ctx.spawn(permit.into_actor(self).map(|permit, actor, ctx| {
-            actor.readiness = Readiness::Ready(None);
+            (actor.readiness, actor.counted.start_permit) = (Readiness::Uncertified, permit);
             actor.update_certificates(ctx);
-            // The permit is released when the configuration has been sent.
-            drop(permit);
         }));
+        Readiness::AwaitsPermit
     }
 }

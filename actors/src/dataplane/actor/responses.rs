@@ -11,7 +11,7 @@ use xds::session::{DeltaResponse, RETENTION_TICK, WARMING_TIMEOUT};
 
 use super::DataplaneActor;
 use crate::ads::response_body::Outgoing;
-use crate::ads::write_permits::WritePermit;
+use crate::permits::Permit;
 
 impl DataplaneActor {
     /// Sends all responses that may be sent now, and reports the state of the proxy.
@@ -19,7 +19,7 @@ impl DataplaneActor {
         self.pump_with(None, ctx);
     }
 
-    fn pump_with(&mut self, mut permit: Option<WritePermit>, ctx: &mut Context<Self>) {
+    fn pump_with(&mut self, mut permit: Option<Permit>, ctx: &mut Context<Self>) {
         // Unless debug logging is on, this costs nothing for each proxy.
         let revision = self.newest.as_ref().map(|published| published.revision.0);
         let _span = tracing::debug_span!("push", proxy = %self.slot.id, revision).entered();
@@ -45,7 +45,7 @@ impl DataplaneActor {
     }
 
     /// The next response. For a large one it takes a permit, or joins the queue for one.
-    fn next_response(&mut self, permit: &mut Option<WritePermit>, ctx: &mut Context<Self>) -> Option<DeltaResponse> {
+    fn next_response(&mut self, permit: &mut Option<Permit>, ctx: &mut Context<Self>) -> Option<DeltaResponse> {
         if permit.is_none() && !self.awaits_write_permit && self.session.has_large_response() {
             *permit = self.shared.write_permits.try_acquire();
             if permit.is_none() {

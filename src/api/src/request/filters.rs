@@ -1,9 +1,9 @@
 //! Filters of lists: `name`, `filter[labels.…]`, and for dataplanes `tag`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use access::Permissions;
+use model::Labels;
 use model::{Kind, Resource, Violations, registry};
 
 use crate::request::call::Call;
@@ -14,8 +14,8 @@ use crate::response::errors::Problem;
 pub(crate) struct Filters {
     permissions: Arc<Permissions>,
     name: String,
-    labels: BTreeMap<String, String>,
-    tags: BTreeMap<String, String>,
+    labels: Labels,
+    tags: Labels,
 }
 
 impl Filters {
@@ -50,7 +50,7 @@ impl Filters {
     /// Only the filter by name.
     pub(crate) fn by_name(call: &Call) -> Self {
         let name = call.query.get("name").unwrap_or_default().to_owned();
-        Self { permissions: Arc::clone(&call.permissions), name, labels: BTreeMap::new(), tags: BTreeMap::new() }
+        Self { permissions: Arc::clone(&call.permissions), name, labels: Labels::new(), tags: Labels::new() }
     }
 
     /// Whether the resource matches all filters.

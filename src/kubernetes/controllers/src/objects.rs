@@ -58,7 +58,7 @@ has_metadata!(ServiceView, untyped: false);
 
 /// `kubectl apply` copies the whole object into an annotation, and CRDs are large.
 fn drop_annotations(object: &mut CallerView) {
-    object.metadata.annotations.clear();
+    object.metadata.annotations = Default::default();
 }
 
 /// Drops the fields of a Pod that only the injector reads, and the messages of the application's containers.

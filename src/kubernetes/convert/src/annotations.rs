@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr as _;
 
+use model::Labels;
 use model::kinds::duration::GoDuration;
 
 /// `enabled` on a namespace or Pod whose sidecar is injected. A label.
@@ -64,7 +65,7 @@ pub enum AnnotationError {
 
 /// The annotations or labels of an object.
 #[derive(Clone, Copy, Debug)]
-pub struct Annotations<'a>(pub &'a BTreeMap<String, String>);
+pub struct Annotations<'a>(pub &'a Labels);
 
 impl<'a> Annotations<'a> {
     /// Checks the annotations of Kuma and of Multus before they are split or parsed.
@@ -159,17 +160,12 @@ impl<'a> Annotations<'a> {
 }
 
 /// The mesh of an object: by its own label, that of its namespace, or the default one.
-pub fn mesh_of<'a>(labels: &'a BTreeMap<String, String>, namespace: &'a BTreeMap<String, String>) -> &'a str {
+pub fn mesh_of<'a>(labels: &'a Labels, namespace: &'a Labels) -> &'a str {
     explicit_mesh_of(labels, namespace).unwrap_or("default")
 }
 
 /// The mesh that the labels of an object or of its namespace name.
-pub fn explicit_mesh_of<'a>(
-    labels: &'a BTreeMap<String, String>,
-    namespace: &'a BTreeMap<String, String>,
-) -> Option<&'a str> {
-    let named = |labels: &'a BTreeMap<String, String>| {
-        Annotations(labels).text(model::labels::MESH).filter(|mesh| !mesh.is_empty())
-    };
+pub fn explicit_mesh_of<'a>(labels: &'a Labels, namespace: &'a Labels) -> Option<&'a str> {
+    let named = |labels: &'a Labels| Annotations(labels).text(model::labels::MESH).filter(|mesh| !mesh.is_empty());
     named(labels).or_else(|| named(namespace))
 }

@@ -123,7 +123,7 @@ impl StoredObject {
         let registration = annotations.get(REGISTRATION).filter(|_| kind == DATAPLANE);
         let registration = registration.map(|json| (kind.codec.restore_status)(json)).transpose()?;
         labels.extend(annotations.into_iter().filter(|(key, _)| KEPT_AS_ANNOTATIONS.contains(&key.as_str())));
-        labels.entry(labels::DISPLAY_NAME.to_owned()).or_insert(metadata.name);
+        labels.insert_if_absent(labels::DISPLAY_NAME, &metadata.name);
         let (spec, status) = if kind == CONFIG {
             (json!({"config": data.remove("config")}), Value::Null)
         } else if is_builtin(kind) {

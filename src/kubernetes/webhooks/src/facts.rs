@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use kubernetes_convert::admission::{AdmissionRequest, AdmissionSettings, ClusterState, WriteOperation, needs_mesh};
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, read};
+use model::Labels;
 use model::kinds::zone_insight::ZoneInsight;
 use model::labels;
 use serde_json::Value;
@@ -16,7 +17,7 @@ use crate::cluster::{ClusterReadError, ClusterReader, DataplaneMeshes, types};
 /// The part of the cluster that one request is about.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
-    pub(crate) namespace_labels: BTreeMap<String, String>,
+    pub(crate) namespace_labels: Labels,
     meshes: BTreeMap<String, String>,
     dataplane_meshes: Arc<DataplaneMeshes>,
     connected_zones: BTreeSet<String>,
@@ -118,10 +119,7 @@ impl SharedLists {
 }
 
 /// The labels of a namespace; none when it does not exist.
-pub(crate) async fn namespace_labels(
-    cluster: &dyn ClusterReader,
-    name: &str,
-) -> Result<BTreeMap<String, String>, ClusterReadError> {
+pub(crate) async fn namespace_labels(cluster: &dyn ClusterReader, name: &str) -> Result<Labels, ClusterReadError> {
     let namespace = cluster.get(types::NAMESPACES, "", name).await?;
     Ok(namespace.map(|namespace| metadata(&namespace).labels).unwrap_or_default())
 }

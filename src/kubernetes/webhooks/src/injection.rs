@@ -10,6 +10,7 @@ use kubernetes_convert::injector::{
     find_skip_reason, inject,
 };
 use kubernetes_convert::objects::{BadObject, PodView, ServiceView, read};
+use model::Labels;
 use model::kinds::references::without_private_keys;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -70,7 +71,7 @@ impl Webhooks {
     async fn add_sidecar(
         &self,
         request: &AdmissionRequest,
-        namespace_labels: &BTreeMap<String, String>,
+        namespace_labels: &Labels,
     ) -> Result<Result<Injection, InjectionError>, Refusal> {
         let (objects, constraints, control_plane_ip) = tokio::join!(
             self.read_objects(request, namespace_labels),
@@ -128,7 +129,7 @@ impl Webhooks {
     async fn read_objects(
         &self,
         request: &AdmissionRequest,
-        namespace_labels: &BTreeMap<String, String>,
+        namespace_labels: &Labels,
     ) -> Result<RequiredObjects, ClusterReadError> {
         let (cluster, system) = (self.cluster.as_ref(), self.settings.admission.system_namespace.as_str());
         let pod = metadata(&request.object);

@@ -51,9 +51,15 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The pause after a pass that has computed for so long. During a burst of changes, passes would otherwise follow each other and
 /// write the status of the same services again and again, with CPU time that the API and the proxies need.
-fn pause_after(computed: Duration) -> Option<Duration> {
+fn pause_after(computed: Duration, work_set: &WorkSet) -> Option<Duration> {
     const SHORT_PASS: Duration = Duration::from_millis(2);
     const PAUSE_MAX: Duration = Duration::from_millis(50);
+    /// While so many proxies come or go for each pass, the controllers take a tenth of a core.
+    const STORM_LEN: usize = 64;
+    const STORM_PAUSE_MAX: Duration = Duration::from_secs(2);
+    if work_set.came.len() + work_set.presences.len() >= STORM_LEN {
+        return Some((9 * computed).min(STORM_PAUSE_MAX));
+    }
     (computed > SHORT_PASS).then(|| (3 * computed).min(PAUSE_MAX))
 }
 
@@ -243,7 +249,7 @@ impl Leader {
                 return (PassOutcome::Unavailable, None);
             }
         };
-        let pause = pause_after(started.elapsed());
+        let pause = pause_after(started.elapsed(), &indexed.work_set);
         self.reconcile_state = reconcile_state;
         let (txn, deadline, errors) = pass.finish(self.term);
         for error in errors {

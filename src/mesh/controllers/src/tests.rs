@@ -22,6 +22,7 @@ use super::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_
 
 mod clocks;
 mod incremental;
+mod storms;
 mod trust;
 mod vault;
 mod zone_addresses;
@@ -269,7 +270,7 @@ async fn meshes_take_turns_with_their_new_authorities() {
         world.put(MESH_IDENTITY, "crowded", &format!("identity-{number}"), &[], spec.clone());
     }
     world.put(MESH_IDENTITY, "default", "main", &[], spec);
-    // Without a deadline: thirteen RSA keys take long on a busy machine.
+    // Without a deadline: signing keys take long on a busy machine.
     let mut watch = world.store.watch(None, KindFilter::All);
     while world.store.snapshot().count(MESH_TRUST) < 13 {
         watch.next().await.unwrap();

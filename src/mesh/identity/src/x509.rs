@@ -22,7 +22,7 @@ pub use server::{
     GeneratedServer, KeyAlgorithm, Purpose, generate_for_hosts, generate_server, issue_for_hosts, proxy_host,
 };
 pub use server_ca::{CaStage, CaStep, ServerCa, ServingReplica};
-pub use workload::{LeafKey, WorkloadCertificate, issue_workload, renew_at, validity};
+pub use workload::{WorkloadCertificate, issue_workload, renew_at, validity};
 
 use std::ops::Range;
 
@@ -109,17 +109,6 @@ fn rsa_key() -> Result<KeyPair, X509Error> {
     Ok(KeyPair::generate_rsa_for(&PKCS_RSA_SHA256, RsaKeySize::_2048)?)
 }
 
-/// Generates a key for a workload whose CA has the key `key`.
-fn leaf_key(key: &KeyPair, rule: LeafKey) -> Result<KeyPair, X509Error> {
-    let is_rsa = [&PKCS_RSA_SHA256, &rcgen::PKCS_RSA_SHA384, &rcgen::PKCS_RSA_SHA512].contains(&key.algorithm());
-    // Envoys make no connection with keys of other curves, but they accept signatures of such a CA.
-    if is_rsa && rule == LeafKey::LikeAuthority {
-        rsa_key()
-    } else {
-        Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
-    }
-}
-
 /// A generated key in the PEM format that Go writes: PKCS#1 for RSA, SEC 1 for P-256.
 fn key_pem(key: &KeyPair) -> Result<String, X509Error> {
     let unencodable = || X509Error::Crypto("key encoding".to_owned());
@@ -134,7 +123,10 @@ fn key_pem(key: &KeyPair) -> Result<String, X509Error> {
 }
 
 fn encode_pem(tag: &str, contents: Vec<u8>) -> String {
-    pem::encode_config(&pem::Pem::new(tag, contents), pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF))
+    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    let mut text = pem::encode_config(&pem::Pem::new(tag, contents), config);
+    text.shrink_to_fit();
+    text
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ impl Inspector {
 pub(crate) fn read_metadata(state: &State, key: &Key) -> Result<Arc<ProxyMetadata>, ProxyConfigError> {
     let insight =
         state.get(&Key { kind: registry::DATAPLANE_INSIGHT, ..key.clone() }).ok_or(ProxyConfigError::NoInsight)?;
-    let reported = insight.spec::<DataplaneInsight>().and_then(|insight| insight.metadata.as_deref().cloned());
+    let reported = insight.spec::<DataplaneInsight>().and_then(|insight| Some(insight.metadata.as_ref()?.parse()));
     let metadata = ProxyMetadata::parse(&reported.map_or(Value::Null, Value::Object));
     metadata.map(Arc::new).map_err(|error| ProxyConfigError::Failed(error.to_string()))
 }

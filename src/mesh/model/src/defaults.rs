@@ -3,7 +3,6 @@
 
 mod previous;
 
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use self::previous::Previous;
@@ -11,6 +10,7 @@ use crate::descriptor::Kind;
 use crate::kinds::hostname_generator::{GeneratorSelector, HostnameGenerator};
 use crate::kinds::selector::LabelSelector;
 use crate::labels::{self, Site};
+use crate::meta::Labels;
 use crate::registry;
 use crate::resource::{Resource, Spec};
 
@@ -131,7 +131,7 @@ pub fn hostname_generators(site: &Site) -> Vec<DefaultGenerator> {
 
 fn selector(pairs: &[(&str, &str)]) -> LabelSelector {
     let pairs = pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    LabelSelector { match_labels: Some(pairs.collect::<BTreeMap<_, _>>()) }
+    LabelSelector { match_labels: Some(pairs.collect::<Labels>()) }
 }
 
 fn mesh_service(pairs: &[(&str, &str)]) -> GeneratorSelector {

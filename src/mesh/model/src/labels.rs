@@ -94,7 +94,7 @@ pub fn compute(given: &Labels, subject: &LabelSubject<'_>, site: &Site) -> Resul
     set(DISPLAY_NAME, subject.display_name);
     set(ORIGIN, site.origin());
     let mut set_if_absent = |key: &str, value: &str| {
-        labels.entry(key.to_owned()).or_insert_with(|| value.to_owned());
+        labels.insert_if_absent(key, value);
     };
     if subject.kind.scope == Scope::Mesh {
         set_if_absent(MESH, if subject.mesh.is_empty() { "default" } else { subject.mesh });

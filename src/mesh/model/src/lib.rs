@@ -17,6 +17,7 @@
 //! | `input` | unknown fields and variables, with the nearest name or the successor of a name from Kuma 2.x |
 //! | `kinds` | one file a kind: spec, schema, validation |
 //! | `labels` | labels that Kuma reads, and who may set them |
+//! | `meta` | the map of labels |
 //! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
 //! | `templates` | the template languages that users write: Go's and Mustache |
 //! | `unapplied` | the reasons why an accepted resource is not in effect |

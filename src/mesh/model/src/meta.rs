@@ -1,13 +1,12 @@
 //! Metadata of a resource.
 
-use std::collections::BTreeMap;
+mod labels;
+
+pub use labels::{LabelIter, LabelPair, Labels};
 
 use jiff::Timestamp;
 
 use crate::key::Key;
-
-/// Labels, ordered by key.
-pub type Labels = BTreeMap<String, String>;
 
 /// What the store keeps of a resource beside its key, spec and status.
 #[derive(Clone, Debug, PartialEq, Eq)]

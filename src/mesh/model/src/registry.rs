@@ -195,6 +195,9 @@ pub fn grants_access(kind: Kind) -> bool {
     [ACCESS_ROLE, ACCESS_ROLE_BINDING].contains(&kind)
 }
 
+/// The policies that route calls.
+pub const ROUTES: [Kind; 2] = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE];
+
 /// The kind of a type name, as in `type:`.
 pub fn by_name(name: &str) -> Option<Kind> {
     KINDS.iter().copied().find(|kind| kind.name == name)

@@ -6,15 +6,13 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::Labels;
-
-/// A label: key and value. It is shared, because each change of a map copies dozens of its keys.
-type Pair = Arc<(String, String)>;
+use model::meta::LabelPair;
 
 /// Finds items by a selector. The cost depends on the rarest label of the selector.
 #[derive(Clone, Debug)]
 pub struct LabelIndex<K: Ord + Clone> {
     all: OrdSet<K>,
-    by_pair: OrdMap<Pair, OrdSet<K>>,
+    by_pair: OrdMap<LabelPair, OrdSet<K>>,
 }
 
 impl<K: Ord + Clone> Default for LabelIndex<K> {
@@ -23,32 +21,28 @@ impl<K: Ord + Clone> Default for LabelIndex<K> {
     }
 }
 
-fn pair(label: (&String, &String)) -> Pair {
-    Arc::new((label.0.clone(), label.1.clone()))
-}
-
 impl<K: Ord + Clone> LabelIndex<K> {
     /// Adds an item with its labels.
     pub fn insert(&mut self, key: &K, labels: &Labels) {
         self.all.insert(key.clone());
-        for label in labels {
-            self.by_pair.entry(pair(label)).or_default().insert(key.clone());
+        for label in labels.pairs() {
+            self.by_pair.entry(Arc::clone(label)).or_default().insert(key.clone());
         }
     }
 
     /// Removes an item; `labels` must be those with which it was added.
     pub fn remove(&mut self, key: &K, labels: &Labels) {
         self.all.remove(key);
-        for label in labels {
-            remove_from(&mut self.by_pair, &pair(label), key);
+        for label in labels.pairs() {
+            remove_from(&mut self.by_pair, label, key);
         }
     }
 
     /// Items that have all wanted labels; all items if none is wanted.
     pub fn select(&self, wanted: &Labels) -> OrdSet<K> {
         let mut sets = Vec::with_capacity(wanted.len());
-        for label in wanted {
-            match self.by_pair.get(&pair(label)) {
+        for label in wanted.pairs() {
+            match self.by_pair.get(label) {
                 Some(set) => sets.push(set),
                 None => return OrdSet::new(),
             }
@@ -67,7 +61,7 @@ impl<K: Ord + Clone> LabelIndex<K> {
 #[derive(Clone, Debug)]
 pub struct SelectorIndex<K: Ord + Clone> {
     unconditional: OrdSet<K>,
-    by_pair: OrdMap<Pair, OrdSet<K>>,
+    by_pair: OrdMap<LabelPair, OrdSet<K>>,
 }
 
 impl<K: Ord + Clone> Default for SelectorIndex<K> {
@@ -79,9 +73,9 @@ impl<K: Ord + Clone> Default for SelectorIndex<K> {
 impl<K: Ord + Clone> SelectorIndex<K> {
     /// Adds a selector, under its rarest label.
     pub fn insert(&mut self, key: &K, wanted: &Labels) {
-        let count = |label: &Pair| self.by_pair.get(label).map_or(0, OrdSet::len);
-        match wanted.iter().map(pair).min_by_key(count) {
-            Some(rarest) => self.by_pair.entry(rarest).or_default().insert(key.clone()),
+        let count = |label: &&LabelPair| self.by_pair.get(*label).map_or(0, OrdSet::len);
+        match wanted.pairs().iter().min_by_key(count) {
+            Some(rarest) => self.by_pair.entry(Arc::clone(rarest)).or_default().insert(key.clone()),
             None => self.unconditional.insert(key.clone()),
         };
     }
@@ -89,14 +83,14 @@ impl<K: Ord + Clone> SelectorIndex<K> {
     /// Removes a selector; `wanted` must be what it was added with.
     pub fn remove(&mut self, key: &K, wanted: &Labels) {
         self.unconditional.remove(key);
-        for label in wanted {
-            remove_from(&mut self.by_pair, &pair(label), key);
+        for label in wanted.pairs() {
+            remove_from(&mut self.by_pair, label, key);
         }
     }
 
     /// All selectors that may match an item with these labels.
     pub fn candidates(&self, labels: &Labels) -> impl Iterator<Item = &K> {
-        let conditional = labels.iter().filter_map(|label| self.by_pair.get(&pair(label))).flatten();
+        let conditional = labels.pairs().iter().filter_map(|label| self.by_pair.get(label)).flatten();
         self.unconditional.iter().chain(conditional)
     }
 }

@@ -33,5 +33,5 @@ pub use mesh_rules::{MeshRules, ProxyConf, Rules};
 pub use outbound::{Memo, ResourceRule, ResourceRules};
 pub use policy::{InvalidPolicy, Policy, PolicyOrigin, PolicyRole, RuleOrigin};
 pub use policy_spec::PolicySpec;
-pub use selection::{InboundKey, ProxySubject};
+pub use selection::{ByInbound, InboundKey, ProxySubject};
 pub use set::{Matched, PolicySet, Shadow};

@@ -14,7 +14,7 @@ use crate::inbound::{InboundRule, InboundRules};
 use crate::merge::{merge, strategy};
 use crate::outbound::{BuiltRules, ResolvedSet, ResourceRules};
 use crate::policy::{InvalidPolicy, Policy};
-use crate::selection::{InboundKey, ProxySubject};
+use crate::selection::{ByInbound, InboundKey, ProxySubject};
 use crate::set::{PolicySet, Shadow};
 
 /// The merged configuration for the whole proxy.
@@ -42,7 +42,7 @@ pub struct Rules {
     /// The policies that select the dataplane, lowest precedence first.
     pub policies: Arc<Vec<Arc<Policy>>>,
     /// Rules by inbound. An inbound without a policy is missing.
-    pub inbound: Arc<BTreeMap<InboundKey, Arc<InboundRules>>>,
+    pub inbound: ByInbound<Arc<InboundRules>>,
     /// Rules by destination.
     pub to: Arc<ResourceRules>,
     /// The configuration for the whole proxy, if a policy has one.
@@ -52,7 +52,7 @@ pub struct Rules {
 impl Rules {
     /// Rules for a dataplane without a policy of this kind.
     pub fn none(kind: Kind) -> Self {
-        Self { kind, policies: Arc::default(), inbound: Arc::default(), to: Arc::default(), proxy: None }
+        Self { kind, policies: Arc::default(), inbound: ByInbound::default(), to: Arc::default(), proxy: None }
     }
 
     /// The rules of an inbound.
@@ -165,7 +165,7 @@ impl MeshRules {
         let of_inbound = |(key, policies)| (key, self.inbound_rules(policies));
         let inbound = matched.inbounds.into_iter().map(of_inbound).collect();
         let Parts { policies, to, proxy } = self.parts(matched.policies);
-        Rules { kind: self.set.kind(), policies, inbound: Arc::new(inbound), to, proxy }
+        Rules { kind: self.set.kind(), policies, inbound, to, proxy }
     }
 
     fn parts(&self, matched: Vec<u32>) -> Parts {

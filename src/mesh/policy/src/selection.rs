@@ -1,10 +1,12 @@
 //! Which policies select a dataplane, and which of its inbounds.
 
+mod by_inbound;
 pub mod gateway_routes;
 pub(crate) mod index;
 pub mod plaintext;
 
-use std::collections::BTreeMap;
+pub use by_inbound::ByInbound;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -44,7 +46,7 @@ pub struct ProxySubject {
     label_hashes: Box<[LabelHash]>,
     zone_origin: bool,
     /// Section names of inbounds and listeners.
-    inbounds: BTreeMap<InboundKey, Arc<str>>,
+    inbounds: ByInbound<Arc<str>>,
     trusts_producers: bool,
     is_gateway: bool,
 }

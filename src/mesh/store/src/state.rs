@@ -30,7 +30,8 @@ pub struct State {
     revision: Revision,
     fingerprint: Fingerprint,
     resources: OrdMap<Key, Arc<Resource>>,
-    owned: OrdMap<Key, OrdSet<Key>>,
+    /// Pairs of an owner and what it owns. The second is `None` only in the bound of a search.
+    owned: OrdSet<(Key, Option<Key>)>,
     counts: OrdMap<Kind, usize>,
     history: History,
 }
@@ -63,7 +64,8 @@ impl State {
     /// A state with exactly these resources and without history, as restored from a snapshot on disk.
     pub fn restore(revision: Revision, resources: impl IntoIterator<Item = Resource>) -> Self {
         let mut state = Self { revision, ..Self::default() };
-        for resource in resources {
+        for mut resource in resources {
+            resource.meta.labels = resource.meta.labels.intern();
             state.insert(Arc::new(resource));
         }
         state.resources.values().for_each(|resource| state.fingerprint.toggle(resource));
@@ -144,7 +146,8 @@ impl State {
 
     /// The keys that `owner` owns directly.
     pub fn owned_by(&self, owner: &Key) -> impl Iterator<Item = &Key> {
-        self.owned.get(owner).into_iter().flatten()
+        let from_owner = self.owned.range((owner.clone(), None)..);
+        from_owner.take_while(move |(own, _)| own == owner).filter_map(|(_, key)| key.as_ref())
     }
 
     /// The batches after `from`, oldest first; `None` if some of them are no longer kept, or if `from` is in
@@ -205,9 +208,7 @@ impl State {
             match resource {
                 Some(mut after) => {
                     after.meta.version = revision.0;
-                    if let Some(owner) = before.as_ref().and_then(|before| before.meta.owner.as_ref()) {
-                        self.disown(owner, &key);
-                    }
+                    after.meta.labels = after.meta.labels.intern();
                     self.replace(before, Arc::new(after), &mut changes);
                 }
                 None => {
@@ -283,14 +284,14 @@ impl State {
         let (created, modified) = put.times.unwrap_or((at, at));
         let meta = match &before {
             Some(old) => Meta {
-                labels: put.labels.clone(),
+                labels: put.labels.intern(),
                 creation_time: if put.times.is_some() { created } else { old.meta.creation_time },
                 modification_time: modified,
                 version: revision.0,
                 owner: old.meta.owner.clone(),
             },
             None => Meta {
-                labels: put.labels.clone(),
+                labels: put.labels.intern(),
                 creation_time: created,
                 modification_time: modified,
                 version: revision.0,
@@ -315,23 +316,20 @@ impl State {
     }
 
     fn insert(&mut self, resource: Arc<Resource>) {
-        let key = resource.key.clone();
-        if let Some(owner) = &resource.meta.owner {
-            self.owned.entry(owner.clone()).or_default().insert(key.clone());
+        let Resource { key, meta, .. } = &*resource;
+        match self.resources.insert(key.clone(), Arc::clone(&resource)) {
+            Some(previous) if previous.meta.owner == meta.owner => return,
+            Some(previous) => self.disown(&previous),
+            None => *self.counts.entry(key.kind).or_insert(0) += 1,
         }
-        let kind = key.kind;
-        if self.resources.insert(key, resource).is_none() {
-            *self.counts.entry(kind).or_insert(0) += 1;
-        }
+        self.owned.extend(meta.owner.clone().map(|owner| (owner, Some(key.clone()))));
     }
 
     fn delete(&mut self, key: &Key, changes: &mut BTreeMap<Key, Change>) {
         let mut doomed = vec![key.clone()];
         while let Some(key) = doomed.pop() {
-            if self.remove(&key, changes)
-                && let Some(children) = self.owned.remove(&key)
-            {
-                doomed.extend(children);
+            if self.remove(&key, changes) {
+                doomed.extend(self.owned_by(&key).cloned());
             }
         }
     }
@@ -342,9 +340,7 @@ impl State {
         if let Some(count) = self.counts.get_mut(&key.kind) {
             *count -= 1;
         }
-        if let Some(owner) = &gone.meta.owner {
-            self.disown(owner, key);
-        }
+        self.disown(&gone);
         changes.entry(key.clone()).and_modify(|change| change.after = None).or_insert(Change {
             key: key.clone(),
             before: Some(gone),
@@ -353,12 +349,9 @@ impl State {
         true
     }
 
-    fn disown(&mut self, owner: &Key, key: &Key) {
-        if let Some(children) = self.owned.get_mut(owner) {
-            children.remove(key);
-            if children.is_empty() {
-                self.owned.remove(owner);
-            }
+    fn disown(&mut self, resource: &Resource) {
+        if let Some(owner) = &resource.meta.owner {
+            self.owned.remove(&(owner.clone(), Some(resource.key.clone())));
         }
     }
 }

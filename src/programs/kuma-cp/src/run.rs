@@ -98,10 +98,11 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
         replica_admin::transfer_leadership(&replica).await;
     }
     drain.cancel();
-    if let Some(proxies) = proxies {
+    if let Some(proxies) = &proxies {
         proxies.drain(settings.dp_server.graceful_shutdown_timeout).await;
     }
     tasks.join().await;
+    proxies.iter().for_each(ControlPlane::stop);
     // A restart would lose a signal that has arrived meanwhile.
     if matches!(outcome, Ok(Next::Restart)) && signals.next().now_or_never().is_none() {
         return restart();

@@ -1,10 +1,11 @@
 //! What the generators make of a Dataplane.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use cases::{Tally, family_dir};
+use model::Labels;
 use model::kinds::dataplane::Dataplane;
 use model::{Kri, Resource, registry};
 use serde_json::{Value, json};
@@ -95,7 +96,7 @@ fn dns_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
     let spec = dataplane_of(input);
     let labels = [("kuma.io/workload", "backend"), ("k8s.kuma.io/namespace", "test-ns"), ("kuma.io/zone", "zone-1")];
     let labels = labels.iter().filter(|_| case == "4").map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    let labels: BTreeMap<_, _> = labels.collect();
+    let labels: Labels = labels.collect();
     let mesh = if case == "4" { "default" } else { "" };
     let outbound_addresses: BTreeSet<_> = spec.outbounds().iter().map(|o| o.listen_address()).collect();
     let mode = yaml(input)["networking"]["transparentProxying"]["ipFamilyMode"].clone();
@@ -117,7 +118,7 @@ fn inbound_case(dir: &Path, case: &str, input: &Path) -> Result<(), String> {
     let range = |address: &str, prefix_len| InternalRange { address: address.to_owned(), prefix_len };
     let internal = InternalAddresses::new(vec![range("100.64.0.0", 16), range("fc00::/7", 128), range("::1/128", 128)]);
     let traits = inbound::InboundTraits {
-        labels: &BTreeMap::new(),
+        labels: &Labels::new(),
         transparent: spec.networking.as_ref().is_some_and(|n| n.transparent_proxying.is_some()),
         internal: &internal,
     };
@@ -147,7 +148,7 @@ fn kri(kind: model::Kind, zone: &str, name: &str, section: &str) -> Kri {
 }
 
 fn endpoint(address: &str, port: u16) -> Endpoint {
-    let tags = BTreeMap::from([("kuma.io/service".to_owned(), "backend".to_owned())]);
+    let tags = Labels::from([("kuma.io/service".to_owned(), "backend".to_owned())]);
     Endpoint {
         address: address.to_owned(),
         port,
@@ -241,7 +242,7 @@ fn profile_case(case: &str, golden: &Path) -> Result<(), String> {
         set.append(passthrough_resources(&passthrough));
     }
     let internal = InternalAddresses::parse(&["10.8.0.0/16"]);
-    let labels = BTreeMap::new();
+    let labels = Labels::new();
     let traits = inbound::InboundTraits { labels: &labels, transparent: is_transparent, internal: &internal };
     let dataplane: Dataplane = serde_json::from_value(json!({
         "networking": {"address": "192.168.0.1", "inbound": [{"port": 80, "servicePort": 8080}]},

@@ -7,6 +7,7 @@ use cases::{Tally, family_dir};
 use kubernetes_convert::injector::{
     ContainerPatchSpec, INJECTED_CONTAINERS, Injection, InjectionFacts, InjectorSettings, ProxyDefaults, inject,
 };
+use model::Labels;
 use serde_json::{Value, json};
 use settings::{SettingsTree, keys};
 
@@ -95,7 +96,7 @@ fn ca_cert(golden: &Value) -> String {
 /// Injects as Kuma's test does.
 fn injected(pod: &Value, case: &str, ca_cert: String, is_enabled: bool) -> Result<Injection, String> {
     let wish = if case == "10" { "disabled" } else { "enabled" };
-    let mut namespace_labels = BTreeMap::new();
+    let mut namespace_labels = Labels::new();
     if is_enabled {
         namespace_labels.insert("kuma.io/sidecar-injection".to_owned(), wish.to_owned());
     }

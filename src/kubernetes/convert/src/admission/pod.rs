@@ -1,7 +1,6 @@
 //! Pods that say what only the control plane may say.
 
-use std::collections::BTreeMap;
-
+use model::Labels;
 use model::labels;
 
 use super::review::{AdmissionRequest, Allowance, Refusal, WriteOperation};
@@ -15,7 +14,7 @@ use crate::objects::{MetadataView, read};
 /// Why it is refused.
 pub fn check_pod(
     request: &AdmissionRequest,
-    namespace_labels: &BTreeMap<String, String>,
+    namespace_labels: &Labels,
     settings: &AdmissionSettings,
     cluster: &ClusterState<'_>,
 ) -> Result<Allowance, Refusal> {

@@ -39,7 +39,7 @@ impl ResourceObject {
         let object = request.subject();
         let meta = read::<MetadataView>(object).map_err(Refusal::bad_request)?.metadata;
         let mut labels = labels_of(&meta);
-        labels.entry(labels::DISPLAY_NAME.to_owned()).or_insert_with(|| meta.name.clone());
+        labels.insert_if_absent(labels::DISPLAY_NAME, &meta.name);
         let mesh = match (kind.scope, kind.form) {
             (Scope::Global, _) => String::new(),
             (Scope::Mesh, Form::Proto) => object["mesh"].as_str().unwrap_or_default().to_owned(),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::Labels;
 use model::kinds::mesh_trust::rollout::{ROTATION, SKIP_UNTIL};
 use model::labels::Site;
 use serde_json::{Value, json};
@@ -259,7 +260,7 @@ fn pods_and_secrets_are_checked() {
     let pod = |labels: Value| {
         let object = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"labels": labels}});
         let request = request_of("CREATE", "shop", object);
-        in_cluster(|cluster| check_pod(&request, &BTreeMap::new(), &settings(false), cluster))
+        in_cluster(|cluster| check_pod(&request, &Labels::new(), &settings(false), cluster))
     };
     assert!(pod(json!({"app": "web"})).is_ok());
     assert!(pod(json!({"kuma.io/workload": "web"})).unwrap_err().to_string().starts_with("cannot manually set"));

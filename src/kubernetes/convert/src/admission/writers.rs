@@ -136,7 +136,7 @@ fn check_labels(
     let mut given = resource.labels.clone();
     // Labels must not block the removal of finalizers, or the edits of generated objects that `check_namespace` allows.
     if old.deletion_timestamp.is_some() || stored.keys().any(|key| labels::is_set_by_controller(key)) {
-        given.retain(|key, value| stored.get(key) != Some(&*value));
+        given.retain(|key, value| stored.get(key) != Some(value));
     }
     let name = request.namespace.as_str();
     let subject = LabelSubject {

@@ -48,7 +48,7 @@ pub struct DataplaneFacts<'a> {
     /// The inbounds that the Pod has so far.
     pub former_inbounds: &'a [Inbound],
     /// Labels of the Pod's Node; `None` when it is not known.
-    pub node_labels: Option<&'a BTreeMap<String, String>>,
+    pub node_labels: Option<&'a Labels>,
 }
 
 /// Why a Pod has no Dataplane.

@@ -1,7 +1,5 @@
 //! Where other zones reach the zone ingress: the public address of its Service.
 
-use std::collections::BTreeMap;
-
 use model::kinds::mesh_zone_address::MeshZoneAddress;
 use model::{Labels, labels, registry};
 use serde_json::json;
@@ -16,7 +14,7 @@ pub struct MeshZoneAddressFacts<'a> {
     /// Name of the zone.
     pub zone: &'a str,
     /// Labels of the Service's namespace.
-    pub namespace_labels: &'a BTreeMap<String, String>,
+    pub namespace_labels: &'a Labels,
     /// Endpoints of the namespace's Services.
     pub endpoint_slices: &'a [EndpointSliceView],
     /// All Nodes.

@@ -1,6 +1,6 @@
 //! Why an existing Pod has no sidecar, or one that does not work.
 
-use std::collections::BTreeMap;
+use model::Labels;
 
 use super::ObjectWarning;
 use super::inbounds::PodPorts;
@@ -12,11 +12,7 @@ use crate::objects::{ContainerEnd, ContainerStatus, PodView, ServiceView};
 const ERROR_LEN_MAX: usize = 700;
 
 /// The warnings for a Pod, at most one for each reason. `services` are those of its namespace.
-pub fn pod_warnings(
-    pod: &PodView,
-    namespace_labels: &BTreeMap<String, String>,
-    services: &[ServiceView],
-) -> Vec<ObjectWarning> {
+pub fn pod_warnings(pod: &PodView, namespace_labels: &Labels, services: &[ServiceView]) -> Vec<ObjectWarning> {
     if pod.status.has_ended() {
         return Vec::new();
     }
@@ -154,8 +150,8 @@ mod tests {
 
     #[test]
     fn warnings_name_skipped_pods_and_taken_ports() {
-        let enabled = BTreeMap::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]);
-        let reasons = |pod: &PodView, labels: &BTreeMap<_, _>, port: u16| {
+        let enabled = Labels::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]);
+        let reasons = |pod: &PodView, labels: &Labels, port: u16| {
             let service = read(&json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": port}]}})).unwrap();
             String::from_iter(pod_warnings(pod, labels, &[service]).into_iter().map(|warning| warning.reason))
         };
@@ -164,6 +160,6 @@ mod tests {
         pod.spec.host_network = true;
         assert_eq!(reasons(&pod, &enabled, 80), "SidecarFailed");
         pod.spec.init_containers.clear();
-        assert_eq!([&enabled, &BTreeMap::new()].map(|labels| reasons(&pod, labels, 80)), ["SidecarSkipped", ""]);
+        assert_eq!([&enabled, &Labels::new()].map(|labels| reasons(&pod, labels, 80)), ["SidecarSkipped", ""]);
     }
 }

@@ -1,7 +1,8 @@
 //! What Kuma's own cases (`tests/cases`) do not show.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use model::Labels;
 use model::labels::Site;
 use serde_json::{Value, json};
 
@@ -41,7 +42,7 @@ fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) 
         meshes: &BTreeSet::from(["default".to_owned()]),
         services,
         endpoint_slices: slices,
-        node_labels: Some(&BTreeMap::from([("topology.kubernetes.io/zone".to_owned(), "a".to_owned())])),
+        node_labels: Some(&Labels::from([("topology.kubernetes.io/zone".to_owned(), "a".to_owned())])),
     };
     dataplane(&read(pod).unwrap(), &facts, &settings())
 }
@@ -241,7 +242,7 @@ fn ingress_controllers_are_led_to_services_of_the_mesh() {
         ("enabled", json!({all[0]: "false"}), "", &all[1..]),
     ] {
         let service = json!({"metadata": {"annotations": annotations}, "spec": {"type": service_type}});
-        let labels = BTreeMap::from([("kuma.io/sidecar-injection".to_owned(), namespace.to_owned())]);
+        let labels = Labels::from([("kuma.io/sidecar-injection".to_owned(), namespace.to_owned())]);
         assert_eq!(missing_annotations(&read(&service).unwrap(), &labels), expected, "{namespace} {service}");
     }
 }

@@ -1,6 +1,6 @@
 //! Whether a Pod gets a sidecar, and in which mesh.
 
-use std::collections::BTreeMap;
+use model::Labels;
 
 use super::error::InjectionError;
 use super::inject::InjectionFacts;
@@ -56,7 +56,7 @@ impl SkipReason {
 /// Whether a Pod gets no sidecar, and why.
 pub(super) fn skip(
     pod: &PodView,
-    namespace: &BTreeMap<String, String>,
+    namespace: &Labels,
     settings: &InjectorSettings,
 ) -> Result<Option<SkipReason>, InjectionError> {
     if pod.is_gateway() {
@@ -81,13 +81,13 @@ pub(super) fn skip(
 }
 
 /// The warning for an existing Pod that should have an injected sidecar, but cannot.
-pub fn skip_warning(pod: &PodView, namespace: &BTreeMap<String, String>) -> Option<String> {
+pub fn skip_warning(pod: &PodView, namespace: &Labels) -> Option<String> {
     let is_injected = Annotations(&pod.metadata.annotations).enabled(SIDECAR_INJECTED) == Ok(Some(true))
         && pod.container(SIDECAR).is_some();
     find_obstacle(pod).filter(|_| !is_injected && is_enabled(pod, namespace) == Ok(Some(true)))?.warning()
 }
 
-fn is_enabled(pod: &PodView, namespace: &BTreeMap<String, String>) -> Result<Option<bool>, AnnotationError> {
+fn is_enabled(pod: &PodView, namespace: &Labels) -> Result<Option<bool>, AnnotationError> {
     match Annotations(&pod.metadata.labels).enabled(SIDECAR_INJECTION)? {
         None => Annotations(namespace).enabled(SIDECAR_INJECTION),
         own => Ok(own),

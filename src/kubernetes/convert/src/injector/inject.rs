@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::Labels;
 use serde_json::{Value, json};
 use transparent_proxy::TproxySettings;
 
@@ -32,7 +33,7 @@ const GATEWAY_STOP_DELAY_S: u64 = 10;
 #[derive(Clone, Copy, Debug)]
 pub struct InjectionFacts<'a> {
     /// Labels of the Pod's namespace.
-    pub namespace_labels: &'a BTreeMap<String, String>,
+    pub namespace_labels: &'a Labels,
     /// The names of all meshes.
     pub meshes: &'a BTreeSet<String>,
     /// Services of the Pod's namespace.
@@ -90,7 +91,7 @@ pub fn inject(
 /// Why the Pod is refused.
 pub fn find_skip_reason(
     pod: &Value,
-    namespace_labels: &BTreeMap<String, String>,
+    namespace_labels: &Labels,
     settings: &InjectorSettings,
 ) -> Result<Option<SkipReason>, InjectionError> {
     decision::skip(&read_pod(pod)?, namespace_labels, settings)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::Labels;
 use model::kinds::duration::GoDuration;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -57,7 +58,7 @@ impl Default for InjectorSettings {
 #[derive(Clone, Debug, Deserialize)]
 pub struct InjectionExceptions {
     /// Values by key; `*` stands for any.
-    pub labels: BTreeMap<String, String>,
+    pub labels: Labels,
 }
 
 /// The sidecar.

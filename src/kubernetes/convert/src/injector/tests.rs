@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::Labels;
 use serde_json::{Value, json};
 
 use super::*;
@@ -41,7 +42,7 @@ fn injected_with(
         hook_token: "token",
         constraints: &ResourceConstraints::default(),
         control_plane_ip: None,
-        namespace_labels: &BTreeMap::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]),
+        namespace_labels: &Labels::from([("kuma.io/sidecar-injection".to_owned(), "enabled".to_owned())]),
         meshes: &BTreeSet::from(["default".to_owned()]),
         services: &[read(&json!({
             "metadata": {"labels": {"k8s.kuma.io/zone-proxy-type": "ingress"}},

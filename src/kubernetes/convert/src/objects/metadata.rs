@@ -1,7 +1,6 @@
 //! Metadata, which all objects have.
 
-use std::collections::BTreeMap;
-
+use model::Labels;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -36,10 +35,10 @@ pub struct ObjectMeta {
     /// How often its spec changed.
     pub generation: i64,
     #[serde(deserialize_with = "or_default")]
-    pub labels: BTreeMap<String, String>,
+    pub labels: Labels,
     /// Its annotations.
     #[serde(deserialize_with = "or_default")]
-    pub annotations: BTreeMap<String, String>,
+    pub annotations: Labels,
     /// Whose deletion deletes it.
     #[serde(deserialize_with = "or_default")]
     pub owner_references: Vec<OwnerReference>,

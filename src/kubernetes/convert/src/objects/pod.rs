@@ -1,7 +1,6 @@
 //! Pods.
 
-use std::collections::BTreeMap;
-
+use model::Labels;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -58,7 +57,7 @@ pub struct PodSpec {
     pub os: PodOs,
     /// Labels that its node must have.
     #[serde(deserialize_with = "or_default")]
-    pub node_selector: BTreeMap<String, String>,
+    pub node_selector: Labels,
     /// Its container runtime; empty for the default one.
     #[serde(deserialize_with = "or_default")]
     pub runtime_class_name: String,

@@ -1,7 +1,6 @@
 //! Services.
 
-use std::collections::BTreeMap;
-
+use model::Labels;
 use serde::Deserialize;
 
 use super::metadata::{ObjectMeta, or_default};
@@ -27,7 +26,7 @@ pub struct ServiceView {
 pub struct ServiceSpec {
     /// Labels that its Pods have; without any, its endpoints are listed elsewhere.
     #[serde(deserialize_with = "or_default")]
-    pub selector: BTreeMap<String, String>,
+    pub selector: Labels,
     #[serde(deserialize_with = "or_default")]
     pub ports: Vec<ServicePortView>,
     /// `ClusterIP` when empty.
@@ -156,13 +155,13 @@ impl ServiceView {
     }
 
     /// Whether these labels are those that it asks for. Keys in `ignored` do not count.
-    pub fn matches(&self, labels: &BTreeMap<String, String>, ignored: &[String]) -> bool {
+    pub fn matches(&self, labels: &Labels, ignored: &[String]) -> bool {
         let mut wanted = self.spec.selector.iter().filter(|(key, _)| !ignored.contains(key));
         wanted.all(|(key, value)| labels.get(key) == Some(value))
     }
 
     /// Whether it selects Pods, and those with these labels.
-    pub fn selects(&self, labels: &BTreeMap<String, String>, ignored: &[String]) -> bool {
+    pub fn selects(&self, labels: &Labels, ignored: &[String]) -> bool {
         !self.spec.selector.is_empty() && self.matches(labels, ignored)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The replica to which a proxy reconnects marks it as serving again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +28,9 @@ const RETIREMENT_DELAY: Duration = Duration::from_secs(120);
 /// Seconds between searches for instances to retire. Whether one is needed depends on all other instances of its services.
 const RETIREMENT_INTERVAL_S: i64 = 30;
 
+/// If so many proxies have reconnected within the deregistration delay, those that disconnected with them may still wait for their turn.
+const RETURNS_MIN: usize = 16;
+
 /// What a leader remembers between passes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OfflineTimers {
@@ -35,6 +38,21 @@ pub(crate) struct OfflineTimers {
     term_start: Option<Timestamp>,
     /// When it looks for instances to retire again.
     next_retirement: Timestamp,
+    /// When the proxies of serving instances disconnected, by insight.
+    disconnected: BTreeMap<Key, Timestamp>,
+    /// For those that have recently reconnected: that time, and when they reconnected.
+    returns: Vec<(Timestamp, Timestamp)>,
+}
+
+impl OfflineTimers {
+    /// Records the proxies that have reconnected. If they are many, returns about when they began to disconnect.
+    fn track_storm(&mut self, pass: &Pass, delay: Duration) -> Option<Timestamp> {
+        let returned = pass.work_set().came.iter().filter_map(|insight| self.disconnected.remove(insight));
+        self.returns.extend(returned.map(|left| (left, pass.now())));
+        self.returns.retain(|(_, at)| after(*at, delay) > pass.now());
+        self.returns.sort_unstable();
+        self.returns.get(RETURNS_MIN - 1).map(|(left, _)| *left)
+    }
 }
 
 /// Updates the presence of Dataplanes whose proxies are disconnected: of all if the pass is `timed`, else of changed ones.
@@ -49,7 +67,10 @@ pub(crate) fn reconcile(
     let term_start = *term.term_start.get_or_insert(now);
     let retires = term.next_retirement <= now;
     term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
+    let delay = settings.deregistration_delay;
+    let storm_start = term.track_storm(pass, delay);
     let dataplanes: Vec<_> = if timed || retires {
+        term.disconnected.clear();
         state.list_kind(DATAPLANE).collect()
     } else {
         pass.work_set().presences.iter().filter_map(|key| state.get(key)).collect()
@@ -61,10 +82,16 @@ pub(crate) fn reconcile(
         let stored = pass.state().get(&insight).map_or(dataplane.meta.creation_time, |it| it.meta.modification_time);
         let left = timers.observe(&insight, stored, now);
         let left = if left == term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
+        // A replica that stops needs a few seconds to record all its disconnects.
+        let is_in_storm = storm_start.is_some_and(|start| start <= after(left, delay / 2));
+        let deadline = after(left, delay).max(if is_in_storm { after(now, delay / 2) } else { left });
         // At a full second, so that many proxies share a pass.
-        let offline_at = next_multiple(after(left, settings.deregistration_delay), 1);
+        let offline_at = next_multiple(deadline, 1);
         match Presence::from_dataplane(&dataplane) {
-            Presence::Serving if offline_at > now => pass.wake_at(offline_at),
+            Presence::Serving if offline_at > now => {
+                term.disconnected.insert(insight, left);
+                pass.wake_at(offline_at);
+            }
             Presence::Serving => {
                 tracing::info!(dataplane = %dataplane.key, "the proxy is offline");
                 pass.put_status(&dataplane.key, Presence::Offline(pass.system_time()).in_status_of(&dataplane));

@@ -112,7 +112,11 @@ impl<'a> MeshIdentities<'a> {
         let mut ids = BTreeSet::new();
         for identity in self.identities.iter().filter(|i| self.is_ready(i, true)) {
             for dataplane in dataplanes.iter().filter(|d| mesh_identity::selects(identity, &d.meta.labels)) {
-                ids.extend(mesh_identity::accepted_id(identity, dataplane, &dataplane.meta.labels, self.zone));
+                let labels = &dataplane.meta.labels;
+                // Most instances have the same ID, and it must be granted to only one of them.
+                if mesh_identity::spiffe_id(identity, labels, self.zone).is_ok_and(|id| !ids.contains(&id)) {
+                    ids.extend(mesh_identity::accepted_id(identity, dataplane, labels, self.zone));
+                }
             }
         }
         ids.into_iter().map(|value| ServiceIdentity { kind: ServiceIdentityType::SpiffeId, value }).collect()

@@ -12,14 +12,14 @@ use store::{State, Txn};
 
 use crate::{ControllerSettings, Index, Pass, ReconcileState, WorkSet, reconcile_all};
 
-const START: &str = "2027-01-01T00:00:00Z";
+pub(super) const START: &str = "2027-01-01T00:00:00Z";
 const YEARS: i64 = 90_000_000;
 
-fn at(second: i64) -> Timestamp {
+pub(super) fn at(second: i64) -> Timestamp {
     START.parse::<Timestamp>().unwrap() + jiff::SignedDuration::from_secs(second)
 }
 
-fn put(state: &mut State, key: &Key, labels: Labels, spec: Value, second: i64) {
+pub(super) fn put(state: &mut State, key: &Key, labels: Labels, spec: Value, second: i64) {
     state.apply(&Txn::new().put(key.clone(), labels, key.kind.codec.admit(spec).unwrap()), at(second), 1).unwrap();
 }
 

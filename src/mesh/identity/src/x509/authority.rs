@@ -9,7 +9,7 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
 
-use super::{CertificatePair, X509Error, encode_pem, key_pem, rsa_key, serial, set_validity};
+use super::{CertificatePair, X509Error, encode_pem, key_pem, serial, set_validity};
 use crate::der;
 use crate::validity::long_lived;
 
@@ -29,18 +29,12 @@ impl CertificateSubject<'static> {
     pub const INTER_CP: Self = Self::Named("Control Plane Intercommunication CA");
 }
 
-/// Generates a self-signed CA that is valid for ten years. A CA of a trust domain has an RSA key like Kuma's,
-/// because users may configure ciphers that need one. That takes tens of milliseconds: do not call it on an
-/// actor's thread. The other CAs sign for the control plane and for the admin listener of each proxy, and have
-/// an ECDSA key.
+/// Generates a self-signed CA that is valid for ten years. It has an ECDSA key, which signs twenty times as fast as RSA.
 ///
 /// # Errors
 /// If the name is not valid in a certificate, or the generator fails.
 pub fn generate_authority(subject: CertificateSubject<'_>, now: Timestamp) -> Result<CertificatePair, X509Error> {
-    let key = match subject {
-        CertificateSubject::TrustDomain(_) => rsa_key()?,
-        CertificateSubject::Named(_) => KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?,
-    };
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let certificate = authority_params(subject, now)?.self_signed(&key)?;
     Ok(CertificatePair { certificate_pem: certificate.pem(), key_pem: key_pem(&key)? })
 }
@@ -192,6 +186,11 @@ impl Authority {
             violations.add("cert", "self-signed certificates are not allowed");
         }
         violations
+    }
+
+    /// Whether it has a P-256 key, so that a signature takes microseconds.
+    pub fn signs_quickly(&self) -> bool {
+        self.key.algorithm() == &PKCS_ECDSA_P256_SHA256
     }
 
     pub(super) fn key(&self) -> &KeyPair {

@@ -44,7 +44,7 @@ pub enum KeyAlgorithm {
 }
 
 impl KeyAlgorithm {
-    fn generate(self) -> Result<KeyPair, X509Error> {
+    pub(super) fn generate(self) -> Result<KeyPair, X509Error> {
         match self {
             Self::Rsa => rsa_key(),
             Self::P256 => Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?),

@@ -41,9 +41,9 @@ fn uris(certificate: &X509Certificate<'_>) -> Vec<String> {
 }
 
 #[test]
-fn a_generated_authority_is_that_of_kuma() {
+fn a_generated_authority_is_that_of_kuma_with_an_ecdsa_key() {
     let pair = generate_authority(CertificateSubject::TrustDomain("default.east.mesh.local"), now()).unwrap();
-    assert!(pair.key_pem.starts_with("-----BEGIN RSA PRIVATE KEY-----\n"));
+    assert!(pair.key_pem.starts_with("-----BEGIN EC PRIVATE KEY-----\n"));
     check(&pair.certificate_pem, |certificate| {
         assert_eq!(certificate.subject().to_string(), "O=Kuma, OU=Mesh, CN=default.east.mesh.local");
         assert_eq!(uris(certificate), ["spiffe://default.east.mesh.local"]);
@@ -63,7 +63,7 @@ fn a_generated_authority_is_that_of_kuma() {
 
 #[test]
 fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_asked_for() {
-    let rsa = generate_authority(CertificateSubject::TrustDomain("default.east.mesh.local"), now()).unwrap();
+    let generated = generate_authority(CertificateSubject::TrustDomain("default.east.mesh.local"), now()).unwrap();
     let ca = |algorithm| {
         let key = KeyPair::generate_for(algorithm).unwrap();
         let mut params = CertificateParams::default();
@@ -73,11 +73,11 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
         CertificatePair { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() }
     };
     for (pair, leaf_key, tag) in [
-        (rsa.clone(), LeafKey::Quick, "EC PRIVATE KEY"),
-        (rsa, LeafKey::LikeAuthority, "RSA PRIVATE KEY"),
-        (ca(&rcgen::PKCS_ECDSA_P256_SHA256), LeafKey::LikeAuthority, "EC PRIVATE KEY"),
-        (ca(&rcgen::PKCS_ECDSA_P384_SHA384), LeafKey::Quick, "EC PRIVATE KEY"),
-        (ca(&rcgen::PKCS_ED25519), LeafKey::Quick, "EC PRIVATE KEY"),
+        (generated.clone(), KeyAlgorithm::P256, "EC PRIVATE KEY"),
+        (generated, KeyAlgorithm::Rsa, "RSA PRIVATE KEY"),
+        (ca(&rcgen::PKCS_RSA_SHA256), KeyAlgorithm::P256, "EC PRIVATE KEY"),
+        (ca(&rcgen::PKCS_ECDSA_P384_SHA384), KeyAlgorithm::P256, "EC PRIVATE KEY"),
+        (ca(&rcgen::PKCS_ED25519), KeyAlgorithm::P256, "EC PRIVATE KEY"),
     ] {
         let authority = Authority::load(&pair).unwrap();
         let leaf = issue_workload(&authority, &id(), leaf_key, validity(None), now()).unwrap();
@@ -99,7 +99,7 @@ fn workload_certificates_name_one_workload_and_have_the_kind_of_key_that_is_aske
         });
         assert_eq!(leaf.expires_at, now() + SignedDuration::from_hours(120));
         assert_eq!(renew_at(validity(None), now()), now() + SignedDuration::from_hours(96));
-        let short = issue_workload(&authority, &id(), LeafKey::Quick, SignedDuration::from_secs(1), now()).unwrap();
+        let short = issue_workload(&authority, &id(), KeyAlgorithm::P256, SignedDuration::from_secs(1), now()).unwrap();
         assert_eq!(validity_period(&short.pair.certificate_pem), Some((later(now(), -300), later(now(), 5))));
         assert_eq!(renew_at(SignedDuration::from_secs(1), now()), now() + SignedDuration::from_secs(4));
     }
@@ -136,7 +136,8 @@ fn given_authorities_are_checked() {
     );
     let nothing = CertificatePair { certificate_pem: "x".to_owned(), ..one.clone() };
     assert!(matches!(Authority::load(&nothing), Err(X509Error::KeyPair(_))));
-    let leaf = issue_workload(&Authority::load(&one).unwrap(), &id(), LeafKey::Quick, validity(None), now()).unwrap();
+    let leaf =
+        issue_workload(&Authority::load(&one).unwrap(), &id(), KeyAlgorithm::P256, validity(None), now()).unwrap();
     let text = Authority::load(&leaf.pair).unwrap().check_given(false).to_string();
     for part in
         ["cert[0]: basic constraint 'CA' must be set", "'keyCertSign' must be set", "'keyAgreement' must NOT be set"]
@@ -217,7 +218,7 @@ fn the_issuer_of_a_certificate_is_the_subject_of_its_authority_byte_for_byte() {
         let pair =
             CertificatePair { certificate_pem: encode_pem("CERTIFICATE", der.clone()), key_pem: key.serialize_pem() };
         let leaf =
-            issue_workload(&Authority::load(&pair).unwrap(), &id(), LeafKey::Quick, validity(None), now()).unwrap();
+            issue_workload(&Authority::load(&pair).unwrap(), &id(), KeyAlgorithm::P256, validity(None), now()).unwrap();
         let authority = X509Certificate::from_der(&der).unwrap().1;
         check(&leaf.pair.certificate_pem, |certificate| {
             assert_eq!(certificate.issuer().as_raw(), authority.subject().as_raw(), "{case}");

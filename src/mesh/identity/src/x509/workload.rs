@@ -6,7 +6,7 @@ use model::spiffe::SpiffeId;
 use rcgen::{CertificateParams, DistinguishedName, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 
 use super::authority::Authority;
-use super::{CertificatePair, X509Error, key_pem, later, leaf_key as new_key, serial, set_validity};
+use super::{CertificatePair, KeyAlgorithm, X509Error, key_pem, later, serial, set_validity};
 use crate::validity::BACKDATE;
 
 /// Default validity of workload certificates: five days.
@@ -29,34 +29,24 @@ pub fn renew_at(validity: SignedDuration, now: Timestamp) -> Timestamp {
 /// The shortest validity, in seconds. A shorter certificate would have to be renewed at once, again and again.
 const VALIDITY_MIN_S: i64 = 5;
 
-/// The type of key for a workload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeafKey {
-    /// ECDSA P-256: it is generated in microseconds, and handshakes cost a tenth of those with RSA.
-    Quick,
-    /// RSA if the CA has such a key, as in Kuma. That takes tens of milliseconds. Otherwise P-256.
-    LikeAuthority,
-}
-
 /// The validity for `certificateParameters.expiry`. Zero means the default, because a certificate that has
 /// already expired would be issued again and again.
 pub fn validity(expiry: Option<SignedDuration>) -> SignedDuration {
     expiry.filter(SignedDuration::is_positive).unwrap_or(DEFAULT_VALIDITY)
 }
 
-/// Generates a key and a certificate for it. Do not call it on an actor's thread: see
-/// [`LeafKey::LikeAuthority`].
+/// Generates a key and a certificate for it. An RSA key takes tens of milliseconds.
 ///
 /// # Errors
 /// If signing fails.
 pub fn issue_workload(
     authority: &Authority,
     spiffe_id: &SpiffeId,
-    leaf_key: LeafKey,
+    algorithm: KeyAlgorithm,
     validity: SignedDuration,
     now: Timestamp,
 ) -> Result<WorkloadCertificate, X509Error> {
-    let key = new_key(authority.key(), leaf_key)?;
+    let key = algorithm.generate()?;
     let expires_at = later(now, validity.as_secs().max(VALIDITY_MIN_S));
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();

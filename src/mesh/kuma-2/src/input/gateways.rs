@@ -121,7 +121,7 @@ fn read_instance_tags(old: &OldResource) -> Option<Labels> {
         return (gateway["type"] == "BUILTIN" && !old.is_generated()).then(|| read_tags(&gateway["tags"]));
     }
     let (mut tags, namespace) = (read_tags(&old.spec["tags"]), old.namespace.as_deref().unwrap_or("default"));
-    tags.entry(SERVICE.to_owned()).or_insert_with(|| format!("{}_{namespace}_svc", old.name));
+    tags.insert_if_absent(SERVICE, &format!("{}_{namespace}_svc", old.name));
     tags.extend(one_label(NAMESPACE, namespace));
     Some(tags)
 }

@@ -168,8 +168,8 @@ fn backends(
     let weighted = only.map(|tags| (tags, 1)).into_iter().chain(split.iter().map(|one| (&one.destination, one.weight)));
     let backend = |(tags, weight): (&Labels, u32)| {
         let mut tags = tags.clone();
-        if let Some(service) = tags.get_mut(SERVICE).filter(|service| *service == ANY) {
-            called.clone_into(service);
+        if tags.get(SERVICE).is_some_and(|service| service == ANY) {
+            tags.insert(SERVICE.to_owned(), called.to_owned());
         }
         let mut backend = destinations::backend(job, field, &tags)?;
         backend["weight"] = weight.into();

@@ -130,7 +130,7 @@ pub fn render_kubernetes(resource: &Resource, namespace: &str) -> Value {
         }
     }
     if kind.scope == Scope::Mesh && (kind.form == Form::Spec || is_secret) {
-        labels.entry(labels::MESH.to_owned()).or_insert_with(|| mesh.to_owned());
+        labels.insert_if_absent(labels::MESH, mesh);
     }
     let mut metadata = json!({"name": &*resource.key.name, "creationTimestamp": seconds(resource)});
     if !CLUSTER_SCOPED.contains(&kind.name) {

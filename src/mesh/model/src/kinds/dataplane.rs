@@ -1,13 +1,12 @@
 //! Dataplane: one proxy, its inbounds, outbounds and listeners.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::proto_json::{self, is_default};
 use super::registered::proto;
 use crate::codec::{Codec, restore};
+use crate::meta::Labels;
 
 mod imported;
 mod inbound;
@@ -161,8 +160,8 @@ pub struct OutboundRef {
     #[serde(deserialize_with = "proto_json::u32", skip_serializing_if = "is_default")]
     pub port: u32,
     /// The labels that the service must have.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
 }
 
 /// Envoy's admin API.

@@ -1,7 +1,10 @@
 //! DataplaneInsight: what is known of a running proxy.
 
+mod node_metadata;
+
+pub use node_metadata::NodeMetadata;
+
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,24 +28,31 @@ pub const FEATURE_REPLICA: &str = "feature-replica";
 #[serde(rename_all = "camelCase", default)]
 pub struct DataplaneInsight {
     /// Connections of the proxy, oldest first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "read_subscriptions", skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<DiscoverySubscription>,
     /// Its certificate.
     #[serde(rename = "mTLS", skip_serializing_if = "Option::is_none")]
     pub mtls: Option<DataplaneMtls>,
     /// The metadata that the proxy sent when it connected.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub metadata: Option<Arc<Map<String, Value>>>,
+    #[schemars(with = "Option<Map<String, Value>>")]
+    pub metadata: Option<NodeMetadata>,
     /// The OpenTelemetry configuration that results from the environment of the proxy.
     #[serde(alias = "open_telemetry", skip_serializing_if = "Option::is_none")]
     pub open_telemetry: Option<OpenTelemetryInsight>,
 }
 
+/// Leaves no spare capacity: a subscription is large, and there are only one or two.
+fn read_subscriptions<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<DiscoverySubscription>, D::Error> {
+    Box::<[_]>::deserialize(deserializer).map(Vec::from)
+}
+
 impl DataplaneInsight {
     /// Whether the proxy has announced this feature in its node metadata.
     pub fn has_feature(&self, flag: &str) -> bool {
-        let features = self.metadata.as_ref().and_then(|metadata| metadata.get("features")?.as_array());
-        features.is_some_and(|features| features.iter().any(|feature| feature == flag))
+        self.metadata.as_ref().is_some_and(|metadata| metadata.has_feature(flag))
     }
 
     /// Whether some subscription is connected.

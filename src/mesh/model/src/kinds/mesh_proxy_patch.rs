@@ -1,7 +1,5 @@
 //! MeshProxyPatch: changes of the Envoy configuration, after everything else.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,6 +8,7 @@ use super::registered::plain;
 use super::target_ref::TargetRef;
 use super::text_enum::text_enum;
 use crate::codec::Codec;
+use crate::meta::Labels;
 
 mod rules;
 
@@ -167,7 +166,7 @@ pub struct ListenerMatch {
     pub name: Option<String>,
     /// The tags that a listener must have.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tags: Option<BTreeMap<String, String>>,
+    pub tags: Option<Labels>,
 }
 
 /// A change of filters.
@@ -203,7 +202,7 @@ pub struct FilterMatch {
     pub listener_name: Option<String>,
     /// The tags that this listener must have.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub listener_tags: Option<BTreeMap<String, String>>,
+    pub listener_tags: Option<Labels>,
 }
 
 /// A change of virtual hosts.

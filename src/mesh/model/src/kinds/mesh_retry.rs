@@ -1,7 +1,5 @@
 //! MeshRetry: which failed calls are tried again, and how.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +10,7 @@ use super::registered::plain;
 use super::target_ref::TargetRef;
 use super::text_enum::text_enum;
 use crate::codec::Codec;
+use crate::meta::Labels;
 
 mod rules;
 
@@ -189,7 +188,7 @@ pub struct HostSelection {
     pub predicate: HostPredicate,
     /// For `OmitHostsWithTags`: the tags of the endpoints to avoid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tags: Option<BTreeMap<String, String>>,
+    pub tags: Option<Labels>,
     /// For `OmitPreviousPriorities`: the number of attempts after which priorities are recalculated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 2))]

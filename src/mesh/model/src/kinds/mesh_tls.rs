@@ -61,6 +61,13 @@ text_enum! {
     }
 }
 
+impl TlsCipher {
+    /// Whether the server needs an RSA key for it. The others need an ECDSA key.
+    pub fn needs_rsa(&self) -> bool {
+        matches!(self, Self::EcdheRsaAes128GcmSha256 | Self::EcdheRsaAes256GcmSha384 | Self::EcdheRsaChacha20Poly1305)
+    }
+}
+
 /// What inbounds take.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

@@ -1,7 +1,5 @@
 //! References of observability policies to OpenTelemetry backends.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +7,7 @@ use super::rules::{MUST_BE_DEFINED, one_of};
 use super::text_enum::text_enum;
 use crate::identifiers::kri::display_name;
 use crate::labels;
+use crate::meta::Labels;
 use crate::resource::Resource;
 use crate::violation::Violations;
 
@@ -27,7 +26,7 @@ pub struct OtelBackendRef {
     pub kind: OtelBackendKind,
     /// The labels that the backend must have. If several match, the oldest is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub labels: Option<BTreeMap<String, String>>,
+    pub labels: Option<Labels>,
 }
 
 impl OtelBackendRef {
@@ -47,7 +46,7 @@ pub(crate) fn check(violations: &mut Violations, backend: Option<&OtelBackendRef
         violations.add("backendRef", MUST_BE_DEFINED);
         return;
     };
-    if backend.labels.as_ref().is_none_or(BTreeMap::is_empty) {
+    if backend.labels.as_ref().is_none_or(Labels::is_empty) {
         violations.add("backendRef", "backendRef must have exactly one defined: labels");
     }
     if !backend.kind.is_known() {

@@ -1,7 +1,5 @@
 //! Label selectors of destinations, identities and hostname generators.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +11,7 @@ use crate::meta::Labels;
 pub struct LabelSelector {
     /// The labels that a resource must all have. `{}` selects all resources.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub match_labels: Option<BTreeMap<String, String>>,
+    pub match_labels: Option<Labels>,
 }
 
 impl LabelSelector {
@@ -24,7 +22,7 @@ impl LabelSelector {
 
     /// The number of pairs; the more, the more specific.
     pub fn len(&self) -> usize {
-        self.match_labels.as_ref().map_or(0, BTreeMap::len)
+        self.match_labels.as_ref().map_or(0, Labels::len)
     }
 
     /// Whether there are no pairs, so that it matches everything.

@@ -1,7 +1,5 @@
 //! References of policies to what they select: dataplanes, destinations and routes.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +7,7 @@ use super::mesh_gateway::hostname;
 use super::rules::MUST_BE_DEFINED;
 use super::text_enum::text_enum;
 use crate::labels::keys::{DISPLAY_NAME, GATEWAY};
+use crate::meta::Labels;
 use crate::violation::Violations;
 
 text_enum! {
@@ -48,7 +47,7 @@ pub struct TargetRef {
     pub kind: RefKind,
     /// The labels that the target must have, such as `kuma.io/display-name` for its name.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub labels: Option<BTreeMap<String, String>>,
+    pub labels: Option<Labels>,
     /// The name of one inbound, listener or port of the target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub section_name: Option<String>,

@@ -67,7 +67,7 @@ fn an_invalid_permission_still_selects_its_dataplanes() {
     assert_eq!(mesh_rules(&[permission], &[]).invalid().len(), 1);
 
     let nowhere = resource(registry::MESH_TRAFFIC_PERMISSION, "mtp", &[], json!({"targetRef": 1, "rules": []}));
-    assert_eq!(rules(&[nowhere], &[], &web(&["app=db"])).inbound.len(), 2, "it could mean anyone");
+    assert_eq!(rules(&[nowhere], &[], &web(&["app=db"])).inbound.iter().count(), 2, "it could mean anyone");
 
     let timeout = timeout("t", &[], broken);
     assert!(rules(&[timeout], &[], &web(&["app=web"])).inbound.is_empty());

@@ -78,7 +78,7 @@ fn sections_are_names_and_numbers_only_of_unnamed_inbounds() {
         let spec =
             json!({"targetRef": {"kind": "Dataplane", "sectionName": section}, "rules": [{"default": {"a": 1}}]});
         let rules = rules(&[timeout("t", &[], spec)], &[], &web(&[]));
-        rules.inbound.keys().map(ToString::to_string).collect::<Vec<_>>()
+        rules.inbound.iter().map(|(key, _)| key.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(on("80"), ["10.0.0.1:80"]);
     assert_eq!(on("admin"), ["10.0.0.1:81"]);

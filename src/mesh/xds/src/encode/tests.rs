@@ -16,7 +16,7 @@ fn encoded() -> String {
         port: 80,
         weight: 1,
         is_last_resort: false,
-        tags: std::sync::Arc::new((0..8).map(|i| (format!("tag-{i}"), format!("value-{n}"))).collect()),
+        tags: (0..8).map(|i| (format!("tag-{i}"), format!("value-{n}"))).collect(),
         locality: None,
     };
     let endpoints: Vec<_> = (1..5).map(endpoint).collect();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
+use model::Labels;
 use serde::Serialize;
 
 use super::dynamic_config::{self, HashedDocument, ListenerLocation};
@@ -64,13 +65,7 @@ impl DnsRecords {
     }
 
     /// Adds the whole document for a Dataplane with these labels.
-    pub fn serve(
-        &self,
-        set: &mut ResourceSet,
-        place: ListenerLocation<'_>,
-        mesh: &str,
-        labels: &BTreeMap<String, String>,
-    ) {
+    pub fn serve(&self, set: &mut ResourceSet, place: ListenerLocation<'_>, mesh: &str, labels: &Labels) {
         let [zone, workload, namespace] = LABELS.map(|label| labels.get(label).map_or("", String::as_str));
         let labels =
             ExtraLabels { k8s_kuma_io_namespace: namespace, kuma_io_zone: zone, kuma_workload: workload, mesh };

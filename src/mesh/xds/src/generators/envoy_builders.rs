@@ -3,11 +3,11 @@
 pub(crate) mod predicate;
 mod workload_http;
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{FilterStateValue, filter_state_value};
+use model::Labels;
 
 pub(crate) use self::workload_http::{UPGRADES, workload_connection_manager, workload_http_options};
 use super::internal_addresses::InternalAddresses;
@@ -45,7 +45,7 @@ use crate::resource_set::{FilterStage, add_http_filter};
 pub(crate) const TAGS_NAMESPACE: &str = "io.kuma.tags";
 
 /// Listener metadata with tags.
-pub fn tags_metadata(tags: &BTreeMap<String, String>) -> Metadata {
+pub fn tags_metadata(tags: &Labels) -> Metadata {
     let fields = string_struct(tags.iter().map(|(key, value)| (key.as_str(), value.as_str())));
     Metadata { filter_metadata: [(TAGS_NAMESPACE.to_owned(), fields)].into(), ..Default::default() }
 }

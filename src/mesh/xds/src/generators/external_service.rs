@@ -70,7 +70,7 @@ fn endpoints(spec: &MeshExternalService, labels: &Labels) -> Vec<Endpoint> {
             port: u16::try_from(endpoint.port).ok()?,
             weight: 1,
             is_last_resort: false,
-            tags: labels.clone().into(),
+            tags: labels.clone(),
             locality: Some(Locality { zone: String::new(), sub_zone: format!("priority-{priority}"), priority }),
         })
     };

@@ -1,8 +1,8 @@
 //! Inbounds of a proxy: a listener and a cluster for each.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use model::Labels;
 use model::address::is_ipv6;
 
 use super::envoy_builders::{
@@ -69,7 +69,7 @@ impl InboundListener {
 #[derive(Clone, Copy, Debug)]
 pub struct InboundTraits<'a> {
     /// Labels of the Dataplane; they become tags of the listeners.
-    pub labels: &'a BTreeMap<String, String>,
+    pub labels: &'a Labels,
     /// Whether the proxy uses a transparent proxy.
     pub transparent: bool,
     /// Source addresses that count as internal.

@@ -5,6 +5,7 @@ mod labels;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::Labels;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::sni::{self, SniError};
 
@@ -78,7 +79,7 @@ pub struct Endpoint {
     /// Its load balancing weight.
     pub weight: u32,
     /// Its tags, for load balancing.
-    pub tags: Arc<BTreeMap<String, String>>,
+    pub tags: Labels,
     /// Its location, if known.
     pub locality: Option<Locality>,
     /// Whether only a caller that has no other endpoint gets it.
@@ -118,7 +119,7 @@ pub struct OutboundTraits {
 }
 
 /// The value of `x-kuma-tags` for these labels.
-pub fn kuma_tags(labels: &BTreeMap<String, String>) -> String {
+pub fn kuma_tags(labels: &Labels) -> String {
     labels.iter().map(|(key, value)| format!("&{key}={value}&")).collect()
 }
 

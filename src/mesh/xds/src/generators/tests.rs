@@ -184,7 +184,7 @@ fn endpoint(address: &str, zone: Option<(&str, u32)>) -> Endpoint {
         port: 8080,
         weight: 1,
         is_last_resort: false,
-        tags: labels(&[("app", "a"), ("kuma.io/service", "a")]).into(),
+        tags: labels(&[("app", "a"), ("kuma.io/service", "a")]),
         locality: zone.map(|(zone, priority)| Locality { zone: zone.to_owned(), sub_zone: String::new(), priority }),
     }
 }

@@ -273,7 +273,7 @@ fn endpoints() -> Vec<Endpoint> {
         port: 8080,
         weight: 1,
         is_last_resort: false,
-        tags: Arc::new([("kuma.io/zone".to_owned(), zone.to_owned()), ("node".to_owned(), node.to_owned())].into()),
+        tags: [("kuma.io/zone".to_owned(), zone.to_owned()), ("node".to_owned(), node.to_owned())].into(),
         locality: Some(Locality { zone: zone.to_owned(), ..Default::default() }),
     };
     vec![

@@ -260,7 +260,7 @@ fn current_name(name: &str) -> String {
     }
 }
 
-fn has_tags(listener: &ListenerResource, tags: &BTreeMap<String, String>) -> bool {
+fn has_tags(listener: &ListenerResource, tags: &Labels) -> bool {
     let metadata = listener.listener.metadata.as_ref();
     let fields = metadata.and_then(|metadata| metadata.filter_metadata.get(TAGS_NAMESPACE));
     tags_match(tags, |key| match fields?.fields.get(key)?.kind.as_ref()? {
@@ -270,7 +270,7 @@ fn has_tags(listener: &ListenerResource, tags: &BTreeMap<String, String>) -> boo
 }
 
 /// Whether each wanted tag has its value. `*` matches any value.
-fn tags_match<'a>(wanted: &BTreeMap<String, String>, get_tag: impl Fn(&str) -> Option<&'a String>) -> bool {
+fn tags_match<'a>(wanted: &Labels, get_tag: impl Fn(&str) -> Option<&'a String>) -> bool {
     wanted.iter().all(|(key, value)| get_tag(key).is_some_and(|actual| value == "*" || value == actual))
 }
 

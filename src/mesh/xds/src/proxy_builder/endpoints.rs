@@ -153,7 +153,10 @@ impl ProxyContext<'_> {
         former: Option<&EndpointsPart>,
     ) -> (Layer, BTreeMap<usize, Unapplied>) {
         let changed = former.and_then(|former| self.view.endpoints_changed_since(former.version));
-        let changed: Option<BTreeSet<_>> = changed.map(|all| all.map(|kri| (&kri.name, &kri.namespace)).collect());
+        // Beyond that, it costs less to look at all clusters than at all changes in the mesh.
+        let changed_max = 8 * inputs.clusters.list.len();
+        let changed = changed.map(|all| Vec::from_iter(all.take(changed_max).map(|kri| (&kri.name, &kri.namespace))));
+        let changed = changed.filter(|changed| changed.len() < changed_max).map(BTreeSet::from_iter);
         let (mut entries, mut unapplied) = (Vec::with_capacity(inputs.clusters.list.len()), BTreeMap::new());
         for (index, eds) in inputs.clusters.list.iter().enumerate() {
             let Kri { name, namespace, .. } = &eds.destination;

@@ -81,7 +81,7 @@ impl Last {
 
     /// Whether it was made for this Dataplane and this node metadata. The other methods require that.
     pub(super) fn is_of(&self, view: &MeshView, inputs: &ProxyInputs, entry: &Arc<DataplaneEntry>) -> bool {
-        Arc::ptr_eq(&self.entry, entry)
+        self.entry.is_same_for_proxy(entry)
             && Arc::ptr_eq(&self.inputs.metadata, &inputs.metadata)
             && (self.inputs.shadow, self.inputs.form) == (inputs.shadow, inputs.form)
             && points_to(&self.shared, &view.cache.shared)
@@ -117,6 +117,7 @@ impl Last {
         if !is_unaffected {
             return None;
         }
+        self.entry = Arc::clone(entry);
         let former = &self.parts.endpoints;
         let endpoints = former.successor(view).filter(|next| next.unapplied == former.unapplied)?;
         let has_changed = !endpoints.layer.is_same(&former.layer);

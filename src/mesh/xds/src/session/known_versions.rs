@@ -53,7 +53,12 @@ impl KnownVersions {
 
     /// Records that the proxy has a resource as the configuration has it, and returns what it had before.
     pub(super) fn catch_up(&mut self, name: &str) -> ProxyHas {
-        self.except.remove(name).unwrap_or_else(|| wanted(&self.base, name))
+        let had = self.except.remove(name).unwrap_or_else(|| wanted(&self.base, name));
+        if self.except.is_empty() {
+            // An emptied map keeps a node.
+            self.except.clear();
+        }
+        had
     }
 
     /// Makes the version of a resource unknown, if the proxy has it.

@@ -207,7 +207,9 @@ impl TypeState {
         self.subscription.update(first, &subscribe, &request.unsubscribe);
         self.owes_answer = self.subscription.is_wildcard() && (self.owes_answer || !wanted_all);
         if first {
-            self.known.replace(&request.initial_versions);
+            if !request.initial_versions.is_empty() {
+                self.known.replace(&request.initial_versions);
+            }
             self.difference = None;
         } else if !adds_one {
             self.resubscribe(&request.subscribe);

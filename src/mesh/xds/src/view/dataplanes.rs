@@ -5,7 +5,7 @@ mod gateway;
 use std::sync::{Arc, OnceLock};
 
 use imbl::{OrdMap, OrdSet};
-use model::kinds::dataplane::{Dataplane, ListenerType, Presence};
+use model::kinds::dataplane::{Dataplane, ListenerType, Presence, Registration};
 use model::kinds::target_ref::RefKind;
 use model::kri::display_name;
 use model::labels::{LISTENER_ZONE_EGRESS, NAMESPACE, SERVICE_ACCOUNT, WORKLOAD};
@@ -94,6 +94,21 @@ impl DataplaneEntry {
             endpoints,
             inbound_fields: OnceLock::new(),
         })
+    }
+
+    /// The entry for a version of the Dataplane that differs only in whether and in which process its proxy runs; otherwise `None`.
+    pub(super) fn with_presence_of(&self, resource: &Arc<Resource>) -> Option<Self> {
+        let [old, new] = [&self.resource, resource].map(|it| {
+            let claims = it.status::<Registration>().map(|status| (&status.token_id, &status.claimed_labels));
+            (&it.meta.labels, &it.meta.owner, it.meta.creation_time, &it.spec, claims)
+        });
+        let differs_in_presence = self.resource.status != resource.status && old == new;
+        differs_in_presence.then(|| Self { resource: Arc::clone(resource), ..self.clone() })
+    }
+
+    /// Whether both are known to give their own proxy the same configuration, identity and rights.
+    pub fn is_same_for_proxy(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.subject, &other.subject)
     }
 
     pub fn name(&self) -> &Arc<str> {

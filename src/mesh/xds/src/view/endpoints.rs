@@ -5,10 +5,11 @@ mod plaintext;
 pub(super) mod topology;
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use model::Labels;
 use model::address::is_ipv6;
 use model::kinds::dataplane::{Inbound, Presence};
 use model::kinds::mesh_external_service::MeshExternalService;
@@ -70,14 +71,8 @@ fn endpoint_of(entry: &DataplaneEntry, inbound: &Inbound) -> Option<HashedEndpoi
     }
     let zone = entry.labels.get(ZONE).filter(|zone| !zone.is_empty());
     let locality = zone.map(|zone| Locality { zone: zone.clone(), ..Locality::default() });
-    let endpoint = Endpoint {
-        address: address.to_owned(),
-        port,
-        weight: 1,
-        is_last_resort: false,
-        tags: Arc::new(tags),
-        locality,
-    };
+    let endpoint =
+        Endpoint { address: address.to_owned(), port, weight: 1, is_last_resort: false, tags: tags.intern(), locality };
     let hash = digest(&endpoint);
     Some((endpoint, hash))
 }
@@ -186,12 +181,11 @@ impl MeshView {
         let called = self.called_instances(service, port);
         let is_listed = self.listed_endpoints(service).is_some();
         let are_terminating = is_listed && self.called_state(service, port) == Some(EndpointState::Terminating);
-        if are_terminating || called.iter().all(|(entry, _)| entry.presence() != Presence::Serving) {
-            let all =
-                called.into_iter().map(|(_, (endpoint, _))| Endpoint { is_last_resort: true, ..endpoint.clone() });
-            return EndpointSet::new(all.collect(), &self.settings);
-        }
-        let (endpoints, hashes) = called.into_iter().map(|(_, endpoint)| endpoint.clone()).unzip();
+        let is_last_resort = are_terminating || called.iter().all(|(entry, _)| entry.presence() != Presence::Serving);
+        let ranked = called.into_iter().map(|(_, (endpoint, hash))| {
+            (Endpoint { is_last_resort, ..endpoint.clone() }, hash ^ InputsHash::from(is_last_resort))
+        });
+        let (endpoints, hashes) = ranked.unzip();
         EndpointSet::hashed(endpoints, hashes, &self.settings)
     }
 
@@ -202,8 +196,7 @@ impl MeshView {
             return Vec::new();
         }
         let service = destination.labels.get(SERVICE).map_or(&*destination.key.name, String::as_str);
-        let tags = BTreeMap::from([(SERVICE.to_owned(), service.to_owned()), (ZONE.to_owned(), zone.to_string())]);
-        let tags = Arc::new(tags);
+        let tags = Labels::from([(SERVICE.to_owned(), service.to_owned()), (ZONE.to_owned(), zone.to_string())]);
         let resources = self.zone_addresses.get(zone).into_iter().flat_map(|addresses| addresses.values());
         let specs = resources.filter_map(|resource| resource.spec::<MeshZoneAddress>());
         let addresses: BTreeSet<_> = specs.flat_map(MeshZoneAddress::endpoints).collect();
@@ -212,7 +205,7 @@ impl MeshView {
             port,
             weight: 1,
             is_last_resort: false,
-            tags: Arc::clone(&tags),
+            tags: tags.clone(),
             locality: Some(Locality { zone: zone.to_string(), priority: OTHER_ZONE_PRIORITY, ..Locality::default() }),
         };
         addresses.into_iter().map(endpoint).collect()
@@ -230,7 +223,7 @@ impl MeshView {
             port: egress.port,
             weight: 1,
             is_last_resort: false,
-            tags: self.resources.get(&destination.key).map(|r| Arc::new(r.meta.labels.clone())).unwrap_or_default(),
+            tags: self.resources.get(&destination.key).map(|r| r.meta.labels.clone()).unwrap_or_default(),
             locality: None,
         };
         reachable.map(endpoint).collect()

@@ -116,13 +116,16 @@ impl<'a> Fold<'a> {
     }
 
     fn dataplane(&mut self, key: &Key, after: Option<&Arc<Resource>>) {
-        let entry = after.and_then(|resource| match DataplaneEntry::read(resource, &self.view.settings) {
-            Ok(entry) => Some(Arc::new(entry.with_gateway(&self.view))),
+        let known = after.and_then(|resource| self.view.dataplanes.get(&key.name)?.with_presence_of(resource));
+        let keeps_scope = known.is_some();
+        let entry = known.or_else(|| match DataplaneEntry::read(after?, &self.view.settings) {
+            Ok(entry) => Some(entry.with_gateway(&self.view)),
             Err(why) => {
                 self.view.invalid.insert(key.clone(), why.to_string());
                 None
             }
         });
+        let entry = entry.map(Arc::new);
         let gone = self.view.dataplanes.set(&key.name, entry.as_ref());
         let is_same = match (&gone, &entry) {
             (Some(gone), Some(entry)) => gone.same(entry),
@@ -136,7 +139,9 @@ impl<'a> Fold<'a> {
         if is_same {
             return;
         }
-        self.for_scopes.dataplanes.insert(Arc::clone(&key.name));
+        if !keeps_scope {
+            self.for_scopes.dataplanes.insert(Arc::clone(&key.name));
+        }
         for entry in [&gone, &entry].into_iter().flatten() {
             self.stale.extend(self.view.destinations.candidates(&key.name, &entry.labels).cloned());
             self.stale.extend(self.view.destinations.with_plaintext_at(entry.spec.address()).cloned());

@@ -2,12 +2,13 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
+use futures::future::{BoxFuture, FutureExt};
 use hyper::Version;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -60,17 +61,21 @@ struct Handshake {
 }
 
 /// What all connections of a server share.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) router: Router,
     pub(crate) settings: HttpServerSettings,
     /// Cancelled when the server stops: open requests are still answered.
     pub(crate) stopping: CancellationToken,
-    pub(crate) handshakes: Arc<HandshakeLog>,
+    pub(crate) handshakes: HandshakeLog,
 }
 
-/// Serves a new connection until it ends.
-pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, shared: Shared) {
+/// Makes the TLS handshake of a new connection. If that succeeds, the result serves it until it ends.
+pub(crate) async fn accept(
+    stream: LimitedStream<TcpStream>,
+    peer: SocketAddr,
+    shared: Arc<Shared>,
+) -> Option<BoxFuture<'static, ()>> {
     if let Err(error) = stream.tcp().set_nodelay(true) {
         tracing::debug!(%peer, %error, "could not set TCP_NODELAY");
     }
@@ -79,7 +84,7 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
         && stream.tcp().local_addr().is_ok_and(|server| is_owner_trusted(peer, server));
     let connection = Connection { peer, tls: shared.settings.tls.is_some(), is_owner_trusted };
     let Some(config) = shared.settings.tls.clone() else {
-        return serve_http(stream, connection, Handshake::default(), client, shared).await;
+        return Some(serve_http(stream, connection, Handshake::default(), client, &shared));
     };
     // The state of TLS is large. Without the boxes, this future would have room for it at each place that it is moved to.
     let handshake = Box::pin(async { TlsAcceptor::from(config).accept(stream).await.map(Box::new) });
@@ -89,7 +94,7 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
             let server_name = tls.server_name().map(|name| TlsServerName(name.into()));
             let certificate = tls.peer_certificates().and_then(<[_]>::first);
             let certificate = certificate.map(|der| TlsClientCertificate(der[..].into()));
-            serve_http(stream, connection, Handshake { server_name, certificate }, client, shared).await;
+            return Some(serve_http(stream, connection, Handshake { server_name, certificate }, client, &shared));
         }
         Ok(Err(error)) => shared.handshakes.failed(shared.settings.name, peer, &error),
         Err(_) => {
@@ -97,17 +102,24 @@ pub(crate) async fn serve(stream: LimitedStream<TcpStream>, peer: SocketAddr, sh
             tracing::debug!(server = shared.settings.name, %peer, "TLS handshake took too long");
         }
     }
+    None
 }
 
-async fn serve_http<S>(stream: S, connection: Connection, handshake: Handshake, client: Client, shared: Shared)
+fn serve_http<S>(
+    stream: S,
+    connection: Connection,
+    handshake: Handshake,
+    client: Client,
+    shared: &Shared,
+) -> BoxFuture<'static, ()>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let Shared { router, settings, stopping, .. } = shared;
     let entered = settings.connections.enter();
-    let drain = &entered.drain;
-    let peer = connection.peer;
-    let requests = Requests { router, connection, handshake, client, drain: drain.clone() };
+    let (drain, stopping) = (entered.drain.clone(), stopping.clone());
+    let (server, peer) = (settings.name, connection.peer);
+    let requests = Requests { router: router.clone(), connection, handshake, client, drain: drain.clone() };
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder.http1().timer(TokioTimer::new()).max_buf_size(HEADERS_LEN_MAX);
     let served = match settings.versions {
@@ -120,7 +132,7 @@ where
             let builder = builder.http1_only();
             let served = builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(service));
             // HTTP/1.1 has no GOAWAY, so an endless response must end by itself.
-            until_drained(served, drain, &stopping, || drain.close()).await
+            until_drained(Box::pin(served.into_owned()), drain, stopping, ConnectionDrain::close).boxed()
         }
         HttpVersions::Http1And2(conf) => {
             let Http2Settings { read_header_timeout, ping_interval, pong_timeout, windows, streams_max, .. } = conf;
@@ -132,32 +144,34 @@ where
             let service = tower::service_fn(move |request| requests.clone().answer(request));
             let service = TowerToHyperService::new(service);
             let served = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
-            until_drained(served, drain, &stopping, || {}).await
+            until_drained(Box::pin(served.into_owned()), drain, stopping, |_| {}).boxed()
         }
     };
-    if let Err(error) = served {
-        tracing::debug!(server = settings.name, %peer, %error, "connection ended");
-    }
+    Box::pin(async move {
+        let _entered = entered;
+        if let Err(error) = served.await {
+            tracing::debug!(server, %peer, %error, "connection ended");
+        }
+    })
 }
 
 /// Serves a connection until it ends. When the connection is to be closed, or the server stops, open requests are
 /// still answered, and the client opens a new connection for the next one.
 async fn until_drained<C: GracefulConnection>(
-    connection: C,
-    drain: &ConnectionDrain,
-    stopping: &CancellationToken,
-    on_drain: impl FnOnce(),
+    mut connection: Pin<Box<C>>,
+    drain: ConnectionDrain,
+    stopping: CancellationToken,
+    on_drain: fn(&ConnectionDrain),
 ) -> Result<(), C::Error> {
-    let mut connection = pin!(connection);
     // A task is cheaper to poll than two tokens, which take locks.
-    let (watched, stopping) = (drain.clone(), stopping.clone());
+    let watched = drain.clone();
     let drained =
         AbortOnDropHandle::new(tokio::spawn(async move { stopping.run_until_cancelled(watched.closed()).await }));
     tokio::select! {
         ended = connection.as_mut() => return ended,
         _ = drained => connection.as_mut().graceful_shutdown(),
     }
-    on_drain();
+    on_drain(&drain);
     if drain.is_aborted() { Ok(()) } else { connection.await }
 }
 

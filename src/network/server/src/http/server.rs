@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use axum::Router;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
@@ -15,7 +17,7 @@ use crate::http::connection::{self, Shared};
 use crate::http::handshake_log::HandshakeLog;
 use crate::http::settings::{HttpServerSettings, HttpVersions};
 use crate::http::sockets;
-use crate::limits::{LimitedListener, ReceiveBuffers};
+use crate::limits::{LimitedListener, LimitedStream, ReceiveBuffers};
 
 /// After this time without traffic, the kernel checks whether the client is still there (TCP keepalive).
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -26,12 +28,17 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 #[cfg(target_os = "linux")]
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(24);
 
+/// Accepting pauses while so many connections wait for a thread. The others wait in the kernel, where they need little memory, no
+/// timeout runs, and they do not evict those that are in the middle of their handshakes.
+const UNSTARTED_MAX: usize = 16;
+
 /// A server whose port is bound. It does not serve yet.
 #[derive(Debug)]
 pub struct HttpServer {
     listener: LimitedListener,
     other_loopback: Option<TcpSocket>,
     settings: HttpServerSettings,
+    runtimes: Vec<Handle>,
 }
 
 impl HttpServer {
@@ -66,7 +73,13 @@ impl HttpServer {
             HttpVersions::Http1And2(http2) => http2.receive_buffers,
         };
         let listener = LimitedListener::new(listener, settings.gate.clone(), buffers)?;
-        Ok(Self { listener, other_loopback: None, settings })
+        Ok(Self { listener, other_loopback: None, settings, runtimes: Vec::new() })
+    }
+
+    /// Spreads its connections over these runtimes. By default they run where the server does.
+    #[must_use]
+    pub fn with_runtimes(self, runtimes: Vec<Handle>) -> Self {
+        Self { runtimes, ..self }
     }
 
     /// The name in logs.
@@ -85,7 +98,7 @@ impl HttpServer {
     /// Serves until `stop`, then finishes open requests. Returns `false` if some were still open after the timeout:
     /// their connections are closed.
     pub async fn run(self, router: Router, stop: CancellationToken) -> bool {
-        let Self { listener, other_loopback, settings } = self;
+        let Self { listener, other_loopback, settings, runtimes } = self;
         let (name, drain_timeout) = (settings.name, settings.drain_timeout);
         let (stopping, abort) = (CancellationToken::new(), CancellationToken::new());
         let tasks = TaskTracker::new();
@@ -93,14 +106,22 @@ impl HttpServer {
             tracing::info!(server = name, %address, tls = settings.tls.is_some(), "serving");
         }
         let shared =
-            Shared { router, settings, stopping: stopping.clone(), handshakes: Arc::new(HandshakeLog::default()) };
-        while let Some((stream, peer)) = stop.run_until_cancelled(listener.accept()).await {
+            Arc::new(Shared { router, settings, stopping: stopping.clone(), handshakes: HandshakeLog::default() });
+        let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
+        let runtimes = if runtimes.is_empty() { vec![Handle::current()] } else { runtimes };
+        for runtime in runtimes.iter().cycle() {
+            let next = async { (Arc::clone(&unstarted).acquire_owned().await, accept_for(&listener, runtime).await) };
+            let Some((permit, (stream, peer))) = stop.run_until_cancelled(next).await else { break };
             // While a request waits for its answer, nobody may read the stream and notice that it is closed.
             let closed = stream.client().clone().closed();
-            // The future is large. On the heap it is not copied from task to task.
-            let connection = Box::pin(connection::serve(stream, peer, shared.clone()));
+            // The future is large. On the heap, it is freed after the handshake.
+            let handshake = Box::pin(connection::accept(stream, peer, Arc::clone(&shared)));
             // In a task of its own, so that the two rare events below are not polled for each message.
-            let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+            let connection = AbortOnDropHandle::new(runtime.spawn(async move {
+                drop(permit);
+                let Some(requests) = handshake.await else { return };
+                requests.await;
+            }));
             let abort = abort.child_token();
             tasks.spawn(async move {
                 tokio::select! {
@@ -118,6 +139,16 @@ impl HttpServer {
         tracing::info!(server = name, is_drained, "stopped");
         is_drained
     }
+}
+
+/// A socket gets its events from the runtime that is current when it is accepted.
+async fn accept_for(listener: &LimitedListener, runtime: &Handle) -> (LimitedStream<TcpStream>, SocketAddr) {
+    let mut accept = std::pin::pin!(listener.accept());
+    std::future::poll_fn(|cx| {
+        let _entered = runtime.enter();
+        accept.as_mut().poll(cx)
+    })
+    .await
 }
 
 #[cfg(test)]

@@ -73,7 +73,7 @@ pub(crate) fn adopted(state: &State, changed: Vec<Resource>) -> State {
 /// What the proxy of a Dataplane sent when it last connected.
 pub(super) fn proxy_metadata(state: &State, dataplane: &Resource) -> Option<ProxyMetadata> {
     let insight = state.spec::<DataplaneInsight>(&Key { kind: DATAPLANE_INSIGHT, ..dataplane.key.clone() })?;
-    ProxyMetadata::parse(&Value::Object(insight.metadata.as_deref()?.clone())).ok()
+    ProxyMetadata::parse(&Value::Object(insight.metadata.as_ref()?.parse())).ok()
 }
 
 fn config(key: Key, config: String, now: Timestamp) -> Result<Resource> {

@@ -172,7 +172,7 @@ async fn dataplanes(
         connections: context.proxy_connections.clone(),
         ..context.http_settings("dataplane server", Server::Proxies, versions, conf.graceful_shutdown_timeout)
     };
-    let bound = bind(&conf.listener, http).await?;
+    let bound = bind(&conf.listener, http).await?.with_runtimes(proxies.runtimes());
     let joining = join_server::router(settings, api, &conf.listener, Arc::clone(&certificate));
     let bootstrap = BootstrapService {
         store: Arc::clone(store),

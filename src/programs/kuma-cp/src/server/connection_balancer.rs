@@ -15,7 +15,7 @@ const SLACK_MIN: usize = 2;
 
 /// The fraction of the excess that is disconnected in one round, and the most proxies in one round.
 const STEP_PARTS: usize = 10;
-const STEP_MAX: usize = 50;
+const STEP_MAX: usize = 250;
 
 /// The most rounds to wait after attempts without effect.
 const WAIT_ROUNDS_MAX: u32 = 300;

@@ -1,6 +1,6 @@
 //! Refuses Pods that could not start with a sidecar, or whose traffic would bypass it.
 
-use std::collections::BTreeMap;
+use model::Labels;
 
 use super::super::error::InjectionError;
 use super::super::names::{INJECTED_CONTAINERS, INJECTED_VOLUMES};
@@ -16,7 +16,7 @@ const OTHER_MESHES: [&str; 4] = ["istio-init", "istio-validation", "linkerd-init
 /// Finds the first conflict between a Pod and a sidecar.
 pub(in crate::injector) fn check(
     pod: &PodView,
-    namespace_labels: &BTreeMap<String, String>,
+    namespace_labels: &Labels,
     settings: &InjectorSettings,
 ) -> Result<(), InjectionError> {
     check_names(pod)?;

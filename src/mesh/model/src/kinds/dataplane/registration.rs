@@ -33,8 +33,9 @@ impl Registration {
 
     /// The other labels of the Dataplane.
     pub fn granted(&self, labels: &Labels) -> Labels {
-        let granted = labels.iter().filter(|(key, _)| !self.claimed_labels.contains(*key));
-        granted.map(|(key, value)| (key.clone(), value.clone())).collect()
+        let mut granted = labels.clone();
+        granted.retain(|key, _| !self.claimed_labels.contains(key));
+        granted
     }
 }
 

@@ -11,6 +11,7 @@ use crate::kinds::protocol::Protocol;
 use crate::kinds::registered::SpecType;
 use crate::kinds::rules::MUST_BE_DEFINED;
 use crate::labels;
+use crate::meta::Labels;
 use crate::schema::derive_schema;
 use crate::violation::Violations;
 
@@ -27,11 +28,7 @@ const ADDRESS_LEN_MAX: usize = 512;
 /// How many destinations a transparent proxy may list.
 const LISTED_MAX: usize = 4096;
 
-fn check_searches<'a>(
-    violations: &mut Violations,
-    field: &str,
-    all: impl Iterator<Item = &'a BTreeMap<String, String>>,
-) {
+fn check_searches<'a>(violations: &mut Violations, field: &str, all: impl Iterator<Item = &'a Labels>) {
     let name = labels::DISPLAY_NAME;
     if all.filter(|labels| !labels.is_empty() && !labels.contains_key(name)).count() > SEARCHES_MAX {
         violations.add(field, format!("at most {SEARCHES_MAX} items may select by labels without {name}"));

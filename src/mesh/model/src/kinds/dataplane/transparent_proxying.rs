@@ -1,11 +1,10 @@
 //! The redirection of a workload's traffic to its proxy, as a Dataplane describes it.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kinds::proto_json::{self, is_default};
+use crate::meta::Labels;
 
 /// Redirection of the workload's traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -65,6 +64,6 @@ pub struct ReachableBackendRef {
     #[serde(deserialize_with = "proto_json::u32_value", skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
     /// The labels that a service must have.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
 }

@@ -113,7 +113,7 @@ pub fn keep_rollout_labels(given: &mut Labels, stored: Option<&Labels>) -> Vec<S
     let warn = |(key, _)| format!("labels[{key:?}]: is ignored, because only the control plane sets it: remove it");
     let warnings = ignored.map(warn).collect();
     given.retain(|key, _| !is_rollout_label(key));
-    given.append(&mut kept);
+    given.extend(kept);
     warnings
 }
 

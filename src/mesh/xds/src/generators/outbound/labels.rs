@@ -2,9 +2,10 @@
 //!
 //! They are derived from the finished listeners and clusters, so it does not matter which policy or patch reads them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use memchr::memmem;
+use model::Labels;
 use prost::Message;
 
 use crate::envoy::cluster::{Cluster, cluster::LbPolicy};
@@ -90,7 +91,7 @@ impl EndpointLabels {
     }
 
     /// The metadata of an endpoint with these tags; `None` if none of them is wanted.
-    pub(super) fn metadata(&self, tags: &BTreeMap<String, String>) -> Option<Metadata> {
+    pub(super) fn metadata(&self, tags: &Labels) -> Option<Metadata> {
         let mut metadata = Metadata::default();
         for (namespace, keys) in NAMESPACES.into_iter().zip(&self.0) {
             let wanted = tags.iter().filter(|(key, _)| keys.contains(key) && *key != "kuma.io/service");

@@ -62,13 +62,13 @@ impl MeshView {
     pub(super) fn plaintext_endpoints(&self, service: &Destination, port: &Port) -> Vec<(&PodEndpoint, Endpoint)> {
         let zone = &*service.kri.zone;
         let tags = [PLAINTEXT_TAG, (MESH, &*self.mesh), (ZONE, zone), (NAMESPACE, &*service.kri.namespace)];
-        let tags = Arc::new(model::Labels::from(tags.map(|(key, value)| (key.to_owned(), value.to_owned()))));
+        let tags = model::Labels::from(tags.map(|(key, value)| (key.to_owned(), value.to_owned())));
         let endpoint = |pod: &PodEndpoint, port| Endpoint {
             address: pod.address.clone(),
             port,
             weight: 1,
             is_last_resort: pod.state == EndpointState::Terminating,
-            tags: Arc::clone(&tags),
+            tags: tags.clone(),
             locality: (!zone.is_empty()).then(|| Locality { zone: zone.to_owned(), ..Locality::default() }),
         };
         let pods =

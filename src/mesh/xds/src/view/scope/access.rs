@@ -10,7 +10,7 @@ use model::{Key, Labels, sni};
 use policy::backend::list_in_route;
 use policy::label_index::remove_from;
 use policy::target_ref::service_kind;
-use policy::{InboundKey, Policy};
+use policy::{ByInbound, InboundKey, Policy};
 
 use super::callers::{Callers, ListenerRules, may_select, terminated};
 use crate::view::policies::ROUTES;
@@ -20,7 +20,7 @@ use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::view) struct AccessTable {
     /// By dataplane. A new instance of a service does not match the policies of the others again.
-    listeners: OrdMap<Arc<str>, Arc<BTreeMap<InboundKey, ListenerRules>>>,
+    listeners: OrdMap<Arc<str>, ByInbound<ListenerRules>>,
     /// By destination and port number.
     ports: OrdMap<Key, Arc<BTreeMap<u16, Callers>>>,
     /// The destinations by the [`Callers::prefixes`] of their ports.
@@ -42,7 +42,7 @@ impl AccessTable {
     ) -> BTreeSet<Key> {
         for name in dataplanes {
             match view.dataplanes.get(name) {
-                Some(entry) => self.listeners.insert(Arc::clone(name), Arc::new(view.enforced_rules(entry))),
+                Some(entry) => self.listeners.insert(Arc::clone(name), view.enforced_rules(entry)),
                 None => self.listeners.remove(name),
             };
             for entry in [before, view].into_iter().filter_map(|view| view.dataplanes.get(name)) {

@@ -151,7 +151,7 @@ impl MeshView {
         let listeners = list_listeners(self, service, service.port(&kri.section)?);
         let is_denied = !listeners.is_empty()
             && listeners.into_iter().all(|listener| {
-                let rules = listener.and_then(|(server, key)| self.enforced_rules(server).remove(&key));
+                let rules = listener.and_then(|(server, key)| self.enforced_rules(server).get(&key).cloned());
                 !Callers::from_listeners([rules.as_ref()].into_iter(), server_name.clone()).includes(id.as_slice())
             });
         is_denied.then(|| AuthorizerError::NotPermitted(id.unwrap_or_else(|| "a proxy without an identity".to_owned())))

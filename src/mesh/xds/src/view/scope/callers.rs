@@ -1,7 +1,6 @@
 //! Evaluates MeshTrafficPermissions for a caller. The result may include callers that the server denies, but never
 //! excludes one that it allows.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::Labels;
@@ -11,7 +10,7 @@ use model::kinds::mesh_traffic_permission::{PermissionEntry, TrafficPermissionCo
 use model::registry::{MESH_TLS, MESH_TRAFFIC_PERMISSION};
 use model::sni::is_external;
 use policy::selection::required_labels;
-use policy::{InboundKey, Policy, Shadow};
+use policy::{ByInbound, InboundKey, Policy, Shadow};
 
 use crate::view::{DataplaneEntry, MeshView};
 
@@ -128,9 +127,9 @@ impl MeshView {
     }
 
     /// The rules of each listener of a dataplane that enforces permissions for all its clients.
-    pub(super) fn enforced_rules(&self, entry: &DataplaneEntry) -> BTreeMap<InboundKey, ListenerRules> {
+    pub(super) fn enforced_rules(&self, entry: &DataplaneEntry) -> ByInbound<ListenerRules> {
         if !self.gets_certificate(entry) {
-            return BTreeMap::new();
+            return ByInbound::default();
         }
         let [tls, permissions] = [MESH_TLS, MESH_TRAFFIC_PERMISSION].map(|kind| {
             self.policies
@@ -138,7 +137,7 @@ impl MeshView {
                 .map(|kind_rules| kind_rules.rules(&entry.subject, Shadow::Excluded).inbound)
                 .unwrap_or_default()
         });
-        let is_strict = |key: &&InboundKey| !tls.get(*key).is_some_and(|rules| rules.is_permissive());
+        let is_strict = |key: &&InboundKey| !tls.get(key).is_some_and(|rules| rules.is_permissive());
         let with_rules = |key: &InboundKey| {
             let rules = permissions.get(key).into_iter().flat_map(|inbound| &inbound.rules);
             (key.clone(), rules.filter_map(|rule| rule.conf.typed().ok()).collect())

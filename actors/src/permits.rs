@@ -1,0 +1,75 @@
+//! Only a few proxies at a time connect, or are sent large responses.
+//!
+//! Tasks run in the order in which they were woken. If thousands of proxies did that at once, a moved endpoint would wait for all of
+//! them. Work that waits for a permit has not begun, so it needs no memory, and small changes overtake it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Permits that are granted in the order of the requests. There are enough to keep the threads busy while some holders wait for
+/// the network.
+#[derive(Clone, Debug)]
+pub(crate) struct Permits {
+    free: Arc<Semaphore>,
+    /// A permit is returned after this time at the latest. A holder that is so slow uses little CPU time.
+    hold_max: Duration,
+}
+
+/// It is returned when the last clone is dropped, or after [`Permits::hold_max`].
+#[derive(Clone, Debug)]
+pub(crate) struct Permit {
+    _holder: Arc<AbortOnDropHandle<()>>,
+}
+
+impl Permits {
+    /// Each is held until large responses are written.
+    pub(crate) fn for_responses(threads: usize) -> Self {
+        Self { free: Arc::new(Semaphore::new(16 * threads)), hold_max: Duration::from_millis(50) }
+    }
+
+    /// Each is held from the first request of a stream until its first configuration is answered.
+    pub(crate) fn for_new_streams(threads: usize) -> Self {
+        Self { free: Arc::new(Semaphore::new(32 * threads)), hold_max: Duration::from_millis(150) }
+    }
+
+    /// A permit, if one is free and nobody waits for it.
+    pub(crate) fn try_acquire(&self) -> Option<Permit> {
+        Some(self.hold(Arc::clone(&self.free).try_acquire_owned().ok()?))
+    }
+
+    /// Waits for a permit. There always is one, because nothing closes the semaphore.
+    pub(crate) async fn acquire(self) -> Option<Permit> {
+        Some(self.hold(Arc::clone(&self.free).acquire_owned().await.ok()?))
+    }
+
+    fn hold(&self, permit: OwnedSemaphorePermit) -> Permit {
+        let hold_max = self.hold_max;
+        let holder = tokio::spawn(async move {
+            tokio::time::sleep(hold_max).await;
+            drop(permit);
+        });
+        Permit { _holder: Arc::new(AbortOnDropHandle::new(holder)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_permit_is_returned_when_its_holder_is_done_or_slow() {
+        let (permits, started) = (Permits::for_responses(1), Instant::now());
+        let mut held: Vec<_> = std::iter::from_fn(|| permits.try_acquire()).collect();
+        assert_eq!(held.len(), 16);
+        held.pop();
+        for expected in [Duration::ZERO, permits.hold_max] {
+            held.push(permits.clone().acquire().await.unwrap());
+            assert_eq!(started.elapsed(), expected);
+        }
+    }
+}
