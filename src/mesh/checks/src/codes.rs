@@ -42,6 +42,10 @@ codes! {
         "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
         "restore the permission with `kumactl rollback KIND NAME`; if this is intended, stop the caller, or name it in a `deny` rule",
         "tasks/permissions.md";
+    GATEWAY_DENIED = Error "GatewayDenied":
+        "a backend denies all requests of a gateway",
+        "run `kumactl explain request URL`; if the backend needs a token that the gateway verifies, set `forwardOriginalToken`",
+        "tasks/gateway/routes.md#find-out-why-a-request-fails";
     NO_ROUTE = Error "NoRoute":
         "no route matches the request, or its backend does not exist",
         "add a rule for the other requests to the MeshHTTPRoute, or correct its `backendRefs`";

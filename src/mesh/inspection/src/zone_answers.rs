@@ -10,8 +10,8 @@ use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use status::{
-    AdminPageQuestion, Dispatcher, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
-    ZoneTrafficQuestion,
+    AdminPageQuestion, Dispatcher, GatewayCallsQuestion, GatewayDenialsQuestion, ProxyConfigQuestion,
+    ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
 };
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
@@ -37,6 +37,8 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
         .try_on(|question: ZonePropagationQuestion| async move {
             status.report_propagation_to_global(question).await.map(Some)
         })
+        .on(|question: GatewayCallsQuestion| ready(status.report_gateway_calls(&question)))
+        .on(|question: GatewayDenialsQuestion| ready(status.report_gateway_denials(&question)))
         .try_on(|question: AdminPageQuestion| read_admin_page(zone, question))
         .try_on(|question: ProxyConfigQuestion| ready(generate_config(zone, question)))
         .on(|question: ExplainQuestion<DataplaneTopic>| zone.explain(question))

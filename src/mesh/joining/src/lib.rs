@@ -38,7 +38,7 @@ pub use addresses::JoinAddressError;
 pub use ledger::MemberLedger;
 pub use listing::list_members;
 pub use new_token::{JoinTokenDraft, JoinTokenError, NewJoinToken};
-pub use records::{belongs_to_joining, delete_expired, ingress_members, members};
+pub use records::{belongs_to_joining, delete_expired, gateway_members, ingress_members, members};
 pub use refusals::RefusedJoins;
 pub use revoke::{RevokeError, plan_revocation};
 pub use service::{JoinServer, JoinService};

@@ -84,11 +84,20 @@ pub(crate) fn members_written_since(state: &State, time: Timestamp) -> impl Iter
     recent.filter_map(|record| JoinedMember::read(record))
 }
 
-/// The members that are zone ingresses. It parses only records that name such a grant, so it is cheap with many machines.
+/// The members that are zone ingresses.
 pub fn ingress_members(state: &State) -> impl Iterator<Item = JoinedMember> {
-    let candidates = state.list_kind(CONFIG).filter(|record| {
-        JoinedMember::is_key(&record.key)
-            && record.spec::<Config>().is_some_and(|it| it.config.contains(r#""zoneIngress":"#))
+    find_members(state, r#""zoneIngress":"#)
+}
+
+/// The members that are instances of gateways.
+pub fn gateway_members(state: &State) -> impl Iterator<Item = JoinedMember> {
+    find_members(state, r#""gateway":"#)
+}
+
+/// It parses only records that name the grant, so it is cheap with many machines.
+fn find_members(state: &State, grant: &'static str) -> impl Iterator<Item = JoinedMember> {
+    let candidates = state.list_kind(CONFIG).filter(move |record| {
+        JoinedMember::is_key(&record.key) && record.spec::<Config>().is_some_and(|it| it.config.contains(grant))
     });
     candidates.filter_map(|record| JoinedMember::read(record))
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use model::Kri;
 use model::kinds::mesh_rollout::{CallCounts, StageCounts};
+use traffic::FailureCause::{self, AuthorizationSkipped, AuthorizationUnavailable, NoRoute};
 use traffic::{CallTally, CallViewpoint, ComparedCalls, ReportedPort, StageTraffic, TrafficThresholds};
 use xds::view::PolicyReach;
 
@@ -59,6 +60,8 @@ pub(crate) fn add_counts(sum: &mut StageCounts, StageCounts { staged, before, ot
 #[derive(Clone, Copy)]
 enum Measure {
     Failed,
+    /// A gateway fails it with this cause. One port has all routes, so even a small share counts.
+    FailedAtGateway(FailureCause),
     Waiting,
     Unreachable,
     Unanswered,
@@ -77,6 +80,7 @@ impl Measure {
     fn count(self, tally: &CallTally) -> Sample {
         let (bad, all) = match self {
             Self::Failed => (tally.failed(|_| true), tally.calls() + tally.streaming as f64),
+            Self::FailedAtGateway(cause) => (tally.failed(|it| it == cause), tally.calls()),
             Self::Waiting => (tally.waiting as f64, tally.calls() + tally.waiting as f64 + tally.streaming as f64),
             Self::Unreachable => (tally.failed_connects as f64, tally.calls() + tally.failed_connects as f64),
             Self::Unanswered => (tally.unanswered as f64, tally.calls()),
@@ -88,12 +92,17 @@ impl Measure {
 
     /// By how much its share must rise. Real traffic varies more than independent calls would, and failures vary least.
     fn rise_min(self) -> f64 {
-        if matches!(self, Self::Failed) { 0.02 } else { 0.2 }
+        match self {
+            Self::FailedAtGateway(_) => 0.0,
+            Self::Failed => 0.02,
+            _ => 0.2,
+        }
     }
 
     fn describe(self, tally: &CallTally) -> String {
         match self {
             Self::Failed => format!("fail ({})", tally.main_cause(|_| true).unwrap_or_default().label()),
+            Self::FailedAtGateway(cause) => format!("fail ({})", cause.label()),
             Self::Waiting => "wait for a response".to_owned(),
             Self::Unreachable => "cannot connect at first".to_owned(),
             Self::Unanswered => "end without a byte from the server".to_owned(),
@@ -108,6 +117,11 @@ impl Sample {
         self.bad / self.all
     }
 
+    fn format_percent(self) -> String {
+        let percent = 100.0 * self.share();
+        format!("{percent:.*}%", if percent > 0.0 && percent < 1.0 { 2 } else { 0 })
+    }
+
     fn log_likelihood(self) -> f64 {
         [self.bad, self.all - self.bad].into_iter().filter(|it| *it > 0.0).map(|it| it * (it / self.all).ln()).sum()
     }
@@ -117,6 +131,17 @@ impl Sample {
         let both = Self { bad: self.bad + other.bad, all: self.all + other.all };
         self.log_likelihood() + other.log_likelihood() - both.log_likelihood()
     }
+}
+
+/// Whether a port has clearly less than half of its earlier share of the calls that a workload makes.
+fn has_abandoned_backend(group: &[CallRow<'_>]) -> bool {
+    let sent = || group.iter().filter(|row| row.viewpoint == CallViewpoint::Sent).map(|row| row.calls);
+    let (all_staged, all_before) = (sent().map(|it| it.staged.calls()).sum(), sent().map(|it| it.before.calls()).sum());
+    sent().any(|calls| {
+        let staged = Sample { bad: calls.staged.calls(), all: all_staged };
+        let before = Sample { bad: calls.before.calls(), all: all_before };
+        2.0 * staged.share() < before.share() && staged.log_ratio(before) > LOG_RATIO_MIN
+    })
 }
 
 /// Calls that are worse in a stage.
@@ -149,14 +174,47 @@ impl CallRow<'_> {
         StageCounts { staged, before, others }
     }
 
-    /// `rows` is the number of rows that are judged at the same time.
-    pub(crate) fn find_regression(&self, thresholds: &TrafficThresholds, rows: usize) -> Option<Regression> {
+    /// Whether these are all requests to a port of a gateway.
+    pub(crate) fn is_of_gateway(&self) -> bool {
+        self.viewpoint == CallViewpoint::Received
+            && Kri::parse(&self.port.service).is_some_and(|it| it.kind == model::registry::MESH_GATEWAY)
+    }
+
+    /// The requests of a gateway that no row of a backend has, because they have no route.
+    pub(crate) fn count_unrouted(&self) -> StageCounts {
+        let [staged, before, others] = [&self.calls.staged, &self.calls.before, self.others]
+            .map(|it| it.failed(|cause| cause == NoRoute) as u64)
+            .map(|failed| CallCounts { total: failed, failed });
+        StageCounts { staged, before, others }
+    }
+
+    /// Scanners cause 404s in bursts. So a few more count only at a port that had none, or if a backend has lost its requests.
+    fn list_gateway_measures(&self, group: &[Self]) -> impl Iterator<Item = Measure> {
+        let is_suspicious = self.count_unrouted().before.failed == 0 || has_abandoned_backend(group);
+        [AuthorizationUnavailable, AuthorizationSkipped]
+            .into_iter()
+            .chain(is_suspicious.then_some(NoRoute))
+            .map(Measure::FailedAtGateway)
+    }
+
+    /// `group` has all rows of its group, and `rows` is the number of rows that are judged at the same time.
+    pub(crate) fn find_regression(
+        &self,
+        group: &[Self],
+        thresholds: &TrafficThresholds,
+        rows: usize,
+    ) -> Option<Regression> {
         let usual = [&self.calls.before, self.others].into_iter().filter(|it| it.responses() >= REFERENCE_CALLS_MIN);
         let usual_ms = usual.filter_map(|it| it.latency_ms(0.9)).reduce(f64::max);
         let slow = usual_ms.map(|usual_ms| Measure::Slow(thresholds.slow_limit_ms(usual_ms)));
         let measures =
             [Measure::Failed, Measure::Waiting, Measure::Unreachable, Measure::Unanswered, Measure::ClientError];
-        let found = measures.into_iter().chain(slow).filter_map(|measure| self.compare(measure, thresholds, rows));
+        let of_gateway = self.is_of_gateway().then(|| self.list_gateway_measures(group)).into_iter().flatten();
+        let found = measures
+            .into_iter()
+            .chain(slow)
+            .chain(of_gateway)
+            .filter_map(|measure| self.compare(measure, thresholds, rows));
         found.min_by_key(|regression| !regression.is_certain)
     }
 
@@ -179,11 +237,11 @@ impl CallRow<'_> {
             if is_better(reference) { staged.log_ratio(*reference) - (rows as f64).ln() } else { 0.0 }
         };
         let log_ratio = references.iter().map(weigh).reduce(f64::min).filter(|it| *it > LOG_RATIO_MIN / 2.0)?;
-        let compared = references.iter().map(|(name, it)| format!("{:.0}% {name}", 100.0 * it.share()));
+        let compared = references.iter().map(|(name, it)| format!("{} {name}", it.format_percent()));
         Some(Regression {
             message: format!(
-                "{:.0}% of {} {}: {} of {}, against {}",
-                100.0 * staged.share(),
+                "{} of {} {}: {} of {}, against {}",
+                staged.format_percent(),
                 self.describe(),
                 measure.describe(&self.calls.staged),
                 staged.bad,

@@ -129,7 +129,9 @@ impl StageFacts<'_> {
         let busy = Vec::from_iter(rows.values().flatten().filter(|row| row.calls.staged != Default::default()));
         let mut named = BTreeSet::new();
         for row in &busy {
-            let Some(regression) = row.find_regression(&self.thresholds, busy.len()) else { continue };
+            let Some(regression) = row.find_regression(&rows[row.group], &self.thresholds, busy.len()) else {
+                continue;
+            };
             match (row.viewpoint, regression.is_certain) {
                 (CallViewpoint::ReachedZone, true) => {
                     let of_zone = observation.remote_problems.entry(row.group.to_owned()).or_default();
@@ -157,6 +159,10 @@ impl StageFacts<'_> {
                 }
             }
             observation.evidence.push(successes);
+        }
+        let uncounted = rows.values().flatten().filter(|row| !counted.contains(&(row.port, row.viewpoint, row.group)));
+        for row in uncounted.filter(|row| row.is_of_gateway()) {
+            add_counts(&mut observation.calls, row.count_unrouted());
         }
     }
 }

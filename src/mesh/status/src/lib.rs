@@ -60,6 +60,7 @@ pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
 pub use faults::collect::is_on_proxy;
 pub use faults::credentials::{is_invalid_at, list_gateway_expiries, read_workload_certificate};
+pub use faults::gateway_denials::{GatewayCallsQuestion, GatewayDenialsQuestion};
 pub use mesh_ca::acknowledger::acknowledge_trusts;
 pub use propagation::joining_endpoints::admit_joining_endpoints;
 pub use propagation::outages::{has_instances, is_unavailable};

@@ -80,6 +80,14 @@ impl GlobalNames<'_> {
         item
     }
 
+    /// The key in this zone of a resource of the global control plane, also if it was deleted recently.
+    pub(crate) fn find_copy(&self, key: &Key) -> Option<Key> {
+        let changes = self.state.recent_batches().flat_map(|batch| batch.changes.iter());
+        let former = changes.filter(|it| it.key.kind == key.kind && it.key.mesh == key.mesh).flat_map(|it| &it.before);
+        let mut all = self.state.in_mesh(key.kind, &key.mesh).chain(former);
+        all.find(|it| self.status.name_at_global(it) == *key.name).map(|it| it.key.clone())
+    }
+
     fn replace_proxy(&self, mesh: &str, name: &mut String) {
         self.replace(&Key::new(registry::DATAPLANE, mesh, name), name);
     }

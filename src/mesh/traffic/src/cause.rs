@@ -75,6 +75,11 @@ impl FailureCause {
         }
     }
 
+    /// Whether an authorization service has failed.
+    pub const fn is_of_authorizer(self) -> bool {
+        matches!(self, Self::AuthorizationUnavailable | Self::AuthorizationSkipped)
+    }
+
     /// Whether a policy forbids the call, which may be intended.
     pub const fn is_denial(self) -> bool {
         matches!(self, Self::Denied | Self::Blocked)

@@ -23,6 +23,8 @@ const DEVIATIONS: f64 = 3.0;
 const SLOW_SHARE: f64 = 0.25;
 const RARE_SHARE: f64 = 0.1;
 const MAJORITY_SHARE: f64 = 0.5;
+/// An authorization service may guard a small route of a busy port, and has no background errors.
+const AUTHORIZER_SHARE: f64 = 0.0001;
 /// The responses from which the usual latency is taken.
 const USUAL_RESPONSES_MIN: f64 = 20.0;
 
@@ -119,16 +121,30 @@ impl TrafficThresholds {
                 slow,
                 judge.find_jump(Symptom::Unanswered, |tally| tally.unanswered),
                 judge.find_jump(Symptom::ClientErrors, |tally| tally.client_errors),
+                self.find_failing_authorizer(subject, timeline, now),
             ];
             found.extend(episodes.into_iter().flatten().map(|episode| (index, episode)));
         }
         found
     }
 
+    /// Failures of an authorization service among all calls that a port has received, even if other failures are more frequent.
+    pub fn find_failing_authorizer(&self, subject: &SeriesSubject, timeline: &Timeline, now: u32) -> Option<Episode> {
+        let judge = (*subject == SeriesSubject::Received).then_some(Judge { thresholds: self, timeline, now })?;
+        let count =
+            |tally: &CallTally| Counts { bad: tally.failed(FailureCause::is_of_authorizer), all: tally.calls() };
+        let start = judge.find_evidence(AUTHORIZER_SHARE, count)?;
+        let cause = timeline.sum_since(start).main_cause(FailureCause::is_of_authorizer)?;
+        let mut episode = judge.describe(Symptom::Failing(cause), start, count)?;
+        episode.recent.failures.retain(|it| it.cause.is_of_authorizer());
+        Some(episode)
+    }
+
     /// A series has a symptom only if this holds for the sum of its newest buckets, for some time within [`LOOK_BACK_S`].
     pub(crate) fn may_have_symptom(&self, sum: &CallTally) -> bool {
         let exceeds = |bad: f64, limit: f64| bad > limit && bad * f64::from(self.replicas) >= f64::from(self.calls_min);
         exceeds(sum.failed(|_| true) + sum.failed_connects as f64, sum.calls() * self.failure_share())
+            || exceeds(sum.failed(FailureCause::is_of_authorizer), 0.0)
             || exceeds(sum.waiting as f64, 0.0)
             || exceeds(sum.responses_after(self.slow_min_ms), sum.responses() * SLOW_SHARE)
             || exceeds(sum.unanswered.max(sum.client_errors) as f64, sum.calls() * MAJORITY_SHARE)

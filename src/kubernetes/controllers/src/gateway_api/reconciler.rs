@@ -7,8 +7,9 @@ use kubernetes_convert::controllers::gateway_api::gateways::InfrastructureKind;
 use kubernetes_convert::objects::ObjectMeta;
 use kubernetes_store::KubernetesStore;
 use model::Timestamp;
+use serde::Serialize;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::discovery::ServedKinds;
 use super::sources::SourceCache;
@@ -36,7 +37,7 @@ impl Reconciler<'_> {
         &mut self,
         plural: &str,
         object: &ObjectMeta,
-        status: Option<Value>,
+        status: Option<impl Serialize>,
     ) -> Result<(), WriteError> {
         let Some((status, version)) = status.zip(self.served.versions.get(plural)) else { return Ok(()) };
         let scope =

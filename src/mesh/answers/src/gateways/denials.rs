@@ -1,42 +1,89 @@
-//! Finds the routes of gateways whose backends in this zone deny all their requests.
+//! Finds the backends that deny all requests of a gateway. The zone of the gateway lists its calls, and that of a backend decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
-use model::{Kri, Unapplied, UnappliedReason, sni};
+use model::{Change, Key, Kri, sni};
 use policy::Shadow;
 use policy::backend::list_in_policy;
+use serde::{Deserialize, Serialize};
 use xds::MeshView;
+use xds::view::Details;
 
 use crate::access::{CallerIdentity, InboundAccess, identity_of};
 use crate::explain::describe_port;
 use crate::explain::server::instances;
 
-/// An error for each route and backend. Gateways without instances have no identity, and are not checked.
-pub fn list_denied_routes(view: &MeshView) -> Vec<Unapplied> {
-    let mut found = Vec::new();
+/// The calls of a gateway to the instances of a backend in one zone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewayCall {
+    /// The zone of those instances.
+    pub zone: String,
+    /// The identifier of the backend's port.
+    port: String,
+    spiffe_id: Option<String>,
+}
+
+/// Why a backend denies a [`GatewayCall`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewayDenial {
+    pub message: String,
+    /// Whether the call was not denied before a write.
+    pub is_new: bool,
+}
+
+/// The calls of the wanted routes, each with its routes. Gateways without instances have no identity, and make none.
+pub fn list_gateway_calls(view: &MeshView, is_wanted: impl Fn(&Key) -> bool) -> BTreeMap<GatewayCall, BTreeSet<Key>> {
+    let (mut calls, mut zones) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
     for gateway in view.gateways() {
         for (id, entry) in BTreeMap::from_iter(view.list_instances(gateway).map(|it| (identity_of(view, it), it))) {
             let kinds =
                 [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].into_iter().filter_map(|kind| view.policies().rules_for(kind));
             let routes = kinds.flat_map(|all| all.rules(&entry.subject, Shadow::Excluded).policies.to_vec());
-            let mut denials = BTreeMap::new();
-            for route in routes.filter(|it| it.spec.is_gateway_route) {
+            for route in routes.filter(|it| it.spec.is_gateway_route && is_wanted(&it.resource.key)) {
                 let referrer = view.settings().referrer(&route.kri.namespace, None);
                 let used = list_in_policy(&route).filter(|it| it.weight > 0);
                 for backend in used.filter_map(|it| referrer.resolve(&it, view.policies().destinations()).ok()) {
-                    let denial =
-                        denials.entry(backend.kri).or_insert_with_key(|port| explain_denial(view, port, id.as_deref()));
-                    found.extend(
-                        denial
-                            .iter()
-                            .map(|why| Unapplied::new(&route.resource.key, UnappliedReason::UnresolvedReference, why)),
-                    );
+                    let port = backend.kri.to_string();
+                    for zone in zones.entry(backend.kri).or_insert_with_key(|it| list_zones(view, it)).iter().flatten()
+                    {
+                        let call = GatewayCall { zone: zone.clone(), port: port.clone(), spiffe_id: id.clone() };
+                        calls.entry(call).or_default().insert(route.resource.key.clone());
+                    }
                 }
             }
         }
     }
-    found
+    calls
+}
+
+/// The zones that get the calls to a port, without those for failover.
+fn list_zones(view: &MeshView, backend: &Kri) -> Option<BTreeSet<String>> {
+    let service = view.destination(backend)?;
+    if !instances(view, service, service.port(&backend.section)?).is_empty() {
+        return Some([view.settings().zone.to_string()].into());
+    }
+    let services = match &service.details {
+        Details::Service { .. } => std::slice::from_ref(&service.kri),
+        Details::MultiZone(members) => members,
+        Details::External(_) => return None,
+    };
+    Some(services.iter().filter(|it| !it.zone.is_empty()).map(|it| it.zone.to_string()).collect())
+}
+
+/// For each call to this zone, whether it is denied. `undo` leads to the view before a write.
+pub fn decide_gateway_calls(view: &MeshView, calls: &[GatewayCall], undo: &[Change]) -> Vec<Option<GatewayDenial>> {
+    let mut before = None;
+    let decide = |call: &GatewayCall| {
+        let (port, id) = (Kri::parse(&call.port)?, call.spiffe_id.as_deref());
+        let message = explain_denial(view, &port, id)?;
+        let is_new =
+            !undo.is_empty() && explain_denial(before.get_or_insert_with(|| view.fold(undo).0), &port, id).is_none();
+        Some(GatewayDenial { message, is_new })
+    };
+    calls.iter().map(decide).collect()
 }
 
 fn explain_denial(view: &MeshView, backend: &Kri, spiffe_id: Option<&str>) -> Option<String> {

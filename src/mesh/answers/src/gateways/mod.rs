@@ -5,5 +5,5 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use denials::list_denied_routes;
+pub use denials::{GatewayCall, GatewayDenial, decide_gateway_calls, list_gateway_calls};
 pub use stored::StoredGateways;

@@ -51,9 +51,12 @@ impl<'a> StoredGateways<'a> {
         Self { gateways, routes: in_mesh(MESH_HTTP_ROUTE).chain(in_mesh(MESH_TCP_ROUTE)).collect() }
     }
 
-    /// Those without a connected instance.
-    pub fn list_offline(&self) -> impl Iterator<Item = &'a Arc<Resource>> {
-        self.gateways.values().filter(|it| !it.is_online()).map(|it| it.resource)
+    /// Those without a connected instance, each with one of its Dataplanes.
+    pub fn list_offline(&self) -> impl Iterator<Item = (&'a Arc<Resource>, Option<&'a Resource>)> {
+        self.gateways
+            .values()
+            .filter(|it| !it.is_online())
+            .map(|it| (it.resource, it.instances.first().map(|(dataplane, _)| *dataplane)))
     }
 
     /// `read_expiry` takes a MeshGateway and the name of one of its Secrets.

@@ -1,10 +1,10 @@
 //! Explanations, previews and faults of a gateway with a route from `shop.test/cart` to `api`.
 
-use model::Timestamp;
+use model::{Change, Timestamp};
 use serde_json::{Value, json};
 
-use super::{StoredGateways, list_denied_routes};
-use crate::explain::tests::{ask, inbound, named, permission, select, service, with};
+use super::{StoredGateways, decide_gateway_calls, list_gateway_calls};
+use crate::explain::tests::{ask, inbound, named, permission, resource, select, service, with};
 use crate::explain::{SampleRequest, request};
 use crate::preview::tests::{deleted, preview};
 
@@ -58,6 +58,7 @@ fn a_url_is_followed_to_the_step_that_decides() {
         (vec![], "http://shop.test:443", "Failed", "another protocol"),
         (vec![], "https://shop.test/cart", "Failed", "does not exist"),
         (vec![], "http://shop.test/cart;a/b", "Failed", "answers 400"),
+        (vec![], "http://shop.test/cart/..%3b", "Failed", "answers 400"),
         (vec![], "api", "Allowed", "by a route of the gateway"),
         (vec![], "idle", "OutOfScope", "add a route"),
         (vec![shop("typo")], "http://shop.test/cart", "Failed", "answers 500"),
@@ -104,17 +105,48 @@ fn a_preview_names_the_urls_that_break() {
 }
 
 #[test]
-fn a_route_is_reported_if_its_backend_denies_the_gateway() {
-    let list = |others: &[Value]| ask(&mesh(others), |facts| list_denied_routes(facts.view));
-    assert_eq!(list(&[]), []);
-    assert!(list(&[only_web()])[0].message.contains("/workload/edge) to api:80 are denied"));
+fn a_denial_is_new_only_if_the_gateway_was_allowed_before() {
+    let decide = |former: Value, current: Value| {
+        let (before, after) = (resource(&current), Some(resource(&former)));
+        let undo = [Change { key: before.key.clone(), before: Some(before), after }];
+        ask(&mesh(&[current]), |facts| {
+            let calls = Vec::from_iter(list_gateway_calls(facts.view, |_| true).into_keys());
+            decide_gateway_calls(facts.view, &calls, &undo).remove(0)
+        })
+    };
+    assert_eq!(decide(only_web(), permission("all", "allow", "")), None);
+    let denial = decide(permission("all", "allow", ""), only_web()).unwrap();
+    assert!(denial.is_new && denial.message.contains("/workload/edge) to api:80 are denied"));
+    assert!(!decide(permission("all", "deny", ""), only_web()).unwrap().is_new);
+}
+
+#[test]
+fn only_the_calls_of_the_wanted_routes_are_listed() {
+    ask(&mesh(&[with(shop("idle"), "name", json!("other"))]), |facts| {
+        assert_eq!(list_gateway_calls(facts.view, |_| true).len(), 2);
+        assert_eq!(list_gateway_calls(facts.view, |key| &*key.name == "other").len(), 1);
+    });
+}
+
+#[test]
+fn misspelled_backends_and_certificates_get_a_suggestion() {
+    // `-----BEGIN CERTIFICATE-----` and `password`.
+    let [certificate, password] = ["LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t", "cGFzc3dvcmQ="]
+        .map(|data| named("Secret", "tsl", json!({"data": data})));
+    for (written, name, is_suggested) in
+        [(shop("apis"), "api", true), (certificate, "tsl", true), (password, "tsl", false)]
+    {
+        let found = ask(&mesh(&[written]), |facts| facts.view.unapplied());
+        let hint = format!("did you mean {name:?}");
+        assert_eq!(found.iter().any(|it| it.message.contains(&hint)), is_suggested, "{found:?}");
+    }
 }
 
 #[test]
 fn a_url_leads_to_the_gateway_with_the_most_specific_name() {
     ask(&mesh(&[with(gateway("*.test"), "name", json!("spare"))]), |facts| {
         let gateways = StoredGateways::new(|kind| facts.view.list_kind(kind), |_| true);
-        assert_eq!(Vec::from_iter(gateways.list_offline().map(|it| &*it.key.name)), ["spare"]);
+        assert_eq!(Vec::from_iter(gateways.list_offline().map(|(it, _)| &*it.key.name)), ["spare"]);
         assert_eq!(gateways.find_instance("http://shop.test/"), Ok("edge-1"));
         for (url, part) in [("http://a.test", "has no instance"), ("http://a:1", "no MeshGateway"), ("a.test", "a URL")]
         {

@@ -27,6 +27,9 @@ const DEPARTURE_S: u32 = 20;
 /// The failures of an instance are hidden if callers have retried this share of them.
 const RETRIED_SHARE: f64 = 0.8;
 
+/// A backend must deny all requests of a gateway for this long. A shorter burst may come from a scanner.
+const CUT_OFF_S: u32 = 10;
+
 /// Calls to a port that fail, hang or are slow.
 #[derive(Clone, Debug)]
 pub struct CallProblem<'a> {
@@ -48,6 +51,8 @@ pub struct CallProblem<'a> {
     pub(super) policy_kinds: BTreeSet<String>,
     /// How many of its callers a `deny` names.
     pub(super) intended_denials: usize,
+    /// How many of its denied callers are allowed by now.
+    pub(super) lifted_denials: usize,
 }
 
 impl CallProblem<'_> {
@@ -90,7 +95,11 @@ impl TrafficFacts<'_> {
         let mut problems = chains::order(self.directory, problems);
         problems.retain(|problem| problem.has_effects || !search.is_departure(problem));
         let of_gateways = search.symptoms.keys().filter(|port| self.directory.is_gateway(&port.service));
-        problems.extend(of_gateways.flat_map(|port| search.find_at_gateway(port)));
+        let of_gateways = Vec::from_iter(of_gateways.flat_map(|port| {
+            search.find_at_authorizer(port, &problems).into_iter().chain(search.find_at_gateway(port))
+        }));
+        problems.extend(of_gateways);
+        problems.sort_by_key(|problem| problem.code.severity);
         problems
     }
 
@@ -150,7 +159,7 @@ impl<'a> Search<'a> {
         problems
     }
 
-    /// Anybody can cause these refusals, so they are only a warning. Other failures of a gateway are problems of its backends.
+    /// Anybody can cause these refusals, so they are only a warning.
     fn find_at_gateway(&self, port: &'a ReportedPort) -> Vec<CallProblem<'a>> {
         let found = self.symptoms[port].iter().filter(|(series, episode)| {
             series.subject == SeriesSubject::Received
@@ -159,6 +168,27 @@ impl<'a> Search<'a> {
                 && 2.0 * episode.recent.failed(|_| true) > episode.recent.calls()
         });
         self.group(port, found.map(|found| (codes::GATEWAY_REFUSES_REQUESTS, found)))
+    }
+
+    /// The port of a gateway also counts the failures of its backends' authorization services, which are `known`.
+    fn find_at_authorizer(&self, port: &'a ReportedPort, known: &[CallProblem<'_>]) -> Vec<CallProblem<'a>> {
+        let TrafficFacts { ports, thresholds, clock, .. } = self.facts;
+        let found = Vec::from_iter(ports[port].series.iter().filter_map(|series| {
+            let episode = thresholds.find_failing_authorizer(&series.subject, &series.timeline, clock.now)?;
+            let alike = known.iter().filter(|it| it.episode.symptom == episode.symptom).flat_map(|it| &it.series);
+            let is_known = alike.filter_map(|it| it.subject.workload()).any(|it| it.services.contains(&port.service));
+            (!is_known).then_some((series, episode))
+        }));
+        self.group(port, found.iter().map(|found| (judge_symptom(&found.1), found)))
+    }
+
+    /// Whether the caller is a gateway, and the server has denied all its latest requests.
+    fn is_cut_off_gateway(&self, ZoneSeries { subject, timeline, .. }: &ZoneSeries) -> bool {
+        let SeriesSubject::Caller(workload, _) = subject else { return false };
+        let busy = timeline.0.iter().rev().filter(|it| it.tally.calls() > 0.0);
+        let denied = Vec::from_iter(busy.take_while(|it| it.tally.failed(|cause| cause == Denied) >= it.tally.calls()));
+        workload.services.iter().any(|service| self.facts.directory.is_gateway(service))
+            && matches!(denied[..], [newest, .., oldest] if newest.start.saturating_sub(oldest.start) >= CUT_OFF_S)
     }
 
     /// Whether only the last calls of stopped instances have failed, such as their streams, and other instances work.
@@ -178,6 +208,7 @@ impl<'a> Search<'a> {
             self.identify(port, series).and_then(|it| self.facts.directory.is_ready(&it)) == Some(false)
         };
         match episode.symptom {
+            Symptom::Failing(Denied) if self.is_cut_off_gateway(series) => codes::GATEWAY_DENIED,
             Symptom::Failing(cause) if cause.is_denial() && !has_broken => codes::CALLS_DENIED,
             Symptom::Failing(_) if is_outside && !has_broken => codes::PASSTHROUGH_FAILING,
             Symptom::Failing(NoInstance) if self.facts.ports[port].series.iter().any(is_unready) => {
@@ -265,6 +296,7 @@ impl<'a> Search<'a> {
                 policies: Vec::new(),
                 policy_kinds: BTreeSet::new(),
                 intended_denials: 0,
+                lifted_denials: 0,
             });
         }
         problems.into_values().collect()

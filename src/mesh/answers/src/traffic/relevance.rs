@@ -28,7 +28,9 @@ pub fn is_about_other_requests(problem: &TrafficProblem, explanation: &RequestEx
     let of_routes = explanation.routes.iter().map(|route| &route.message);
     let own = Vec::from_iter(groups.map(|it| &it.message).chain(of_routes).chain([&explanation.scope.message]));
     let mut reasons = problem.details.iter().filter(|detail| detail.label == CONFIGURATION).peekable();
-    [codes::CALLS_DENIED, codes::CALLS_NEWLY_DENIED, codes::NO_ROUTE].iter().any(|code| code.name == problem.code)
+    [codes::CALLS_DENIED, codes::CALLS_NEWLY_DENIED, codes::GATEWAY_DENIED, codes::NO_ROUTE]
+        .iter()
+        .any(|code| code.name == problem.code)
         && reasons.peek().is_some()
         && reasons.all(|reason| !own.contains(&&reason.text))
 }

@@ -305,3 +305,62 @@ fn the_denials_of_one_method_are_not_cited_for_another() {
         assert_eq!(is_about_other_requests(&problem, asked), is_omitted);
     }
 }
+
+fn explain_call(stored: &[serde_json::Value]) -> api_types::RequestExplanation {
+    let sample = SampleRequest::new("GET", "/", []).unwrap();
+    let side = meshes::ask(stored, |facts| request(facts, "web-1", "api", &sample, Timestamp::UNIX_EPOCH));
+    side.unwrap().complete([Err("no other zone")])
+}
+
+#[test]
+fn rules_for_requests_are_an_outage_only_if_they_deny_all_those_of_a_gateway() {
+    let explanation = explain_call(&[inbound("MeshTrafficPermission", "p", json!({"deny": [{"method": "GET"}]}))]);
+    for (flow, code) in [
+        (breaks("edge-1>orders", Denied), "GatewayDenied"),
+        (stays("edge-1>orders", bad(Denied)), "GatewayDenied"),
+        (("edge-1>orders", [good(), calls(20, Some((Denied, 19)), 5)]), "CallsDenied"),
+        (breaks("web-1>orders", Denied), "CallsDenied"),
+    ] {
+        ask(&[flow], |facts| {
+            let mut problem = facts.find_problems().remove(0);
+            facts.add_explanation(&mut problem, &explanation);
+            assert_eq!(problem.code.name, code);
+        });
+    }
+}
+
+#[test]
+fn a_failing_authorizer_is_reported_once_even_for_a_small_route() {
+    let mut few = calls(2000, Some((NoRoute, 400)), 5);
+    few.add_failures(AuthorizationUnavailable, 5);
+    let of_backend = ["edge-1", "edge-1>orders"].map(|name| breaks(name, AuthorizationUnavailable));
+    for (flows, part) in [(&[stays("edge-1", few)][..], "calls to edge"), (&of_backend, "to orders")] {
+        let found = ask(flows, diagnose);
+        assert!(
+            found.contains("AuthorizationUnavailable") && found.contains(part) && found.lines().count() == 1,
+            "{found}"
+        );
+    }
+}
+
+#[test]
+fn denials_are_not_blamed_on_their_fix() {
+    for (delay_s, is_allowed, cited) in [(4, false, "first"), (-1, true, "first"), (-1, false, "second")] {
+        let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
+            let mut problem = facts.find_problems().remove(0);
+            if is_allowed {
+                facts.add_explanation(&mut problem, &explain_call(&[]));
+            }
+            let changes = [("second", delay_s), ("first", -4)].map(|(name, delay_s)| RecentChange {
+                time: Timestamp::from_second(i64::from(problem.episode.since) + delay_s).unwrap(),
+                description: name.to_owned(),
+                resource: (&deny_at("orders").key).into(),
+                keeps_target: false,
+                revision: None,
+                zone: None,
+            });
+            facts.describe_problem(&problem, &changes)
+        });
+        assert!(problem.details.last().unwrap().text.starts_with(cited), "{problem:?}");
+    }
+}

@@ -137,23 +137,7 @@ impl TrafficFacts<'_> {
                 problem.code = codes::HEALTH_CHECK_FAILED;
             }
         }
-        let is_explicit = groups().filter_map(|it| it.access.as_ref()).any(|it| it.reason == AccessReason::Denied);
-        // The clients of a gateway choose their paths and tokens. It is an outage only if the gateway itself is not allowed.
-        let mut decisions = groups().filter_map(|it| it.access.as_ref());
-        let is_of_clients = !explanation.gateway.is_empty()
-            && decisions.any(|it| {
-                it.depends_on_request()
-                    || matches!(it.reason, AccessReason::MissingToken | AccessReason::RequestNotPermitted)
-            });
-        problem.intended_denials += usize::from(is_denial(symptom) && (is_explicit || is_of_clients));
-        if problem.intended_denials == problem.series.len() && !problem.has_effects {
-            problem.code = codes::CALLS_DENIED;
-        } else if (symptom == Symptom::Unanswered || is_denial(symptom) && !explanation.gateway.is_empty())
-            && explanation.verdict == RequestVerdict::Denied
-            && !is_explicit
-        {
-            problem.code = codes::CALLS_NEWLY_DENIED;
-        }
+        problem.judge_denial(explanation);
         let fails = |verdict| matches!(verdict, RequestVerdict::Denied | RequestVerdict::Failed);
         let of_routes = explanation.routes.iter().filter(|it| it.verdict.is_some_and(fails)).map(|it| &it.message);
         // Reports have no tokens, so the explained request can be denied although the real ones pass.
@@ -188,13 +172,11 @@ impl TrafficFacts<'_> {
         details.extend(problem.policies.iter().cloned());
 
         let instances = self.list_new_instances(&problem.port.service);
-        let changes = changes
-            .iter()
-            .filter(|it| {
-                can_cause(&it.resource.kind, problem.episode.symptom) && !self.is_for_other_servers(problem, it)
-            })
-            .chain(&instances)
-            .map(|it| (since.as_second() - it.time.as_second(), it));
+        let mut changes = Vec::from_iter(changes.iter().filter(|it| {
+            can_cause(&it.resource.kind, problem.episode.symptom) && !self.is_for_other_servers(problem, it)
+        }));
+        problem.remove_fixes(&mut changes, since);
+        let changes = changes.into_iter().chain(&instances).map(|it| (since.as_second() - it.time.as_second(), it));
         let mut changes: Vec<_> =
             changes.filter(|(before_s, _)| CHANGES_S.contains(before_s) && problem.root.is_none()).collect();
         let is_named = |it: &RecentChange| {

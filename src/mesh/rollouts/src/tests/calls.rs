@@ -21,10 +21,11 @@ fn calls(requests: u64, failed: u64, millis: u64) -> CallTally {
     tally
 }
 
-/// The calls before the rollout, of the staged proxy, and of the other one.
+/// The calls before the rollout, of the staged proxy, and of the other one. For `edge`, both are instances of that gateway.
 fn record(table: &TrafficTable, service: &str, tallies: [CallTally; 3]) {
+    let (kind, role) = if service == "edge" { ("mgw", CallRole::Server) } else { ("msvc", CallRole::Caller(None)) };
     let port = table.add_port(ReportedPort {
-        service: format!("kri_msvc_m___{service}_"),
+        service: format!("kri_{kind}_m___{service}_"),
         section: "80".into(),
         mesh: "m".into(),
     });
@@ -32,13 +33,7 @@ fn record(table: &TrafficTable, service: &str, tallies: [CallTally; 3]) {
     for ((time, name, is_staged), tally) in reports.into_iter().zip(tallies) {
         let workload = Arc::new(CallingWorkload { name: "web".to_owned(), services: Vec::new() });
         let calls = TargetCalls::new(CallSide::Outbound, String::new(), [(None, tally)], &[]);
-        table.record(
-            time,
-            &ReportingProxy { name: name.into(), workload, is_staged },
-            &port,
-            CallRole::Caller(None),
-            &calls,
-        );
+        table.record(time, &ReportingProxy { name: name.into(), workload, is_staged }, &port, role.clone(), &calls);
     }
 }
 
@@ -146,4 +141,37 @@ fn a_crash_stops_a_stage_but_a_restart_or_a_new_connection_does_not() {
         let seen = observe(&table, back.is_some());
         assert_eq!((seen.problems.len(), seen.pending.len()), expected, "{what}");
     }
+}
+
+fn unrouted(requests: u64, failed: u64) -> CallTally {
+    let mut tally = calls(requests, 0, 5);
+    tally.add_failures(FailureCause::NoRoute, failed);
+    tally
+}
+
+#[test]
+fn a_small_lost_route_stops_a_stage_but_a_scanner_does_not() {
+    for (what, usual, left, is_stopped) in
+        [("the first 404s", 0, 90, true), ("a backend loses its requests", 20, 0, true), ("a scanner", 20, 90, false)]
+    {
+        let table = TrafficTable::new(0, 99);
+        record(&table, "edge", [usual, usual + 90, usual].map(|failed| unrouted(20_000, failed)));
+        record(&table, "orders", [90, left, 90].map(|all| calls(all, 0, 5)));
+        record(&table, "unrelated", [(); 3].map(|()| calls(19_800, 0, 5)));
+        let problems = observe(&table, true).problems.concat();
+        assert_eq!(
+            problems.starts_with("0.") && problems.contains("fail (no route)"),
+            is_stopped,
+            "{what}: {problems}"
+        );
+    }
+}
+
+#[test]
+fn requests_without_a_route_count_as_failed_calls() {
+    let table = TrafficTable::new(0, 99);
+    record(&table, "edge", [0, 100, 0].map(|failed| unrouted(100, failed)));
+    record(&table, "orders", [100, 0, 100].map(|all| calls(all, 0, 5)));
+    let counts = observe(&table, true).calls;
+    assert_eq!([counts.staged, counts.before].map(|it| (it.failed, it.total)), [(100, 100), (0, 100)]);
 }

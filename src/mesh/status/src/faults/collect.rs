@@ -1,5 +1,6 @@
 //! Asks all replicas and zones what is not in effect.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api_types::{UnappliedList, UnappliedStatus};
@@ -36,7 +37,7 @@ impl StatusService {
             list.append(other);
         }
         list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
-        list.items.extend(self.list_denied_gateway_routes(&self.store.snapshot()).iter().map(UnappliedStatus::from));
+        list.items.extend(self.list_denied_routes(&self.store.snapshot(), &[]));
         // Every replica reports the stored resources.
         for items in [&mut list.items, &mut list.warnings] {
             items.sort();
@@ -62,6 +63,13 @@ impl StatusService {
             futures::join!(self.collect_replica_faults(), self.ask_zones(zones, &ZoneFaultsQuestion));
         list.unknown.extend(gathered.unreachable);
         gathered.answers.into_iter().for_each(|(zone, answer)| list.append(set_zone(answer, &zone)));
+        if dataplane.is_none() {
+            let mut denied = self.collect_denied_routes(state, &[], &list.unknown).await;
+            // Zones have reported the denials of their own backends, and several zones can serve one backend.
+            let mut known = BTreeSet::from_iter(&list.items);
+            denied.items = denied.items.iter().filter(|item| known.insert(item)).cloned().collect();
+            list.append(denied);
+        }
         list.unknown.sort_by(|a, b| a.zone().cmp(b.zone()));
         Ok(list)
     }

@@ -3,6 +3,7 @@
 pub(crate) mod collect;
 pub(crate) mod credentials;
 pub(crate) mod features;
+pub(crate) mod gateway_denials;
 mod gateways;
 mod own;
 mod zone_ingresses;

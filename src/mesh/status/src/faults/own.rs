@@ -8,7 +8,7 @@ use model::labels::ZONE;
 use model::{Expiry, Key, Resource, Scope, Unapplied, UnappliedReason, registry};
 use store::{ReconnectPeriod, State};
 
-use super::{credentials, features, zone_ingresses};
+use super::{credentials, features, gateways, zone_ingresses};
 use crate::components::reports;
 use crate::service::StatusService;
 
@@ -20,7 +20,7 @@ impl StatusService {
         resources.extend(access::list_unresolved(&state));
         resources.extend(list_waiting_meshes(&state));
         resources.extend(self.list_rollouts(&state));
-        resources.extend(self.list_offline_gateways(&state));
+        resources.extend(gateways::list_offline(&state, &self.site));
         resources.extend(self.list_unattached_policies(&state, |_| true));
         resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));

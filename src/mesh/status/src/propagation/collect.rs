@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use access::MeshFilter;
 use api_types::PropagationTotal;
+use model::Key;
 use tokio::time::{Instant, timeout_at};
 
 use super::joining_endpoints::until_joined;
@@ -25,7 +26,7 @@ impl StatusService {
     }
 
     /// Which proxies of some meshes run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
-    /// deadline. After that, replicas and zones have `timeout` to answer.
+    /// deadline. After that, replicas and zones have `answer_timeout` to answer.
     ///
     /// # Errors
     /// If this process has neither proxies nor zones, does not get the revision in time, or has lost it.
@@ -34,7 +35,7 @@ impl StatusService {
         mut awaited: Awaited,
         meshes: &MeshFilter,
         deadline: Instant,
-        timeout: Option<Duration>,
+        answer_timeout: Option<Duration>,
     ) -> Result<PropagationTotal, StatusError> {
         let has_joined = timeout_at(deadline, until_joined(self, &mut awaited)).await.is_ok();
         if let Some(revision) = awaited.revision()
@@ -49,12 +50,12 @@ impl StatusService {
             return Err(StatusError::LostRevision(revision));
         }
         let wait = deadline.saturating_duration_since(Instant::now());
-        let timeout = timeout.map(|timeout| timeout.saturating_add(wait));
+        let timeout = answer_timeout.map(|timeout| timeout.saturating_add(wait));
         let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
         total.propagation.folded &= has_joined;
         let (keys, _) = awaited.resolve(&*self.store);
         if awaited != Awaited::Newest {
-            total.impact.unapplied.extend(self.list_written_gateway_faults(&keys).iter().map(Into::into));
+            with_timeout(answer_timeout, add_gateway_faults(self, &mut total, &keys)).await;
         }
         restrict_propagation(&mut total, meshes, &self.store.snapshot());
         total = conclude(total);
@@ -64,6 +65,16 @@ impl StatusService {
         }
         Ok(total)
     }
+}
+
+/// Adds what no proxy reports about the written resources; without any, about all.
+async fn add_gateway_faults(status: &StatusService, total: &mut PropagationTotal, keys: &[Key]) {
+    let state = status.store.snapshot();
+    let in_zones = status.collect_denied_routes(&state, keys, &total.unknown).await;
+    let unattached = status.list_unattached_policies(&state, |key| keys.is_empty() || keys.contains(key));
+    total.unknown.extend(in_zones.unknown);
+    total.impact.unapplied.extend(in_zones.items.into_iter().chain(status.list_denied_routes(&state, keys)));
+    total.impact.unapplied.extend(unattached.iter().map(Into::into));
 }
 
 async fn collect(status: &StatusService, awaited: &Awaited, wait: Duration) -> Result<PropagationTotal, StatusError> {

@@ -20,8 +20,7 @@ fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
 /// The impact on this replica of the last changes of these resources; without any, of all resources.
 pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane, keys: &[Key]) -> Impact {
     let (state, mut list) = (status.store.snapshot(), status.own_faults());
-    let changes = keys.iter().filter_map(|key| written::last_change(&state, key, state.revision()));
-    let undo: Vec<_> = changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect();
+    let undo = written::undo_last_changes(&state, keys);
     let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
     let mut denies_calls = false;
     for (view, _) in state.list_kind(registry::MESH).filter_map(|mesh| running.view(&mesh.key.name)) {

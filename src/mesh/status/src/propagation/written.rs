@@ -38,6 +38,12 @@ pub(crate) fn last_change(state: &State, key: &Key, up_to: Revision) -> Option<(
     Some((Revision(oldest?.meta.version), Change { key: key.clone(), before: None, after: oldest.cloned() }))
 }
 
+/// The changes that revert the [`last_change`] of each resource.
+pub(crate) fn undo_last_changes(state: &State, keys: &[Key]) -> Vec<Change> {
+    let changes = keys.iter().filter_map(|key| last_change(state, key, state.revision()));
+    changes.map(|(_, it)| Change { key: it.key, before: it.after, after: it.before }).collect()
+}
+
 /// Whether a new resource still lacks the conditions that say whether it works, or the keys of an issuer.
 pub(crate) fn awaits_status(state: &State, key: &Key) -> bool {
     let has_conditions = key.kind == MESH_IDENTITY || REFERRING.contains(&key.kind);

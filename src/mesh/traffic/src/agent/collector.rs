@@ -27,19 +27,21 @@ struct Target {
     samples: Vec<FailureSample>,
 }
 
-/// Anybody can make a gateway refuse requests. Those do not count for the backend of their route.
-fn choose_target<'a>(line: &CallLine<'a>, outcome: Outcome) -> &'a str {
-    use FailureCause::{Denied, NoResponse, NoRoute, ProxyError, RateLimit, Timeout, WrongProtocol};
-    let is_refused = line.hosts.is_empty()
-        && matches!(
-            outcome,
-            Outcome::Failure(Denied | NoResponse | NoRoute | ProxyError | RateLimit | Timeout | WrongProtocol)
-        );
-    if is_refused && line.target.contains(GATEWAY_PORT_PREFIX) {
-        line.target.rsplit_once(' ').map_or(line.target, |(without_cluster, _)| without_cluster)
-    } else {
-        line.target
-    }
+/// The line without its backend, if a gateway itself or its authorization service has caused the failure.
+fn attribute_to_gateway<'a>(line: &CallLine<'a>, cause: FailureCause) -> Option<CallLine<'a>> {
+    use FailureCause::{
+        AuthorizationSkipped, AuthorizationUnavailable, Denied, NoResponse, NoRoute, ProxyError, RateLimit, Timeout,
+        WrongProtocol,
+    };
+    let is_own = match cause {
+        AuthorizationSkipped => true,
+        AuthorizationUnavailable | Denied | NoResponse | NoRoute | ProxyError | RateLimit | Timeout | WrongProtocol => {
+            line.hosts.is_empty()
+        }
+        _ => false,
+    };
+    let (target, _cluster) = line.target.rsplit_once(' ')?;
+    (is_own && target.contains(GATEWAY_PORT_PREFIX)).then_some(CallLine { target, ..*line })
 }
 
 impl CallCollector {
@@ -67,8 +69,10 @@ impl CallCollector {
 
     fn add_request(&mut self, line: &CallLine<'_>, host: &str) {
         let outcome = classify_request(line);
-        let line = &CallLine { target: choose_target(line, outcome), ..*line };
-        self.count(line, host, |tally| {
+        let of_gateway = if let Outcome::Failure(cause) = outcome { attribute_to_gateway(line, cause) } else { None };
+        let blamed = of_gateway.as_ref().unwrap_or(line);
+        // An unchecked request is still a call of the backend.
+        self.count(if host.is_empty() { blamed } else { line }, host, |tally| {
             tally.requests += 1;
             tally.retries = tally.retries.saturating_add(line.attempts.saturating_sub(1));
             tally.client_errors += u64::from(outcome == Outcome::ClientError);
@@ -77,7 +81,7 @@ impl CallCollector {
             }
         });
         if let Outcome::Failure(cause) = outcome {
-            self.add_failure(line, host, cause);
+            self.add_failure(blamed, host, cause);
         }
     }
 

@@ -113,10 +113,21 @@ fn what_a_gateway_refuses_does_not_count_for_the_backend() {
     for (fields, backend) in [
         ("-;DownstreamEnd;0;-;jwt_authn_access_denied{Jwt_is_missing};401", ""),
         ("-;DownstreamEnd;0;RL;local_rate_limited;429", ""),
+        ("-;DownstreamEnd;0;UAEX;ext_authz_error;503", ""),
+        ("10.0.0.1:80;DownstreamEnd;7;-;via_upstream;503;-;3;1;GET;proxy,UAEX ext_authz_error", "orders"),
         ("-;DownstreamEnd;0;UH;no_healthy_upstream;503", "orders"),
         ("10.0.0.1:80;DownstreamEnd;7;-;via_upstream;500;-;3", "orders"),
     ] {
         let (_, targets) = collect(&[format!("0 gateway:443 orders;{fields}")]);
         assert_eq!((&*targets[0].port, &*targets[0].backend), ("gateway:443", backend), "{fields}");
     }
+}
+
+#[test]
+fn an_unchecked_request_is_a_failure_of_the_gateway_and_a_call_of_the_backend() {
+    let line = "0 gateway:443 orders;10.0.0.1:80;DownstreamEnd;7;-;via_upstream;200;-;3;1;GET;-;/;true";
+    let (_, targets) = collect(&[line.to_owned()]);
+    let counts =
+        targets.iter().map(|it| (&*it.backend, it.read_total().requests, it.read_total().main_cause(|_| true)));
+    assert_eq!(Vec::from_iter(counts), [("", 0, Some(AuthorizationSkipped)), ("orders", 1, None)]);
 }

@@ -5,7 +5,7 @@ use sandbox::{ControlPlaneProcess, JoinRole, Process, Proxy, Sandbox, TwoZones, 
 use serde_json::{Value, json};
 use test_support::{has_program, poll, skip};
 
-use super::answers::ask_global;
+use super::answers::{ask_global, break_one_zone};
 use super::edge::{TestCa, curl, https, route, rule, target};
 use crate::kumactl::Kumactl;
 use crate::request_permissions::Issuer;
@@ -71,7 +71,8 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
     ensure!(kumactl.run(&["check"], "").await?.1.contains("NoGatewayInstance"));
     // The CA reaches one instance, and clients the other.
     let _west = Proxy::join(&sandbox, &zones.west.control_plane, "west-edge", JoinRole::Gateway("127.0.0.5")).await?;
-    let _east = Proxy::join(&sandbox, &zones.east.control_plane, "east-edge", JoinRole::Gateway("127.0.0.1")).await?;
+    let mut east =
+        Proxy::join(&sandbox, &zones.east.control_plane, "east-edge", JoinRole::Gateway("127.0.0.1")).await?;
     let call = async |path: &str| curl(&sandbox, &format!("https://shop.test:{secure}{path}")).await;
     let first =
         poll("the other zone answers", SOON, async || call("/orders").await, |it| it.contains("orders in west"))
@@ -84,5 +85,5 @@ async fn two_zones_serve_and_renew_a_certificate() -> Result<()> {
     let has_changed = |it: &String| read_expiry(it) != read_expiry(&first) || !it.contains("backend in west");
     let last = poll("the certificate is renewed", 2 * SOON, async || call("/").await, has_changed).await?;
     ensure!(last.contains("backend in west"), last);
-    Ok(())
+    break_one_zone(&kumactl, &route(&["shop.test"], &rules[1..]), &mut east).await
 }

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use sandbox::free_ports;
+use sandbox::{Proxy, free_ports};
 use serde_json::{Value, json};
 use test_support::poll;
 
@@ -94,7 +94,8 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
         result = watch_traffic(kumactl) => result?,
     }
 
-    run(kumactl, "apply --wait -f -", &[allow_only("client")], &["calls to https://shop.test"]).await?;
+    run(kumactl, "apply --wait -f -", &[allow_only("client")], &["calls to https://shop.test", "exit 2"]).await?;
+    run(kumactl, "apply --wait -f -", &[allow_only("app")], &["exit 0"]).await?;
     run(kumactl, "check", &[], &["calls of the gateway", "exit 1"]).await?;
     run(kumactl, "apply --wait -f -", &[shop("/")], &["calls of the gateway", "exit 2"]).await?;
     let taken = gateway(&json!([{"port": application.port(), "protocol": "HTTP"}]));
@@ -141,6 +142,16 @@ pub(super) async fn ask_global(kumactl: &Kumactl, url: &str) -> Result<()> {
     run(kumactl, "check", &[], &["UnresolvedReference", "exit 1"]).await?;
     run(kumactl, "delete meshhttproute shop --dry-run=server", &[], &["clients of the gateway edge"]).await?;
     run_until(kumactl, "top service edge@gateway", &["east-edge", "orders"]).await.map(drop)
+}
+
+/// Cuts the instance in `east` off from `orders` in `west`, to which the spec of a route leads, and then kills it.
+pub(super) async fn break_one_zone(kumactl: &Kumactl, route: &Value, east: &mut Proxy) -> Result<()> {
+    let denied = "east.mesh.local/workload/edge) to orders";
+    run(kumactl, "apply --wait -f -", &[allow("Prefix", "spiffe://default.west")], &[denied, "exit 2"]).await?;
+    run(kumactl, "check", &[], &[denied, "exit 1"]).await?;
+    run(kumactl, "apply --wait -f -", &[document("MeshHTTPRoute", route)], &[denied, "exit 2"]).await?;
+    east.process().kill().await?;
+    run_until(kumactl, "check", &["no instance is connected in zone east", "revoke machine east-edge"]).await.map(drop)
 }
 
 /// A third of the requests lack a token.

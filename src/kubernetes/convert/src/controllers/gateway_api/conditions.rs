@@ -1,7 +1,11 @@
 //! The conditions in the status of all kinds.
 
 use model::{Violations, shortened};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+
+use super::route_objects::ParentObject;
+use crate::objects::read;
 
 /// The `controllerName` of GatewayClasses, and of our entries in a status.
 pub(super) const CONTROLLER: &str = "gateways.kuma.io/controller";
@@ -46,24 +50,58 @@ pub(super) fn refuse_fields(path: &str, fields: &Map<String, Value>) -> Result<(
     unsupported(path, fields).into_result().map_err(|why| ReferenceError::unsupported(why.to_string()))
 }
 
+/// Kubernetes' `metav1.Condition`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct StatusCondition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: Truth,
+    reason: String,
+    message: String,
+    observed_generation: i64,
+    last_transition_time: String,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+enum Truth {
+    True,
+    False,
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// The message of the condition of this type, if it is true.
+pub(super) fn find_true<'a>(conditions: &'a [StatusCondition], kind: &str) -> Option<&'a str> {
+    conditions.iter().find(|it| it.kind == kind && it.status == Truth::True).map(|it| &*it.message)
+}
+
 /// Builds the conditions of one entry of a status.
 pub(super) struct Conditions<'a> {
-    /// The stored entry. Conditions that keep their status also keep their time.
-    pub(super) previous: Option<&'a Value>,
+    /// The stored ones. Conditions that keep their status also keep their time.
+    pub(super) previous: &'a [StatusCondition],
     pub(super) generation: i64,
     /// The time in RFC 3339 format.
     pub(super) now: &'a str,
 }
 
 impl Conditions<'_> {
-    pub(super) fn build(&self, kind: &str, is_true: bool, reason: &str, message: &str) -> Value {
-        let status = if is_true { "True" } else { "False" };
-        let since = self.previous.and_then(|entry| find_condition(entry, kind, status)?["lastTransitionTime"].as_str());
-        json!({"type": kind, "status": status, "reason": reason, "message": shortened(message.to_owned()),
-            "observedGeneration": self.generation, "lastTransitionTime": since.unwrap_or(self.now)})
+    pub(super) fn build(&self, kind: &str, is_true: bool, reason: &str, message: &str) -> StatusCondition {
+        let status = if is_true { Truth::True } else { Truth::False };
+        let same = self.previous.iter().find(|it| it.kind == kind && it.status == status);
+        let since = same.map(|it| &*it.last_transition_time).filter(|it| !it.is_empty());
+        StatusCondition {
+            kind: kind.to_owned(),
+            status,
+            reason: reason.to_owned(),
+            message: shortened(message.to_owned()),
+            observed_generation: self.generation,
+            last_transition_time: since.unwrap_or(self.now).to_owned(),
+        }
     }
 
-    pub(super) fn true_unless(&self, kind: &str, error: Option<&ReferenceError>) -> Value {
+    pub(super) fn true_unless(&self, kind: &str, error: Option<&ReferenceError>) -> StatusCondition {
         match error {
             Some(error) => self.build(kind, false, error.reason, &error.message),
             None => self.build(kind, true, kind, ""),
@@ -71,19 +109,53 @@ impl Conditions<'_> {
     }
 }
 
-pub(super) fn find_condition<'a>(entry: &'a Value, kind: &str, status: &str) -> Option<&'a Value> {
-    entry["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind && condition["status"] == status)
+/// Our entry in a list that controllers share. The entries of others stay JSON, so that they are written back unchanged.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct StatusEntry {
+    #[serde(flatten)]
+    subject: EntrySubject,
+    controller_name: String,
+    conditions: Vec<StatusCondition>,
 }
 
-/// Our entry whose `field` has this reference, in a list that controllers share.
-pub(super) fn find_entry<'a>(stored: &'a [Value], field: &str, reference: &Value) -> Option<&'a Value> {
-    stored.iter().find(|entry| entry["controllerName"] == CONTROLLER && entry[field] == *reference)
+/// The parent of a route, or the ancestor of a policy.
+#[derive(PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum EntrySubject {
+    ParentRef(ParentObject),
+    AncestorRef(ParentObject),
+}
+
+impl StatusEntry {
+    pub(super) fn new(subject: EntrySubject, conditions: Vec<StatusCondition>) -> Self {
+        Self { subject, controller_name: CONTROLLER.to_owned(), conditions }
+    }
+
+    pub(super) fn list_own(stored: &[Value]) -> impl Iterator<Item = Self> {
+        stored.iter().filter(|entry| is_own(entry)).filter_map(|entry| read(entry).ok())
+    }
+
+    /// Its parent or ancestor, if that has accepted the object.
+    pub(super) fn into_accepting(self) -> Option<ParentObject> {
+        let (EntrySubject::ParentRef(parent) | EntrySubject::AncestorRef(parent)) = self.subject;
+        find_true(&self.conditions, "Accepted").map(|_| parent)
+    }
+}
+
+pub(super) fn is_own(entry: &Value) -> bool {
+    entry["controllerName"] == CONTROLLER
+}
+
+/// The conditions of our stored entry.
+pub(super) fn find_conditions(stored: &[Value], subject: &EntrySubject) -> Vec<StatusCondition> {
+    StatusEntry::list_own(stored).find(|it| it.subject == *subject).map(|it| it.conditions).unwrap_or_default()
 }
 
 /// The entries of other controllers, and then `own`. `None` if the list has them already, in any order.
-pub(super) fn replace_entries(stored: &[Value], own: Vec<Value>) -> Option<Vec<Value>> {
-    let (previous, others): (Vec<_>, Vec<_>) =
-        stored.iter().cloned().partition(|entry| entry["controllerName"] == CONTROLLER);
+pub(super) fn replace_entries(stored: &[Value], own: impl Iterator<Item = StatusEntry>) -> Option<Vec<Value>> {
+    let own = Vec::from_iter(own.map(|entry| json!(entry)));
+    let (previous, others): (Vec<_>, Vec<_>) = stored.iter().cloned().partition(is_own);
     let is_same = own.len() == previous.len() && own.iter().all(|entry| previous.contains(entry));
     (!is_same).then(|| [others, own].concat())
 }

@@ -1,7 +1,9 @@
 //! The settings of filters as those of a MeshHTTPRoute. Unknown fields are kept, so that validation reports them.
 
 use model::envoy::format;
-use serde_json::Value;
+use model::kinds::mesh_external_authorization::AuthorizationProtocol;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 
 use super::fields::{lower_name, object, objects_mut, without};
 
@@ -18,17 +20,52 @@ pub(super) fn mirror(own: &Value, backend: Value) -> Value {
     mirror
 }
 
-/// An authorization service. In the Gateway API, a size of 0 and an empty path mean none.
-pub(super) fn external_auth(own: &Value, backend: Value) -> Value {
-    let mut conf =
-        if own["forwardBody"]["maxSize"].as_u64() > Some(0) { object(own) } else { without(own, &["forwardBody"]) };
-    conf["backendRef"] = backend;
-    match own["http"]["path"].as_str().map(|path| path.trim_end_matches('/')) {
-        Some("") => conf["http"] = without(&own["http"], &["path"]),
-        Some(path) => conf["http"]["path"] = path.into(),
-        None => {}
+/// The settings of the filter `ExternalAuth` (GEP-1494). Those in `other` need no conversion.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ExternalAuth {
+    protocol: AuthorizationProtocol,
+    http: Option<HttpAuth>,
+    forward_body: Option<ForwardedBody>,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct HttpAuth {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    path: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    allowed_response_headers: Vec<String>,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ForwardedBody {
+    max_size: u32,
+    #[serde(flatten)]
+    other: Map<String, Value>,
+}
+
+impl ExternalAuth {
+    /// Whether the backend gets none of the headers that the service returns.
+    pub(super) fn drops_response_headers(&self) -> bool {
+        self.protocol == AuthorizationProtocol::Http
+            && self.http.iter().all(|it| it.allowed_response_headers.is_empty())
     }
-    conf
+
+    /// In the Gateway API, a size of 0 and an empty path mean none.
+    pub(super) fn convert(mut self, backend: Value) -> Value {
+        self.forward_body.take_if(|body| body.max_size == 0);
+        if let Some(HttpAuth { path, .. }) = &mut self.http {
+            path.truncate(path.trim_end_matches('/').len());
+        }
+        self.other.insert("backendRef".to_owned(), backend);
+        object(&json!(self))
+    }
 }
 
 /// A header modifier; `None` if it is empty.

@@ -228,13 +228,15 @@ impl Translator<'_> {
             "ExternalAuth" if self.role == RouteRole::Gateway => {
                 let (own, path) = (&filter["externalAuth"], format!("{path}.externalAuth"));
                 self.result.has_guarding_filter = true;
-                if own["protocol"] == "HTTP" && own["http"]["allowedResponseHeaders"][0].is_null() {
+                let auth: filters::ExternalAuth =
+                    read(own).map_err(|why| self.violations.add(&path, why.to_string())).ok()?;
+                if auth.drops_response_headers() {
                     self.note(
                         &path,
                         "the backend gets only the headers of the service that http.allowedResponseHeaders lists",
                     );
                 }
-                Some(("externalAuth", filters::external_auth(own, self.filter_backend(own, &path).0)))
+                Some(("externalAuth", auth.convert(self.filter_backend(own, &path).0)))
             }
             other => {
                 if other == "ExtensionRef" {

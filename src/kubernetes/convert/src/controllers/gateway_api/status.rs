@@ -1,10 +1,9 @@
 //! What the route's author is told, in `status.parents`.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::conditions::{CONTROLLER, Conditions, ReferenceError, find_condition, find_entry, replace_entries};
+use super::conditions::{Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, replace_entries};
 use super::route_objects::{HttpRouteView, ParentObject};
-use crate::objects::read;
 
 /// The result of a route for one parent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,14 +48,14 @@ impl RouteReport {
     /// The new `status.parents`: the entries of other controllers unchanged, then one for each parent. `None` if the route has
     /// them already, in any order. `now` is the time in RFC 3339 format.
     pub fn parents(&self, route: &HttpRouteView, now: &str) -> Option<Vec<Value>> {
-        replace_entries(&route.status.parents, self.0.iter().map(|status| status.entry(route, now)).collect())
+        replace_entries(&route.status.parents, self.0.iter().map(|status| status.entry(route, now)))
     }
 }
 
 impl ParentStatus {
-    fn entry(&self, route: &HttpRouteView, now: &str) -> Value {
-        let parent = json!(self.parent);
-        let previous = find_entry(&route.status.parents, "parentRef", &parent);
+    fn entry(&self, route: &HttpRouteView, now: &str) -> StatusEntry {
+        let parent = EntrySubject::ParentRef(self.parent.clone());
+        let previous = &find_conditions(&route.status.parents, &parent);
         let new = Conditions { previous, generation: route.metadata.generation, now };
         let accepted = match &self.refusal {
             None => new.build("Accepted", true, "Accepted", &self.notes.join("; ")),
@@ -65,15 +64,13 @@ impl ParentStatus {
         let mut conditions = vec![accepted, new.true_unless("ResolvedRefs", self.unresolved.as_ref())];
         let dropped = self.dropped.as_ref().filter(|_| self.refusal.is_none());
         conditions.extend(dropped.map(|message| new.build("PartiallyInvalid", true, "UnsupportedValue", message)));
-        json!({"parentRef": parent, "controllerName": CONTROLLER, "conditions": conditions})
+        StatusEntry::new(parent, conditions)
     }
 }
 
 impl HttpRouteView {
     /// Our parents that have accepted it, according to its status.
     pub fn accepting_parents(&self) -> Vec<ParentObject> {
-        let own = self.status.parents.iter().filter(|entry| entry["controllerName"] == CONTROLLER);
-        let accepting = own.filter(|entry| find_condition(entry, "Accepted", "True").is_some());
-        accepting.filter_map(|entry| read(&entry["parentRef"]).ok()).collect()
+        StatusEntry::list_own(&self.status.parents).filter_map(StatusEntry::into_accepting).collect()
     }
 }

@@ -6,6 +6,7 @@ use model::Timestamp;
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
 use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
 use policy::InboundKey;
+use xds::generators::gateway::AMBIGUOUS_PATH;
 use xds::view::GatewayEntry;
 
 use super::certificates::check_certificates;
@@ -67,12 +68,10 @@ pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
             format!("the gateway answers 400: the header {name} has an underscore"),
         ));
     }
-    let path = request.path.to_ascii_uppercase();
-    let follows_dots = ["/.;", "/..;", "/.%3B", "/..%3B"].iter().any(|it| path.contains(it));
-    if follows_dots || path.split_once(';').is_some_and(|(_, rest)| rest.contains('/')) {
+    if regex::Regex::new(AMBIGUOUS_PATH).is_ok_and(|it| it.is_match(&request.path)) {
         return Some(build_step("HTTP", Failed, "the gateway answers 400: a semicolon makes the path ambiguous"));
     }
-    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| path.contains(it));
+    let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| request.path.to_ascii_uppercase().contains(it));
     has_escaped_slash.then(|| build_step("HTTP", Redirected, "the gateway redirects to the path without %2F and %5C"))
 }
 

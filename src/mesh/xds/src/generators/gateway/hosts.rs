@@ -16,8 +16,10 @@ use crate::resource_set::FilterStage;
 
 /// Applications may take other spellings, such as `a.com:1:2`, for a name whose own listener or routes they have escaped.
 const HOST: &str = r"(?:[\w-]+(?:\.[\w-]+)*|\[[0-9a-fA-F:.]+\])(?::\d+)?";
+/// A regular expression for the start of the paths that get 400.
+///
 /// Servlet containers remove the parameters of each segment. `/public/..;/admin` and `/;a/admin` are then `/admin`.
-const AMBIGUOUS_PATH: &str = r"[^?]*(?:/\.\.?(?:;|%3[bB])|;[^?]*/)\C*";
+pub const AMBIGUOUS_PATH: &str = r"[^?]*(?:/\.\.?(?:;|%3[bB])|;[^?]*/)";
 const BAD_REQUEST: u32 = 400;
 /// Asks the client for another connection (RFC 9110, section 15.5.20).
 const MISDIRECTED_REQUEST: u32 = 421;
@@ -37,7 +39,7 @@ pub(crate) fn build_host(listener: &GatewayListener, hostname: &str, mut routes:
     }
     let malformed_host =
         hostname.starts_with('*').then(|| HeaderMatcher { invert_match: true, ..match_header(":authority", HOST) });
-    let ambiguous = malformed_host.into_iter().chain([match_header(":path", AMBIGUOUS_PATH)]);
+    let ambiguous = malformed_host.into_iter().chain([match_header(":path", &format!(r"{AMBIGUOUS_PATH}\C*"))]);
     routes.splice(..0, ambiguous.map(|header| build_refusal(BAD_REQUEST, vec![header])));
     VirtualHost {
         name: name_host(listener, hostname),

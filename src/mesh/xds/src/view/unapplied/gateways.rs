@@ -4,6 +4,7 @@ use identity::gateway_certificate::GatewayCertificateError;
 use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
 use model::labels::NAMESPACE;
+use model::registry::SECRET;
 use model::{Unapplied, input};
 use policy::Shadow;
 use policy::warnings::list_route_mistakes;
@@ -19,7 +20,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         if instance.is_none() && !gateway.resource.is_local() {
             continue;
         }
-        check_secrets(gateway, found);
+        check_secrets(view, gateway, found);
         let Some(instance) = instance else { continue };
         for all in ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind)) {
             found.extend(list_route_mistakes(
@@ -30,15 +31,19 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     }
 }
 
-fn check_secrets(gateway: &GatewayEntry, found: &mut Vec<Unapplied>) {
+fn check_secrets(view: &MeshView, gateway: &GatewayEntry, found: &mut Vec<Unapplied>) {
     let (key, ordered) = (&gateway.resource.key, gateway.spec.conf.list_acme_certificates());
     let of_certificates = gateway.certificates.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
     let of_cas = gateway.client_cas.iter().filter_map(|(name, it)| Some((name, it.as_ref().err()?)));
     for (name, why) in of_certificates.chain(of_cas) {
         let reason = if *why == GatewayCertificateError::Missing { MissingSecret } else { InvalidCertificate };
-        let by_acme = reason == MissingSecret && ordered.contains_key(name.as_str());
-        let next =
-            if by_acme { " yet; the control plane orders it by ACME while an instance is connected" } else { "" };
+        let next = match reason {
+            MissingSecret if ordered.contains_key(name.as_str()) => {
+                " yet; the control plane orders it by ACME while an instance is connected".to_owned()
+            }
+            MissingSecret => suggest_secret(view, name),
+            _ => String::new(),
+        };
         found.push(Unapplied::new(
             key,
             reason,
@@ -48,6 +53,15 @@ fn check_secrets(gateway: &GatewayEntry, found: &mut Vec<Unapplied>) {
     for (name, why) in &gateway.status.acme_errors {
         found.push(Unapplied::new(key, AcmeFailed, format!("no new certificate for the Secret {name:?}: {why}")));
     }
+}
+
+/// Only Secrets with a certificate are suggested, because the readers of faults may not list Secrets.
+fn suggest_secret(view: &MeshView, name: &str) -> String {
+    let has_certificate = |name: &&str| {
+        view.usable_secret(name).is_some_and(|it| String::from_utf8_lossy(it.bytes()).contains("BEGIN CERTIFICATE"))
+    };
+    let known = view.list_kind(SECRET).map(|it| &*it.key.name).filter(|it| *it != name).filter(has_certificate);
+    input::did_you_mean(input::nearest(name, known))
 }
 
 fn find_missing_gateway(view: &MeshView, entry: &DataplaneEntry) -> Option<Unapplied> {

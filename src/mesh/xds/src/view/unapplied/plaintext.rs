@@ -46,7 +46,9 @@ fn report(view: &MeshView, service: &Destination, name: &str, pods: &BTreeSet<&s
         return Some(Unapplied::new(&service.key, PlaintextForbidden, message));
     }
     let mut message = format!("{subject} and are called in plaintext, without permissions; {remedy}");
-    if !has_sidecars && !is_headless(service) {
+    // The MeshService of a gateway's backend would be created again.
+    let is_behind_gateway = view.policies().routes_to(&service.labels).any(|route| route.spec.is_gateway_route);
+    if !has_sidecars && !is_headless(service) && !is_behind_gateway {
         message += &format!(
             ", or if the Service has left the mesh, run kubectl -n {namespace} delete meshservice {name} (interrupts open connections)"
         );

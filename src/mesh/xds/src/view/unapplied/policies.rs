@@ -14,7 +14,7 @@ use model::kinds::target_ref::{BackendRef, RefKind};
 use model::labels::GATEWAY;
 use model::registry::{
     DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS,
-    MESH_TRAFFIC_PERMISSION,
+    MESH_TRAFFIC_PERMISSION, by_name,
 };
 use model::{Kri, Resource, Unapplied};
 use policy::Policy;
@@ -155,7 +155,9 @@ fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &B
         }
         Err(Unresolved::NoMatch) => {
             let labels = backend.target.labels.clone().unwrap_or_default();
-            Some(format!("no {} has the labels {labels:?}{}", backend.target.kind, label_hint(&labels)))
+            let kind = backend.target.kind.to_string();
+            let typo = typo_hint(&backend.target, by_name(&kind).into_iter().flat_map(|kind| view.list_kind(kind)));
+            Some(format!("no {kind} has the labels {labels:?}{}{typo}", label_hint(&labels)))
         }
         Err(why @ Unresolved::OnlyElsewhere) if route.spec.is_gateway_route => Some(why.to_string()),
         // It depends on the called service, and is reported with the configuration of the proxy.

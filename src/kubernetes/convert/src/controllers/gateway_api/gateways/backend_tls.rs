@@ -5,13 +5,15 @@ use std::sync::Arc;
 
 use model::kinds::mesh_http_route::BackendTls;
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use super::super::conditions::{CONTROLLER, Conditions, ReferenceError, find_entry, refuse_fields, replace_entries};
-use super::super::route_objects::GATEWAY_GROUP;
+use super::super::conditions::{
+    Conditions, EntrySubject, ReferenceError, StatusEntry, find_conditions, is_own, refuse_fields, replace_entries,
+};
+use super::super::route_objects::{GATEWAY_GROUP, ParentObject};
 use super::certificates::{PemSource, PemSources, join_cas};
 use super::objects::ObjectRef;
-use crate::objects::{ObjectMeta, ServiceView};
+use crate::objects::{ObjectMeta, ServiceView, or_default};
 
 /// The limit of the CRD, for all controllers together.
 const ANCESTORS_MAX: usize = 16;
@@ -22,7 +24,15 @@ const ANCESTORS_MAX: usize = 16;
 pub struct BackendTlsPolicyView {
     pub metadata: ObjectMeta,
     spec: TlsPolicySpec,
-    status: Value,
+    #[serde(deserialize_with = "or_default")]
+    status: TlsPolicyStatus,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+struct TlsPolicyStatus {
+    /// One entry for each Gateway and controller.
+    #[serde(default, deserialize_with = "or_default")]
+    ancestors: Vec<Value>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -112,22 +122,28 @@ impl BackendTlsPolicy {
         now: &str,
     ) -> Option<Vec<Value>> {
         let refusal = self.tls.clone().err().or_else(|| self.find_target_error(services, neighbors));
-        let stored = self.object.status["ancestors"].as_array().map_or(&[][..], Vec::as_slice);
-        let room = ANCESTORS_MAX.saturating_sub(stored.iter().filter(|it| it["controllerName"] != CONTROLLER).count());
+        let stored = &self.object.status.ancestors;
+        let room = ANCESTORS_MAX.saturating_sub(stored.iter().filter(|it| !is_own(it)).count());
         let own = gateways.iter().take(room).map(|(namespace, name)| {
-            let gateway = json!({"group": GATEWAY_GROUP, "kind": "Gateway", "namespace": namespace, "name": name});
+            let gateway = EntrySubject::AncestorRef(ParentObject {
+                group: Some(GATEWAY_GROUP.to_owned()),
+                kind: Some("Gateway".to_owned()),
+                namespace: Some(namespace.clone()),
+                name: name.clone(),
+                ..ParentObject::default()
+            });
             let new = Conditions {
-                previous: find_entry(stored, "ancestorRef", &gateway),
+                previous: &find_conditions(stored, &gateway),
                 generation: self.object.metadata.generation,
                 now,
             };
-            let conditions = [
+            let conditions = vec![
                 new.true_unless("Accepted", refusal.as_ref()),
                 new.true_unless("ResolvedRefs", self.unresolved.as_ref()),
             ];
-            json!({"ancestorRef": gateway, "controllerName": CONTROLLER, "conditions": conditions})
+            StatusEntry::new(gateway, conditions)
         });
-        replace_entries(stored, own.collect())
+        replace_entries(stored, own)
     }
 
     fn find_target_error(

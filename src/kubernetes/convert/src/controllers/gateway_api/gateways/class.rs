@@ -1,10 +1,10 @@
 //! GatewayClasses.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::super::conditions::{CONTROLLER, Conditions, ReferenceError};
-use crate::objects::ObjectMeta;
+use super::super::conditions::{CONTROLLER, Conditions, ReferenceError, StatusCondition};
+use crate::objects::{ObjectMeta, or_default};
 
 /// The GatewayClass that the control plane creates.
 pub const DEFAULT_CLASS: &str = "kuma";
@@ -36,7 +36,26 @@ pub fn build_default_class(api_version: &str) -> Value {
 pub struct GatewayClassView {
     pub metadata: ObjectMeta,
     spec: Value,
-    status: Value,
+    #[serde(deserialize_with = "or_default")]
+    status: GatewayClassStatus,
+}
+
+/// The status of a GatewayClass.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GatewayClassStatus {
+    conditions: Vec<StatusCondition>,
+    supported_features: Vec<SupportedFeature>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(untagged)]
+enum SupportedFeature {
+    Object {
+        name: String,
+    },
+    /// The form before version 1.2 of the Gateway API.
+    Name(String),
 }
 
 impl GatewayClassView {
@@ -51,11 +70,11 @@ impl GatewayClassView {
     }
 
     /// Its new status; `None` if it has that already, or belongs to another controller.
-    pub fn update_status(&self, now: &str) -> Option<Value> {
-        let new = Conditions { previous: Some(&self.status), generation: self.metadata.generation, now };
-        let features = Value::from_iter(FEATURES.split_whitespace().map(|name| json!({"name": name})));
+    pub fn update_status(&self, now: &str) -> Option<GatewayClassStatus> {
+        let new = Conditions { previous: &self.status.conditions, generation: self.metadata.generation, now };
+        let features = FEATURES.split_whitespace().map(|name| SupportedFeature::Object { name: name.to_owned() });
         let accepted = new.true_unless("Accepted", self.find_error().as_ref());
-        Some(json!({"conditions": [accepted], "supportedFeatures": features}))
+        Some(GatewayClassStatus { conditions: vec![accepted], supported_features: features.collect() })
             .filter(|it| self.is_ours() && *it != self.status)
     }
 }

@@ -6,13 +6,13 @@ use model::labels;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::super::conditions::{ReferenceError, find_condition, refuse_fields};
+use super::super::conditions::{ReferenceError, StatusCondition, find_true, refuse_fields};
 use super::super::route_objects::GATEWAY_GROUP;
 use super::names::{name_infrastructure, name_mesh_gateway};
 use super::objects::{GatewayView, InfrastructureSpec};
 use crate::annotations::{IGNORE, SIDECAR_INJECTION};
 use crate::injector::SIDECAR;
-use crate::objects::{ObjectMeta, ServiceView};
+use crate::objects::{ObjectMeta, ServiceView, or_default};
 
 /// On a Gateway: the type of its Service.
 const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
@@ -52,7 +52,15 @@ impl InfrastructureKind {
 #[serde(default, rename_all = "camelCase")]
 pub struct DeploymentView {
     pub metadata: ObjectMeta,
-    status: Value,
+    #[serde(deserialize_with = "or_default")]
+    status: DeploymentStatus,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct DeploymentStatus {
+    ready_replicas: u32,
+    conditions: Vec<StatusCondition>,
 }
 
 /// Whether an object was created for the Gateway with this name in its namespace. No other may be used or changed.
@@ -171,7 +179,6 @@ pub(super) fn find_outage(
     deployment: Option<&DeploymentView>,
 ) -> Option<ReferenceError> {
     let name = name_infrastructure(&gateway.metadata.name);
-    let status = deployment.map_or(&Value::Null, |it| &it.status);
     let missing =
         gateway.spec.addresses.iter().map(|it| &*it.value).find(|it| !it.is_empty() && !addresses.contains(it));
     let (reason, message) = if let Some(address) = missing {
@@ -181,8 +188,8 @@ pub(super) fn find_outage(
                 "the Service {name} has not got the address {address}: it asks its load balancer for the first of spec.addresses"
             ),
         )
-    } else if status["readyReplicas"].as_u64().unwrap_or(0) == 0 {
-        let cause = find_condition(status, "ReplicaFailure", "True").and_then(|it| it["message"].as_str());
+    } else if deployment.is_none_or(|it| it.status.ready_replicas == 0) {
+        let cause = deployment.and_then(|it| find_true(&it.status.conditions, "ReplicaFailure"));
         (
             "Pending",
             format!("the Deployment {name} has no ready Pod{}", cause.map(|it| format!(": {it}")).unwrap_or_default()),

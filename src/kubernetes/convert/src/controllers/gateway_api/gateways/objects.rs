@@ -1,11 +1,12 @@
 //! The fields of Gateways and ListenerSets.
 
 use model::Labels;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::super::conditions::StatusCondition;
 use super::super::route_objects::ParentObject;
-use crate::objects::ObjectMeta;
+use crate::objects::{ObjectMeta, or_default};
 
 /// A Gateway or a ListenerSet. Their listeners and their status have the same form.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -14,7 +15,8 @@ pub struct GatewayView {
     pub kind: String,
     pub metadata: ObjectMeta,
     pub(super) spec: GatewaySpec,
-    pub(super) status: Value,
+    #[serde(deserialize_with = "or_default")]
+    pub(super) status: GatewayViewStatus,
 }
 
 impl GatewayView {
@@ -220,4 +222,41 @@ impl LabelExpression {
             _ => false,
         }
     }
+}
+
+/// The status of a Gateway, or without the optional fields that of a ListenerSet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct GatewayViewStatus {
+    pub(super) conditions: Vec<StatusCondition>,
+    pub(super) listeners: Vec<ListenerStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) addresses: Option<Vec<StatusAddress>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) attached_listener_sets: Option<usize>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ListenerStatus {
+    pub(super) name: String,
+    pub(super) supported_kinds: Vec<SupportedKind>,
+    pub(super) attached_routes: usize,
+    pub(super) conditions: Vec<StatusCondition>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct SupportedKind {
+    pub(super) group: String,
+    pub(super) kind: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct StatusAddress {
+    /// Other controllers can have their own types.
+    #[serde(rename = "type")]
+    pub(super) kind: String,
+    pub(super) value: String,
 }

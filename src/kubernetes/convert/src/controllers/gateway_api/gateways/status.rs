@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::Labels;
-use serde_json::{Value, json};
 
-use super::super::conditions::{Conditions, ReferenceError};
+use super::super::conditions::{Conditions, ReferenceError, StatusCondition};
 use super::super::route_objects::{GATEWAY_GROUP, HttpRouteView};
 use super::infrastructure::{DeploymentView, find_outage, list_addresses};
 use super::listeners::{GatewayLayout, Listener, ListenerParent};
 use super::mesh_gateway::{ConvertedGateway, ListenerErrors};
-use super::objects::GatewayView;
+use super::objects::{GatewayView, GatewayViewStatus, ListenerStatus, StatusAddress, SupportedKind};
 use crate::objects::ServiceView;
 
 /// The limit of the CRD.
@@ -32,7 +31,7 @@ pub struct GatewayObservations<'a> {
 pub struct GatewayStatusUpdate<'a> {
     pub object: &'a GatewayView,
     /// `None` if it has that already.
-    pub status: Option<Value>,
+    pub status: Option<GatewayViewStatus>,
     /// The most specific reason why it does not work as written.
     pub error: Option<String>,
 }
@@ -52,7 +51,7 @@ impl ConvertedGateway {
         let pending = outage.as_ref().map(|_| ReferenceError::new("Pending", "the Gateway is not programmed"));
         let mut updates = Vec::new();
         for (index, ((object, parent), errors)) in layout.parents.iter().zip(&self.listeners).enumerate() {
-            let new = Conditions { previous: Some(&object.status), generation: object.metadata.generation, now };
+            let new = Conditions { previous: &object.status.conditions, generation: object.metadata.generation, now };
             let (mut status, error) = if index == 0 {
                 (
                     self.describe_gateway(layout, &new, &addresses, outage.as_ref()),
@@ -63,8 +62,8 @@ impl ConvertedGateway {
             };
             let counts = count_routes(parent, seen.routes.get(index).map_or(&[], Vec::as_slice));
             let listeners = || parent.listeners.iter().flatten().zip(errors);
-            status["listeners"] = listeners()
-                .map(|(it, errors)| describe_listener(it, errors, &counts, &new, pending.as_ref()))
+            status.listeners = listeners()
+                .map(|(it, errors)| describe_listener(it, errors, &counts, &object.status, &new, pending.as_ref()))
                 .collect();
             let of_listener = listeners().find_map(|(it, errors)| {
                 Some(format!(
@@ -85,7 +84,7 @@ impl ConvertedGateway {
         new: &Conditions<'_>,
         addresses: &[&str],
         outage: Option<&ReferenceError>,
-    ) -> Value {
+    ) -> GatewayViewStatus {
         let own = &self.listeners[0];
         let closed = (!self.listeners.iter().any(|it| is_any_open(it)))
             .then(|| ReferenceError::new("Invalid", "no listener is valid"));
@@ -106,10 +105,16 @@ impl ConvertedGateway {
             conditions.push(new.build("InsecureFrontendValidationMode", true, "ConfigurationChanged", message));
         }
         let addresses = addresses.iter().take(ADDRESSES_MAX).map(|address| {
-            json!({"type": if address.parse::<IpAddr>().is_ok() { "IPAddress" } else { "Hostname" }, "value": address})
+            let kind = if address.parse::<IpAddr>().is_ok() { "IPAddress" } else { "Hostname" };
+            StatusAddress { kind: kind.to_owned(), value: (*address).to_owned() }
         });
         let sets = self.listeners.iter().skip(1).filter(|it| self.refusal.is_none() && is_any_open(it)).count();
-        json!({"conditions": conditions, "addresses": Value::from_iter(addresses), "attachedListenerSets": sets})
+        GatewayViewStatus {
+            conditions,
+            listeners: Vec::new(),
+            addresses: Some(addresses.collect()),
+            attached_listener_sets: Some(sets),
+        }
     }
 
     fn describe_set(
@@ -118,7 +123,7 @@ impl ConvertedGateway {
         errors: &[ListenerErrors],
         new: &Conditions<'_>,
         pending: Option<&ReferenceError>,
-    ) -> Value {
+    ) -> GatewayViewStatus {
         let refusal = match &set.listeners {
             Err(error) => Some(error.clone()),
             Ok(_) if !is_any_open(errors) => Some(ReferenceError::new("ListenersNotValid", "no listener is valid")),
@@ -127,7 +132,10 @@ impl ConvertedGateway {
             }
         };
         let programmed = new.true_unless("Programmed", refusal.as_ref().or(pending));
-        json!({"conditions": [build_accepted(new, refusal.as_ref(), errors), programmed]})
+        GatewayViewStatus {
+            conditions: vec![build_accepted(new, refusal.as_ref(), errors), programmed],
+            ..GatewayViewStatus::default()
+        }
     }
 }
 
@@ -135,7 +143,11 @@ fn is_any_open(listeners: &[ListenerErrors]) -> bool {
     listeners.iter().any(|it| it.closed.is_none())
 }
 
-fn build_accepted(new: &Conditions<'_>, refusal: Option<&ReferenceError>, listeners: &[ListenerErrors]) -> Value {
+fn build_accepted(
+    new: &Conditions<'_>,
+    refusal: Option<&ReferenceError>,
+    listeners: &[ListenerErrors],
+) -> StatusCondition {
     if refusal.is_none() && listeners.iter().any(|it| it.refusal.is_some()) {
         return new.build("Accepted", true, "ListenersNotValid", "some listeners are not valid");
     }
@@ -160,12 +172,12 @@ fn describe_listener(
     listener: &Listener,
     errors: &ListenerErrors,
     counts: &BTreeMap<&str, usize>,
+    stored: &GatewayViewStatus,
     of_parent: &Conditions<'_>,
     pending: Option<&ReferenceError>,
-) -> Value {
+) -> ListenerStatus {
     let name = &*listener.spec.name;
-    let previous =
-        of_parent.previous.and_then(|status| status["listeners"].as_array()?.iter().find(|it| it["name"] == name));
+    let previous = stored.listeners.iter().find(|it| it.name == name).map_or(&[][..], |it| &it.conditions);
     let new = Conditions { previous, ..*of_parent };
     let mut conditions = vec![
         new.true_unless("Accepted", errors.refusal.as_ref()),
@@ -174,7 +186,9 @@ fn describe_listener(
     ];
     let conflict = errors.refusal.as_ref().filter(|it| matches!(it.reason, "HostnameConflict" | "ProtocolConflict"));
     conditions.extend(conflict.map(|it| new.build("Conflicted", true, it.reason, &it.message)));
-    let kinds =
-        Value::from_iter(listener.list_kinds().map(|kind| json!({"group": GATEWAY_GROUP, "kind": kind.name()})));
-    json!({"name": name, "supportedKinds": kinds, "attachedRoutes": counts.get(name).unwrap_or(&0), "conditions": conditions})
+    let kinds = listener
+        .list_kinds()
+        .map(|kind| SupportedKind { group: GATEWAY_GROUP.to_owned(), kind: kind.name().to_owned() });
+    let attached_routes = counts.get(name).copied().unwrap_or_default();
+    ListenerStatus { name: name.to_owned(), supported_kinds: kinds.collect(), attached_routes, conditions }
 }

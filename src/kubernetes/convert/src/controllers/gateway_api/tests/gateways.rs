@@ -59,7 +59,7 @@ fn convert(
 }
 
 fn report(layout: &GatewayLayout, seen: &GatewayObservations<'_>) -> Value {
-    convert(layout, &PemContent::Missing, &BTreeMap::new()).0.report(layout, seen, NOW).remove(0).status.unwrap()
+    json!(convert(layout, &PemContent::Missing, &BTreeMap::new()).0.report(layout, seen, NOW).remove(0).status.unwrap())
 }
 
 #[test]
@@ -217,6 +217,8 @@ fn requests_fail_rather_than_skip_a_check() {
         json!({"type": "ExternalAuth", "externalAuth": {"protocol": "HTTP", "http": {"path": path},
             "backendRef": {"name": name, "port": 80}, "forwardBody": {"maxSize": 0}}})
     };
+    let mut unknown = auth("web", "/");
+    unknown["externalAuth"]["http"]["future"] = json!(true);
     let read_token = json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": "a", "value": "%ENVIRONMENT(A)%"}]}});
     let fails = "see-the-status-of-the-route.invalid";
     for (backend, filters, field, expected) in [
@@ -225,6 +227,8 @@ fn requests_fail_rather_than_skip_a_check() {
         ("web", json!([auth("next", "/check")]), "externalAuth", fails),
         ("web", json!([auth("web", "/v1/data/allow")]), "backendRefs", fails),
         ("web", json!([auth("web", "/a"), auth("web", "/b")]), "backendRefs", fails),
+        ("web", json!([{"type": "ExternalAuth", "externalAuth": {"protocol": 1}}]), "backendRefs", fails),
+        ("web", json!([unknown]), "backendRefs", fails),
         ("web", json!([read_token]), "filters", "%%ENVIRONMENT(A)%%"),
         ("next", json!([]), "backendRefs", "a.example.com"),
         ("rpc", json!([]), "backendRefs", fails),

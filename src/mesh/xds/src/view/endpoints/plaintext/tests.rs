@@ -155,3 +155,17 @@ fn a_forbidden_pod_of_a_headless_service_is_not_left_to_the_passthrough() {
     assert!(sent(&mut world, "client", Listener, WEB).is_object());
     assert_eq!(called(&mut world, "client", WEB), json!({}));
 }
+
+#[test]
+fn nobody_is_told_to_delete_the_backend_of_a_gateway() {
+    let suggests_deletion =
+        |world: &World| world.view.unapplied().iter().any(|it| it.message.contains("delete meshservice"));
+    let mut world = world_with(mixed());
+    assert!(suggests_deletion(&world));
+    let labels = json!({"kuma.io/display-name": "web", "k8s.kuma.io/namespace": "shop"});
+    let rule = json!({"default": {"backendRefs": [{"kind": "MeshService", "labels": labels, "port": 80}]}});
+    world.put(&json!({"type": "MeshTCPRoute", "name": "web", "spec": {
+        "targetRef": {"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}},
+        "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}}));
+    assert_eq!((suggests_deletion(&world), reasons(&world)), (false, vec![PlaintextEndpoints]));
+}
