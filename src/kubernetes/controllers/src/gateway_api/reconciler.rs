@@ -9,7 +9,7 @@ use kubernetes_store::KubernetesStore;
 use model::Timestamp;
 use serde::Serialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::discovery::ServedKinds;
 use super::sources::SourceCache;
