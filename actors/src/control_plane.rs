@@ -142,6 +142,12 @@ impl ControlPlane {
         views.flat_map(|published| published.unapplied().to_vec()).collect()
     }
 
+    /// At least the items of [`Self::unapplied`] that concern these resources of a mesh.
+    pub fn list_unapplied_for(&self, mesh: &str, keys: &[model::Key]) -> Vec<model::Unapplied> {
+        let published = self.shared.existing_publisher(mesh).and_then(|publisher| publisher.newest());
+        published.map(|it| it.list_unapplied_for(keys)).unwrap_or_default()
+    }
+
     /// Which of the proxies connected to this process run `revision`.
     pub fn propagation(&self, revision: Revision) -> Propagation {
         self.ask(RevisionQuery::Exactly(revision))

@@ -55,6 +55,12 @@ impl PublishedView {
         })
     }
 
+    /// See [`MeshView::list_unapplied_for`].
+    pub(crate) fn list_unapplied_for(&self, keys: &[model::Key]) -> Vec<Unapplied> {
+        let own = self.with_host_names.values().filter(|resource| keys.contains(&resource.key));
+        own.filter_map(|resource| self.check_host_name(resource)).chain(self.view.list_unapplied_for(keys)).collect()
+    }
+
     fn check_host_name(&self, resource: &Resource) -> Option<Unapplied> {
         const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
         if self.view.resource(&resource.key).is_none() {

@@ -144,7 +144,7 @@ impl World {
     /// Runs the controllers until the handle is dropped.
     pub(crate) fn run_controllers(&self, settings: controllers::ControllerSettings) -> AbortOnDropHandle<()> {
         let term = self.store.leadership().borrow().term;
-        AbortOnDropHandle::new(tokio::spawn(controllers::run(self.store.clone(), settings, term)))
+        AbortOnDropHandle::new(tokio::spawn(controllers::run(self.store.clone(), settings, Default::default(), term)))
     }
 
     /// Waits until the state of the store satisfies `condition`.

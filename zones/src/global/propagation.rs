@@ -25,7 +25,7 @@ impl ConnectedZones {
         let Some(mut sent) = sent else {
             return self.ask(zone, Question::Propagation(asked)).await.map(Some);
         };
-        let PropagationQuestion { revision, wait_ms, newest } = asked;
+        let PropagationQuestion { revision, wait_ms, newest, filter } = asked;
         let begun = Instant::now();
         let wait = Duration::from_millis(wait_ms);
         let passed = sent.wait_for(|sent| sent.passed() >= revision);
@@ -43,7 +43,7 @@ impl ConnectedZones {
         };
         let left = wait.saturating_sub(begun.elapsed());
         let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let question = PropagationQuestion { revision, wait_ms, newest };
+        let question = PropagationQuestion { revision, wait_ms, newest, filter };
         let answer = self.ask(zone, Question::Propagation(question)).await?;
         // The zone says in another message what it did not take. Without it, nothing more is known.
         drop(timeout(ON_ITS_WAY, status.wait_for(|status| status.received >= revision)).await);

@@ -95,7 +95,7 @@ async fn find(
     mut revisions: watch::Receiver<ReceivedRevisions>,
 ) -> Result<Vec<u8>, ReplyError> {
     let question = match question {
-        Some(Question::Propagation(PropagationQuestion { revision, wait_ms, newest })) => {
+        Some(Question::Propagation(PropagationQuestion { revision, wait_ms, newest, filter })) => {
             let begun = Instant::now();
             let wait = Duration::from_millis(wait_ms);
             // Changes are sent in their own order: the question may be faster than what it asks about.
@@ -108,6 +108,7 @@ async fn find(
             Question::Propagation(PropagationQuestion {
                 revision: own.map_or(0, |own| own.0),
                 newest: own.is_none(),
+                filter,
                 wait_ms: u64::try_from(left.as_millis()).unwrap_or(u64::MAX),
             })
         }

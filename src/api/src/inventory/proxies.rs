@@ -10,7 +10,7 @@ use model::kri::display_name;
 use model::labels::{NAMESPACE, WORKLOAD, ZONE};
 use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_SERVICE};
 use model::{Key, Kri, Resource};
-use status::{ProxyReports, StoredProxy, is_on_proxy};
+use status::{ProxyReports, StatusFilter, StoredProxy, is_on_proxy};
 use store::State;
 use xds::view::find_gateway;
 
@@ -33,17 +33,19 @@ pub(super) async fn list(call: Call) -> Answer {
     let (state, mesh) = (call.state().await?, call.param("mesh"));
     call.mesh(&state)?;
     let service = call.query.non_empty("service").map(|name| selection::find(&call, &state, name)).transpose()?;
-    let total = call.api.status.collect_propagation().await?;
-    let reports = ProxyReports::new(&total, mesh);
-    let mut all: Vec<_> = state.in_mesh(DATAPLANE, mesh).map(|it| Proxy::new(&state, it)).collect();
-    let faults = reports.faults.values().filter(|it| state.get(&Key::new(DATAPLANE, mesh, &it.dataplane)).is_none());
-    all.extend(faults.map(|fault| Proxy::without_dataplane(fault)));
-    if let Some(name) = call.query.non_empty("name") {
-        all.retain(|it| it.stored.name.contains(name));
-    }
+    let mut dataplanes: Vec<&Resource> = state.in_mesh(DATAPLANE, mesh).map(AsRef::as_ref).collect();
     if let Some(service) = service {
         let selectors: Vec<_> = selection::members(&state, service).into_iter().map(|it| selector_of(it)).collect();
-        all.retain(|it| it.dataplane.is_some_and(|dataplane| selectors.iter().any(|selects| selects(dataplane))));
+        dataplanes.retain(|dataplane| selectors.iter().any(|selects| selects(dataplane)));
+    }
+    let filter = service.map(|_| StatusFilter::new(mesh, dataplanes.iter().copied()));
+    let total = call.api.status.collect_propagation_for(filter).await?;
+    let reports = ProxyReports::new(&total, mesh);
+    let mut all: Vec<_> = dataplanes.into_iter().map(|it| Proxy::new(&state, it)).collect();
+    let faults = reports.faults.values().filter(|it| state.get(&Key::new(DATAPLANE, mesh, &it.dataplane)).is_none());
+    all.extend(faults.filter(|_| service.is_none()).map(|fault| Proxy::without_dataplane(fault)));
+    if let Some(name) = call.query.non_empty("name") {
+        all.retain(|it| it.stored.name.contains(name));
     }
     let rows = all.into_iter().map(|it| (reports.health(it.stored).0, it.stored.zone, it)).collect();
     Ok(json::response(&status_page(&call, rows, &total.unknown, |it: Proxy<'_>| it.summary(&reports))?))
@@ -52,15 +54,15 @@ pub(super) async fn list(call: Call) -> Answer {
 pub(super) async fn one(call: Call) -> Answer {
     let (state, mesh, name) = (call.state().await?, call.param("mesh"), call.param("name"));
     call.mesh(&state)?;
-    let total = call.api.status.collect_propagation().await?;
+    let stored = state.get(&Key::new(DATAPLANE, mesh, name));
+    let found =
+        stored.map_or_else(|| find_dataplane(&Vec::from_iter(state.in_mesh(DATAPLANE, mesh)), name, |_| true), Ok);
+    let filter = StatusFilter::new(mesh, found.iter().map(|it| it.as_ref())).with_proxy(name);
+    let total = call.api.status.collect_propagation_for(Some(filter)).await?;
     let reports = ProxyReports::new(&total, mesh);
-    let all: Vec<_> = state.in_mesh(DATAPLANE, mesh).collect();
-    let proxy = match reports.faults.get(name).filter(|_| state.get(&Key::new(DATAPLANE, mesh, name)).is_none()) {
+    let proxy = match reports.faults.get(name).filter(|_| stored.is_none()) {
         Some(fault) => Proxy::without_dataplane(fault),
-        None => {
-            let found = find_dataplane(&all, name, |_| true);
-            Proxy::new(&state, found.map_err(|error| problem_titled("Could not find the proxy", error))?)
-        }
+        None => Proxy::new(&state, found.map_err(|error| problem_titled("Could not find the proxy", error))?),
     };
     let key = Key::new(DATAPLANE, mesh, proxy.stored.name);
     let [faults, warnings] = [&total.impact.unapplied, &total.impact.warnings].map(|items| {

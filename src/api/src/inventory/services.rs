@@ -8,7 +8,7 @@ use model::kinds::mesh_service::{DataplaneProxies, MeshServiceStatus};
 use model::labels::ZONE;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE};
 use model::{Key, Kri, Resource, UnappliedReason};
-use status::{has_instances, is_unavailable};
+use status::{StatusFilter, has_instances, is_unavailable};
 use store::State;
 use xds::view::Destination;
 
@@ -17,7 +17,7 @@ use super::selection;
 use crate::request::call::Call;
 use crate::request::routes::Answer;
 use crate::response::json;
-use crate::status::routes::collect;
+use crate::status::routes::{collect, collect_filtered};
 
 pub(super) async fn list(call: Call) -> Answer {
     let state = call.state().await?;
@@ -33,7 +33,9 @@ pub(super) async fn list(call: Call) -> Answer {
 pub(super) async fn one(call: Call) -> Answer {
     let state = call.state().await?;
     let service = selection::find(&call, &state, call.param("name"))?;
-    let unapplied = collect(&call, None).await?;
+    let with_members = selection::members(&state, service).into_iter().chain([service]);
+    let filter = StatusFilter::new(&service.key.mesh, with_members.map(Arc::as_ref));
+    let unapplied = collect_filtered(&call, None, Some(&filter)).await?;
     Ok(json::response(&ServiceFacts::new(&state, &unapplied).summary(service)))
 }
 

@@ -4,7 +4,7 @@ use access::AccessVerb;
 use api_types::{IdentityReport, RedundancyReport, UnappliedList};
 use model::registry::{DATAPLANE, MESH_IDENTITY, MESH_TRUST};
 use model::{Key, Kind};
-use status::{is_on_proxy, restrict_faults, restrict_zones};
+use status::{StatusFilter, is_on_proxy, restrict_faults, restrict_zones};
 use store::Snapshot;
 
 use crate::request::call::Call;
@@ -45,8 +45,17 @@ pub(super) async fn state_with_zones(call: &Call) -> Result<Snapshot, Problem> {
 
 /// The faults of all replicas, and of the zones that can know about `key`, as far as the user may see them.
 pub(crate) async fn collect(call: &Call, key: Option<&Key>) -> Result<UnappliedList, Problem> {
+    collect_filtered(call, key, None).await
+}
+
+/// The same, but it may lack what does not match the filter.
+pub(crate) async fn collect_filtered(
+    call: &Call,
+    key: Option<&Key>,
+    filter: Option<&StatusFilter>,
+) -> Result<UnappliedList, Problem> {
     let state = state_with_zones(call).await?;
-    let mut list = call.api.status.collect_faults(&state, key).await?;
+    let mut list = call.api.status.collect_faults(&state, key, filter).await?;
     restrict_faults(&mut list, &call.readable_meshes());
     Ok(list)
 }

@@ -15,7 +15,7 @@ use crate::raft_routes::Noted;
 use crate::server::{Answer, Server};
 
 /// Answers as release 0.1.0 does.
-struct EarlierReplica(Arc<StatusService>);
+pub(crate) struct EarlierReplica(pub(crate) Arc<StatusService>);
 
 impl ReplicaPeers for EarlierReplica {
     fn ask(&self, question: &Value, _: Duration) -> Vec<BoxFuture<'static, ReplicaReply<Value>>> {

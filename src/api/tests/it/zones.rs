@@ -17,6 +17,7 @@ use status::{
 use store::{MemoryStore, Store, Txn};
 
 use crate::raft_routes::Noted;
+use crate::request_rules::EarlierReplica;
 use crate::server::Server;
 
 /// Zones that repeat what they are asked.
@@ -218,4 +219,31 @@ async fn a_preview_is_partial_without_a_zone_of_kuma_or_one_that_is_offline() {
     let report = global().await.local("POST /preview", Some(json!({}))).await.json();
     assert_eq!(report["unknown"][0], json!({"zone": "east", "why": "it runs Kuma", "unsupported": true}));
     assert!(report["unknown"][1]["zone"] == "west" && report["complete"] == false, "{report}");
+}
+
+#[tokio::test]
+async fn peers_filter_their_faults_unless_they_run_an_earlier_release() {
+    let store = Arc::new(MemoryStore::new());
+    let keys = ["web", "db"].map(|name| Key::new(model::registry::MESH_SERVICE, "default", name));
+    put(&store, Key::global(MESH, "default"), &[], json!({})).await;
+    put(&store, Key::global(ZONE, "east"), &[], json!({})).await;
+    for key in &keys {
+        put(&store, key.clone(), &[], json!({"ports": [{"port": 80}]})).await;
+    }
+    let state = store.snapshot();
+    let filter = status::StatusFilter::new("default", state.get(&keys[0]).map(Arc::as_ref));
+    let new_replica = || Settings::default().new_status(Arc::clone(&store) as Arc<dyn Store>);
+    let faults = keys.map(|key| model::Unapplied::new(&key, model::UnappliedReason::InvalidResource, &*key.name));
+    let mut other = new_replica();
+    other.unapplied_sources.push(Arc::new(move || faults.to_vec()));
+    let other = Arc::new(other);
+    let current: Arc<dyn status::ReplicaPeers> = Arc::new(Noted::with(vec![Arc::clone(&other)]));
+    // The zone knows no filter, and its fault has the message "no".
+    for (peers, expected) in [(current, "web no"), (Arc::new(EarlierReplica(other)), "db web no")] {
+        let mut status = new_replica();
+        (status.peers, status.zones) = (Some(peers), Some(Arc::new(Zones(vec!["east"]))));
+        let list = status.collect_faults(&state, None, Some(&filter)).await.unwrap();
+        assert_eq!(Vec::from_iter(list.items.iter().map(|it| &*it.message)).join(" "), expected);
+        assert_eq!(list.unknown, []);
+    }
 }

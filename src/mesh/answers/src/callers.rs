@@ -1,5 +1,7 @@
 //! The possible callers in a mesh, and their names.
 
+use std::collections::HashSet;
+
 use model::kinds::dataplane::ListenerType;
 use model::kinds::matches::{Match, SpiffeMatchType};
 use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
@@ -11,8 +13,10 @@ pub(crate) const WITHOUT_PROXY: &str = "clients without a proxy";
 
 /// The identities in permissions. A prefix ends in `*`.
 pub(crate) fn named_ids<const N: usize>(views: [&MeshView; N]) -> impl Iterator<Item = String> {
-    let ids = matches(views).flat_map(|wanted| &wanted.spiffe_id);
-    ids.map(|id| if id.kind == SpiffeMatchType::Prefix { format!("{}*", id.value) } else { id.value.clone() })
+    let mut seen = HashSet::new();
+    let ids =
+        matches(views).flat_map(|wanted| &wanted.spiffe_id).map(|id| (&id.value, id.kind == SpiffeMatchType::Prefix));
+    ids.filter(move |id| seen.insert(*id)).map(|(id, is_prefix)| if is_prefix { format!("{id}*") } else { id.clone() })
 }
 
 pub(crate) fn is_zone_proxy(entry: &DataplaneEntry) -> bool {

@@ -18,6 +18,7 @@ use model::{Change, Key, Kind};
 use store::{CommitError, Event, KindFilter, MonotonicClock, ReconnectPeriod, Revision, State, Store, Txn, Watch};
 
 use self::commit::RefusedResources;
+use self::forecast::IndexCache;
 use super::index::Index;
 use super::pass::Pass;
 use super::reconcile::{ReconcileState, reconcile_all};
@@ -58,8 +59,8 @@ fn pause_after(computed: Duration) -> Option<Duration> {
 }
 
 /// Runs the controllers during one term of the leader. Returns when the store stops.
-pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, term: u64) {
-    Leader::new(store, settings, term).run().await;
+pub async fn run(store: Arc<dyn Store>, settings: ControllerSettings, cache: IndexCache, term: u64) {
+    Leader { cache, ..Leader::new(store, settings, term) }.run().await;
 }
 
 /// The controllers during one term.
@@ -72,6 +73,7 @@ struct Leader {
     reconcile_state: ReconcileState,
     /// The indexed state; `None` before the first pass.
     indexed: Option<IndexedState>,
+    cache: IndexCache,
     refused: RefusedResources,
 }
 
@@ -147,9 +149,9 @@ impl PassReason {
 
 impl Leader {
     fn new(store: Arc<dyn Store>, settings: ControllerSettings, term: u64) -> Self {
-        let (clock, reconcile_state, refused) = Default::default();
+        let (clock, reconcile_state, cache, refused) = Default::default();
         let clock_jumps = background::watch_clock_jumps();
-        Self { store, settings, term, clock, clock_jumps, reconcile_state, indexed: None, refused }
+        Self { store, settings, term, clock, clock_jumps, reconcile_state, indexed: None, cache, refused }
     }
 
     async fn run(mut self) {
@@ -218,7 +220,7 @@ impl Leader {
     /// Runs one pass, and says when the next one is due without a change. Its work set is kept until the changes are committed.
     async fn pass(&mut self, timed: bool) -> (PassOutcome, Option<Timestamp>) {
         let snapshot = self.store.snapshot();
-        let settings = self.settings.clone();
+        let (settings, cache) = (self.settings.clone(), self.cache.clone());
         let (mut reconcile_state, indexed) = (std::mem::take(&mut self.reconcile_state), self.indexed.take());
         let (now, system_time) = (self.clock.now(), Timestamp::now());
         let retried = self.refused.due(now);
@@ -229,6 +231,7 @@ impl Leader {
                 None => IndexedState::anew(&snapshot, &settings),
             };
             retried.iter().for_each(|key| indexed.repeat(key, &snapshot));
+            cache.store(&snapshot, &indexed.index);
             let mut pass =
                 Pass::new(snapshot, indexed.index.clone(), indexed.work_set.clone(), now).with_system_time(system_time);
             reconcile_all(&mut pass, timed, &settings, &mut reconcile_state);

@@ -29,7 +29,7 @@ pub mod workloads;
 
 pub use identities::local_sources::LocalSources;
 pub use index::{Index, is_status_alone};
-pub use leader_loop::forecast::forecast;
+pub use leader_loop::forecast::{IndexCache, forecast};
 pub use leader_loop::run;
 pub use pass::Pass;
 pub use reconcile::{ReconcileState, reconcile_all};

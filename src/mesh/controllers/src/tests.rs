@@ -51,7 +51,12 @@ impl World {
                    "template": "{{ .DisplayName }}.svc.mesh.local"}),
         );
         let term = world.store.leadership().borrow().term;
-        tokio::spawn(world.stop.clone().run_until_cancelled_owned(run(world.store.clone(), settings, term)));
+        tokio::spawn(world.stop.clone().run_until_cancelled_owned(run(
+            world.store.clone(),
+            settings,
+            Default::default(),
+            term,
+        )));
         world
     }
 

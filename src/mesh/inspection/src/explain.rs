@@ -12,7 +12,7 @@ use model::registry::DATAPLANE;
 use model::{Key, Timestamp, UnappliedReason};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use status::{NoAnswer, Question, is_on_proxy};
+use status::{NoAnswer, Question, StatusFilter, is_on_proxy};
 use store::State;
 
 use crate::config::read_metadata;
@@ -41,6 +41,11 @@ pub(crate) trait ExplainTopic: Serialize + DeserializeOwned + Send + Sync + 'sta
     /// Whether it is about one call.
     const IS_CALL: bool;
 
+    /// The Dataplane, if the faults of no other proxy matter.
+    fn only_proxy(&self) -> Option<&str> {
+        None
+    }
+
     /// # Errors
     /// If a name is unknown or ambiguous.
     fn explain(&self, facts: MeshFacts<'_>) -> Result<Self::Explanation, ExplainError>;
@@ -56,6 +61,11 @@ pub(crate) enum DataplaneTopic {
 impl ExplainTopic for DataplaneTopic {
     type Explanation = DataplaneExplanation;
     const IS_CALL: bool = false;
+
+    fn only_proxy(&self) -> Option<&str> {
+        let Self::Dataplane { name, .. } = self;
+        Some(name)
+    }
 
     fn explain(&self, facts: MeshFacts<'_>) -> Result<DataplaneExplanation, ExplainError> {
         let Self::Dataplane { name, to } = self;
@@ -184,7 +194,8 @@ impl Inspector {
         &self,
         question: ExplainQuestion<T>,
     ) -> Result<T::Explanation, ExplainError> {
-        let mut unapplied = self.status.collect_replica_faults().await;
+        let filter = question.topic.only_proxy().map(|name| StatusFilter::new(&question.mesh, []).with_proxy(name));
+        let mut unapplied = self.status.collect_replica_faults_for(filter.as_ref()).await;
         if T::IS_CALL {
             // It does not concern calls inside the mesh. If a call does bypass the proxy, its route says so.
             unapplied.items.retain(|item| item.reason != UnappliedReason::PassthroughBypassed);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controllers::ControllerSettings;
+use controllers::{ControllerSettings, IndexCache};
 use history::HistoryReader;
 use model::Key;
 use model::labels::Site;
@@ -28,6 +28,8 @@ pub struct Inspector {
     pub envoy_admin: Option<Arc<dyn EnvoyAdmin>>,
     /// The settings of the leader's controllers. Without them, previews lack derived resources.
     pub controllers: Option<ControllerSettings>,
+    /// Shared with the controllers while this replica leads.
+    pub controller_index: IndexCache,
     /// The writes of users at this control plane.
     pub history: HistoryReader,
     /// When calls count as failing or slow.
@@ -50,6 +52,7 @@ impl Inspector {
             view_settings: Arc::new(view_settings),
             envoy_admin: None,
             controllers: None,
+            controller_index: IndexCache::default(),
             history,
             traffic_thresholds: TrafficThresholds::default(),
             tolerated_services: Vec::new(),

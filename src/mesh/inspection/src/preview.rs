@@ -52,7 +52,7 @@ impl Inspector {
     pub fn preview_draft(&self, draft: &mut DraftState) -> Result<ZoneEffects, EffectsError> {
         let mut effects = ZoneEffects::default();
         if let Some(settings) = &self.controllers
-            && !controllers::forecast(draft, settings)?
+            && !controllers::forecast(draft, settings, &self.controller_index)?
         {
             effects.not_covered.push("some derived resources: preview fewer MeshIdentities at a time".to_owned());
         }

@@ -10,8 +10,8 @@ use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use status::{
-    AdminPageQuestion, Dispatcher, ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion,
-    ZoneTrafficQuestion,
+    AdminPageQuestion, Dispatcher, FilteredFaultsQuestion, ProxyConfigQuestion, ZoneFaultsQuestion,
+    ZonePropagationQuestion, ZoneTrafficQuestion,
 };
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 
@@ -33,7 +33,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
 fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatcher<'a> {
     let (status, state) = (&*zone.status, || zone.status.store.snapshot());
     dispatcher
-        .on(|_: ZoneFaultsQuestion| status.report_faults_to_global())
+        .on(|_: ZoneFaultsQuestion| status.report_faults_to_global(None))
+        .on(|FilteredFaultsQuestion(filter)| status.report_faults_to_global(Some(filter)))
         .try_on(|question: ZonePropagationQuestion| async move {
             status.report_propagation_to_global(question).await.map(Some)
         })
@@ -123,6 +124,7 @@ mod tests {
             (r#"{"history":{"count":1}}"#, r#""total":0"#),
             (r#"{"change":{"revision":1}}"#, "null"),
             (r#"{"preview":[]}"#, r#""notCovered":[]"#),
+            (r#"{"filteredFaults":{"mesh":"m","services":["web"]}}"#, r#""items":[]"#),
             (r#"{"newer":{}}"#, "this zone does not know the question: upgrade it"),
         ] {
             let answer = zone.answer(LinkQuestion::Query(query.to_owned())).await;

@@ -117,7 +117,7 @@ impl StatusService {
     }
 }
 
-fn time_limit<Q: Question>(question: &Q) -> Duration {
+pub(crate) fn time_limit<Q: Question>(question: &Q) -> Duration {
     timeout::shorten(Q::TIMEOUT.saturating_add(question.wait()))
 }
 

@@ -5,7 +5,7 @@ use std::future::ready;
 use serde_json::Value;
 
 use crate::ask::ForwardToZone;
-use crate::faults::collect::ReplicaFaultsQuestion;
+use crate::faults::collect::{FilteredReplicaFaultsQuestion, ReplicaFaultsQuestion};
 use crate::faults::features::{FeaturesQuestion, name_features};
 use crate::propagation::own::ReplicaPropagationQuestion;
 use crate::questions::dispatch::Dispatcher;
@@ -23,6 +23,7 @@ impl StatusService {
         let (running, zones) = (self.running.as_deref(), self.zones.as_deref());
         let dispatcher = Dispatcher::new(message.to_string())
             .on(|_: ReplicaFaultsQuestion| ready(self.own_faults()))
+            .on(|FilteredReplicaFaultsQuestion(filter)| ready(Some(self.list_own_faults(Some(&filter)))))
             .on(|_: FeaturesQuestion| ready(Some(name_features())))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
             .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh)))

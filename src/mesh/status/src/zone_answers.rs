@@ -8,6 +8,7 @@ use store::{Revision, State};
 
 use crate::propagation::own::{Awaited, WAIT_MAX};
 use crate::propagation::replicas;
+use crate::questions::filter::StatusFilter;
 use crate::questions::zone_questions::ZonePropagationQuestion;
 use crate::service::{StatusError, StatusService};
 
@@ -17,9 +18,9 @@ impl StatusService {
         zones::flow::name_at_global(resource, self.site.zone().unwrap_or_default())
     }
 
-    /// Answers [`crate::ZoneFaultsQuestion`].
-    pub async fn report_faults_to_global(&self) -> UnappliedList {
-        let mut list = self.collect_replica_faults().await;
+    /// Answers [`crate::ZoneFaultsQuestion`] and [`crate::FilteredFaultsQuestion`].
+    pub async fn report_faults_to_global(&self, filter: Option<StatusFilter>) -> UnappliedList {
+        let mut list = self.collect_replica_faults_for(filter.as_ref()).await;
         let names = GlobalNames { state: &self.store.snapshot(), status: self };
         list.all_mut().for_each(|item| *item = names.replace_item(std::mem::take(item)));
         for group in list.replicas.iter_mut().flat_map(|replica| replica.credentials.iter_mut().flatten()) {
@@ -39,7 +40,7 @@ impl StatusService {
         let running = self.running.as_ref().ok_or(StatusError::NoProxies)?;
         let awaited = if question.newest { Awaited::Newest } else { Awaited::Revision(Revision(question.revision)) };
         let wait = Duration::from_millis(question.wait_ms).min(WAIT_MAX);
-        let mut total = replicas::collect(self, &**running, &awaited, wait).await;
+        let mut total = replicas::collect(self, &**running, &awaited, wait, question.filter).await;
         let names = GlobalNames { state: &self.store.snapshot(), status: self };
         for proxies in &mut total.propagation.acknowledged_by {
             for name in proxies.altered.iter_mut().chain(&mut proxies.undetermined) {

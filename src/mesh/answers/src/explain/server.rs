@@ -101,7 +101,7 @@ pub(crate) fn instances<'a>(
             members.filter_map(|it| Some(instances(view, it, it.port(&port.section)?))).flatten().collect()
         }
         Details::External(_) => {
-            let egresses = view.dataplanes().flat_map(|entry| {
+            let egresses = view.zone_proxies().flat_map(|entry| {
                 let listeners = zone_listeners(&entry.spec, ListenerType::ZoneEgress);
                 listeners.into_iter().map(move |it| instance(entry, &it.address, it.port))
             });

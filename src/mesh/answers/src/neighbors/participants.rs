@@ -56,7 +56,7 @@ pub fn participants(view: &MeshView, service: &Kri) -> Participants {
     let own = own.into_iter().map(|(caller, ports)| {
         (party(caller), ports.into_iter().map(|(kri, section)| kri.with_section(section).to_string()).collect())
     });
-    let all: BTreeSet<_> = view.dataplanes().filter(|it| !is_zone_proxy(it)).map(|it| identify(it)).collect();
+    let all: BTreeSet<_> = view.sample_workloads(|it| !is_zone_proxy(it)).into_iter().map(|it| identify(it)).collect();
     Participants { own: own.collect(), workloads: all.into_iter().map(party).collect() }
 }
 

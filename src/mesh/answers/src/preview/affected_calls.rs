@@ -1,12 +1,13 @@
 //! Narrows down the calls whose outcome can change. Pairs are in the order before and after.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::registry::{
     DATAPLANE, MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_IDENTITY,
     MESH_METRIC, MESH_RATE_LIMIT, MESH_RETRY, MESH_TIMEOUT, MESH_TLS, MESH_TRACE, MESH_TRAFFIC_PERMISSION, MESH_TRUST,
 };
-use model::{Change, Kind, Kri};
+use model::{Change, Key, Kind, Kri};
 use xds::view::DataplaneEntry;
 use xds::{MeshView, ProxyConfig, Touched};
 
@@ -36,15 +37,31 @@ pub(super) fn find_changed_servers(after: &MeshView, changes: &[Change], touched
     let keys = || changes.iter().map(|change| &change.key);
     let changes_access =
         keys().any(|key| [MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_TRUST].contains(&key.kind));
-    let written: BTreeSet<_> = keys().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
-    if !changes_access && written.is_empty() {
-        return BTreeSet::new();
-    }
-    let is_changed = |name: &str| written.contains(name) || changes_access && touched.contains(name);
-    let changed = after.destinations().filter(|service| {
-        service.ports.iter().any(|port| instances(after, service, port).values().any(|it| is_changed(it.entry.name())))
+    let written = Touched::Some(keys().filter(|key| key.kind == DATAPLANE).map(|key| Arc::clone(&key.name)).collect());
+    let servers = if changes_access { written.or(touched.clone()) } else { written };
+    let changed = after.list_destinations(&after.find_served(&servers)).into_iter().filter(|service| {
+        service
+            .ports
+            .iter()
+            .any(|port| instances(after, service, port).values().any(|it| servers.contains(it.entry.name())))
     });
     changed.map(|service| service.kri.clone()).collect()
+}
+
+/// The ports whose calls can change if nothing but endpoints and `servers` differ for their callers; otherwise `None`.
+pub(super) fn find_changed_ports(
+    [before, after]: [&MeshView; 2],
+    changed: &[&Key],
+    servers: &BTreeSet<Kri>,
+) -> Option<BTreeSet<Kri>> {
+    if before.ports_version() != after.ports_version()
+        || changed.iter().any(|key| key.kind != DATAPLANE && !key.kind.is_destination)
+    {
+        return None;
+    }
+    let written = changed.iter().filter_map(|key| after.resource(key)).map(|it| Kri::from_resource(it));
+    let others = after.endpoints_changed_since(before.endpoints_version())?.chain(servers).cloned();
+    after.find_ports_leading_to(&written.chain(others).collect())
 }
 
 /// Proxies that share their outbounds.

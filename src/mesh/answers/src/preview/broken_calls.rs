@@ -2,14 +2,15 @@
 //!
 //! Listeners and clusters that proxies share are read once. Only the handshake and the permission are checked for each workload.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use api_types::{AffectedCaller, BrokenCalls, Excerpt};
-use model::Kri;
 use model::kinds::dataplane::ListenerType;
 use model::registry::{MESH_HTTP_ROUTE, MESH_PROXY_PATCH, MESH_SERVICE, MESH_TCP_ROUTE};
+use model::{Change, Kri};
 use xds::names::port_of_cluster;
 use xds::view::{Destination, Port};
 use xds::{MeshView, ProxyResource, Redactor, ResourceType};
@@ -23,6 +24,8 @@ use crate::explain::{MeshFacts, NO_ROUTE, describe_port};
 const PERCENT_MIN: f64 = 1e-6;
 /// So many of the calls with an unknown outcome are named, and the others counted.
 const UNCHECKED_MAX: usize = 5;
+/// The resources that decide where a call ends.
+const CALL_TYPES: [ResourceType; 3] = [ResourceType::Listener, ResourceType::Cluster, ResourceType::Endpoint];
 
 /// A port that exists before the changes.
 struct CalledPort<'a> {
@@ -86,26 +89,37 @@ pub(super) struct CallComparison<'a> {
 type Callers = BTreeSet<(bool, String)>;
 
 impl<'a> CallComparison<'a> {
-    pub(super) fn new(before: &'a MeshView, after: MeshFacts<'a>, changed_servers: &BTreeSet<Kri>) -> Self {
-        let ports = before.destinations().flat_map(|service| {
-            service.ports.iter().map(move |port| {
-                let described = describe_port(service, port);
-                let successor = after
-                    .view
-                    .destination(&service.kri)
-                    .and_then(|new| Some((&**new, new.ports.iter().find(|it| it.number == port.number)?)));
-                let new_listener = successor.map(|(service, port)| service.port_kri(port).to_string());
-                CalledPort {
-                    service,
-                    port,
-                    successor,
-                    new_listener,
-                    kri: service.port_kri(port),
-                    resource: described.kri,
-                    name: described.name,
-                }
-            })
-        });
+    pub(super) fn new(
+        before: &'a MeshView,
+        after: MeshFacts<'a>,
+        changed_servers: &BTreeSet<Kri>,
+        classes: &[CallerClass<'a>],
+    ) -> Self {
+        let listeners = classes.iter().flat_map(|class| class.configs[0].resources(ResourceType::Listener).iter());
+        let names: BTreeSet<_> = listeners.map(|it| &it.resource.name).collect();
+        let called = names.into_iter().filter_map(|name| Some(Kri::parse(name)?.with_section("")));
+        let ports = before
+            .list_destinations(&called.chain(changed_servers.iter().cloned()).collect())
+            .into_iter()
+            .flat_map(|service| {
+                service.ports.iter().map(move |port| {
+                    let described = describe_port(service, port);
+                    let successor = after
+                        .view
+                        .destination(&service.kri)
+                        .and_then(|new| Some((&**new, new.ports.iter().find(|it| it.number == port.number)?)));
+                    let new_listener = successor.map(|(service, port)| service.port_kri(port).to_string());
+                    CalledPort {
+                        service,
+                        port,
+                        successor,
+                        new_listener,
+                        kri: service.port_kri(port),
+                        resource: described.kri,
+                        name: described.name,
+                    }
+                })
+            });
         let ports: Rc<[_]> = ports.collect();
         let changed = ports.iter().filter(|it| changed_servers.contains(&it.service.kri));
         Self {
@@ -125,7 +139,7 @@ impl<'a> CallComparison<'a> {
     pub(super) fn add_class(&mut self, class: &CallerClass<'a>) {
         self.scope_messages.clear();
         let [before, after] = class.configs;
-        let types = [ResourceType::Listener, ResourceType::Cluster, ResourceType::Endpoint].into_iter();
+        let types = CALL_TYPES.into_iter();
         let changed: BTreeSet<&str> =
             types.flat_map(|ty| before.resources(ty).differences(after.resources(ty))).map(|it| &**it).collect();
         let gateways = class.entries.map(|entry| entry.gateway.as_deref());
@@ -137,6 +151,10 @@ impl<'a> CallComparison<'a> {
                 self.add_calls(class, &Called::Url(url.to_string(), Kri::from_resource(&gateway.resource)), &routing);
             }
         }
+        // A listener that differs only in the address or the labels of the proxy sends calls to the same cluster.
+        let is_replaced = |name: &str| {
+            CALL_TYPES.into_iter().any(|ty| address_of(before.get(ty, name)) != address_of(after.get(ty, name)))
+        };
         let [http, tcp, patches] =
             [MESH_HTTP_ROUTE, MESH_TCP_ROUTE, MESH_PROXY_PATCH].map(|kind| self.facts.rules(class.entries[1], kind));
         let may_be_routed =
@@ -146,7 +164,10 @@ impl<'a> CallComparison<'a> {
             let Some(old) = before.get(ResourceType::Listener, &called.resource) else { continue };
             let is_changed =
                 |name: &str| class.has_new_ids || changed.contains(name) || self.changed_servers.contains(name);
-            if !is_changed(&called.resource) && !may_be_routed(&called.kri) {
+            let name = called.resource.as_str();
+            let is_affected =
+                class.has_new_ids || self.changed_servers.contains(name) || changed.contains(name) && is_replaced(name);
+            if !is_affected && !may_be_routed(&called.kri) {
                 continue;
             }
             let listeners =
@@ -235,17 +256,18 @@ impl<'a> CallComparison<'a> {
     }
 
     /// Compares the calls that arrive from other zones, and from clients without a proxy.
-    pub(super) fn add_foreign_callers(&mut self) {
+    pub(super) fn add_foreign_callers(&mut self, changes: &[Change]) {
         if self.changed_servers.is_empty() {
             return;
         }
-        let has_ingress = self.views[0].dataplanes().any(|it| it.spec.has_listener(ListenerType::ZoneIngress));
-        let mut callers = if has_ingress {
-            permissions::callers(self.views, true)
-        } else {
-            [permissions::Caller::without_proxy()].into()
-        };
-        callers.retain(|caller| caller.is_foreign);
+        let has_ingress = self.views[0].zone_proxies().any(|it| it.spec.has_listener(ListenerType::ZoneIngress));
+        let callers = LazyCell::new(|| {
+            if has_ingress {
+                permissions::callers(self.views, changes)
+            } else {
+                [permissions::Caller::without_proxy()].into()
+            }
+        });
         for (at, called) in self.ports.iter().enumerate() {
             let is_changed = called.kri.kind == MESH_SERVICE && self.changed_servers.contains(&called.resource);
             let Some((service, port)) = called.successor.filter(|_| is_changed) else { continue };
@@ -254,8 +276,11 @@ impl<'a> CallComparison<'a> {
                 continue;
             }
             let backends = [old, Backend::for_foreign_callers(self.views[1], service, port)];
+            if backends[0].is_uniform_with(&backends[1]) {
+                continue;
+            }
             let targets = backends.map(|backend| vec![(Target::Backend(Rc::new(backend)), 100.0)]);
-            for caller in &callers {
+            for caller in callers.iter().filter(|caller| caller.is_foreign) {
                 if let Some(failure) = find_new_failure(&targets, &caller.ids, &called.name) {
                     self.broken
                         .entry((Called::Port(at), failure, BTreeSet::new()))

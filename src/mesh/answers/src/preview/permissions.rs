@@ -3,10 +3,12 @@
 //! Each distinct caller is checked once against each distinct set of rules. Pairs are in the order before and after.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use api_types::{AccessDecision, AccessReason, CallChange, Excerpt};
 use model::kinds::dataplane::ListenerType;
-use model::kinds::mesh_traffic_permission::PermissionEntry;
+use model::kinds::matches::SpiffeMatchType;
+use model::kinds::mesh_traffic_permission::{MeshTrafficPermission, PermissionEntry};
 use model::registry::{
     DATAPLANE, MESH_EXTERNAL_AUTHORIZATION, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_REQUEST_AUTHENTICATION,
     MESH_TLS, MESH_TRAFFIC_PERMISSION,
@@ -99,7 +101,7 @@ fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (
     {
         return Default::default();
     }
-    let callers = callers(views, may_change_ids);
+    let callers = callers(views, changes);
     let has_new_id = callers.iter().any(|caller| caller.ids[0] != caller.ids[1]);
     (callers, servers(views, if has_new_id { &Touched::All } else { touched }))
 }
@@ -173,21 +175,27 @@ impl Servers {
 }
 
 /// The workloads of the zone, the services of other zones, the identities in permissions, and clients without a proxy.
-pub(super) fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> BTreeSet<Caller> {
-    let mut callers = BTreeSet::new();
-    for old in before.dataplanes().filter(|entry| !is_zone_proxy(entry)) {
-        let Some(new) = after.dataplane(old.name()) else { continue };
-        let id = identity_of(after, new);
-        let former = if may_change_ids { identity_of(before, old) } else { id.clone() };
-        callers.insert(Caller { is_foreign: false, name: workload(new), ids: [former, id] });
-    }
-    let mut others = BTreeSet::new();
-    for service in after.destinations().filter(|service| !service.is_local) {
-        if let Details::Service { spiffe_ids, .. } = &service.details {
-            others.extend(spiffe_ids.iter().cloned());
+/// Some that the changes cannot affect are left out.
+pub(super) fn callers(views @ [before, after]: [&MeshView; 2], changes: &[Change]) -> BTreeSet<Caller> {
+    let changes_identities = changes.iter().any(|it| it.key.kind == MESH_IDENTITY);
+    let written = changes.iter().filter(|it| it.key.kind == DATAPLANE).map(|it| Arc::clone(&it.key.name));
+    let changed = if changes_identities { Touched::All } else { Touched::Some(written.collect()) };
+    let (mut callers, only) = (BTreeSet::new(), list_changed_ids(views, changes));
+    for entry in after.sample_workloads(|entry| !changed.contains(entry.name()) && !is_zone_proxy(entry)) {
+        let id = identity_of(after, entry);
+        if only.as_ref().is_none_or(|only| id.as_ref().is_some_and(|id| only.contains(id))) {
+            callers.insert(Caller { is_foreign: false, name: workload(entry), ids: [id.clone(), id] });
         }
     }
-    others.extend(named_ids([before, after]));
+    for old in before.list_touched(&changed).into_iter().filter(|entry| !is_zone_proxy(entry)) {
+        let Some(new) = after.dataplane(old.name()) else { continue };
+        callers.insert(Caller {
+            is_foreign: false,
+            name: workload(new),
+            ids: [identity_of(before, old), identity_of(after, new)],
+        });
+    }
+    let mut others = only.unwrap_or_else(|| list_other_ids(views));
     for id in callers.iter().flat_map(|caller| &caller.ids).flatten() {
         others.remove(id);
     }
@@ -200,12 +208,43 @@ pub(super) fn callers([before, after]: [&MeshView; 2], may_change_ids: bool) -> 
     callers
 }
 
+/// The SPIFFE IDs of the services of other zones, and those in permissions.
+fn list_other_ids(views: [&MeshView; 2]) -> BTreeSet<String> {
+    let mut ids: BTreeSet<_> = named_ids(views).collect();
+    for service in views[1].destinations().filter(|service| !service.is_local) {
+        if let Details::Service { spiffe_ids, .. } = &service.details {
+            ids.extend(spiffe_ids.iter().cloned());
+        }
+    }
+    ids
+}
+
+/// The SPIFFE IDs in the changed permissions; `None` if the changes can affect other callers too.
+fn list_changed_ids(views: [&MeshView; 2], changes: &[Change]) -> Option<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
+    for view in views {
+        // A server that may not call its authorization service refuses all callers. So does one with an invalid permission.
+        if view.policies().for_kind(MESH_EXTERNAL_AUTHORIZATION).is_some() || view.policies().invalid().next().is_some()
+        {
+            return None;
+        }
+        for resource in changes.iter().filter_map(|change| view.resource(&change.key)) {
+            for wanted in resource.spec::<MeshTrafficPermission>()?.entries().map(PermissionEntry::callers) {
+                let id =
+                    wanted.spiffe_id.as_ref().filter(|id| id.kind == SpiffeMatchType::Exact && wanted.sni.is_none())?;
+                ids.insert(id.value.clone());
+            }
+        }
+    }
+    Some(ids)
+}
+
 /// The inbounds and egress listeners that these proxies have in both views.
 fn servers(views @ [before, after]: [&MeshView; 2], touched: &Touched) -> Vec<Servers> {
     let external = after.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
     let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| Some(it.port_kri(port)))).collect();
     let (by_inbound, mut classes) = (services_by_inbound(views), BTreeMap::new());
-    for old in before.dataplanes().filter(|entry| touched.contains(entry.name())) {
+    for old in before.list_touched(touched) {
         let Some(new) = after.dataplane(old.name()) else { continue };
         let (former, egresses) = (InboundAccess::all(before, old), zone_listeners(&new.spec, ListenerType::ZoneEgress));
         for (inbound, access) in InboundAccess::all(after, new) {

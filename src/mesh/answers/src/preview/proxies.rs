@@ -6,8 +6,8 @@ use std::sync::Arc;
 use api_types::{BrokenCalls, ClosedConnections, Excerpt, MeshEffect};
 use model::kinds::mesh_identity::MeshIdentity;
 use model::kinds::references::source_fields;
-use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY};
-use model::{Change, Unapplied};
+use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION};
+use model::{Change, Kri, Unapplied};
 use xds::bootstrap::ProxyMetadata;
 use xds::json::JsonError;
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs, Redactor, Touched, WorkloadIdentity, generate};
@@ -62,6 +62,10 @@ impl ComparedProxy {
         self.configs[side] = generate(view, &self.inputs, &mut self.cache);
     }
 
+    fn has_changed_problems(&self) -> bool {
+        matches!(&self.configs, [Some(before), Some(after)] if before.unapplied != after.unapplied)
+    }
+
     /// Whether a listener for calls is replaced or removed.
     fn has_changed_listeners(&self) -> bool {
         let [Some(before), Some(after)] = &self.configs else { return false };
@@ -102,27 +106,9 @@ pub fn compare(
 ) -> Result<MeshComparison, JsonError> {
     let (after, touched) = before.fold(changes);
     let views = [before, &after];
-    let all: BTreeSet<&str> = views.into_iter().flat_map(MeshView::dataplanes).map(|entry| &**entry.name()).collect();
-    let names: Vec<_> = all.iter().copied().filter(|name| touched.contains(name)).collect();
-    let held = || changes.iter().map(|change| &change.key).filter(|key| MeshView::holds(before.mesh(), key));
-    let is_of_services = held().all(|key| key.kind == DATAPLANE || key.kind.is_destination);
-    let written: BTreeSet<_> = held().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
-    let is_only_caller = |name: &str| is_of_services && !written.contains(name);
-    let proxy = |name: &&str| {
-        let cache = if is_only_caller(name) { ProxyCache::without_own_parts() } else { ProxyCache::default() };
-        ComparedProxy::new(ProxyInputs::new(name, metadata(name)), cache)
-    };
-    let mut proxies: Vec<_> = names.iter().map(proxy).collect();
-    let changes_identities = held().any(|key| key.kind == MESH_IDENTITY);
-    // One view after the other: a shared part is dropped with its last user.
-    for (side, view) in views.into_iter().enumerate() {
-        for proxy in &mut proxies {
-            if side == 0 || changes_identities || written.contains(&*proxy.inputs.dataplane) {
-                proxy.identify(view);
-            }
-            proxy.generate(side, view);
-        }
-    }
+    let servers = affected_calls::find_changed_servers(&after, changes, &touched);
+    let proxies = generate_touched(views, changes, &touched, &servers, &metadata);
+    let names: Vec<_> = proxies.iter().map(|proxy| &*proxy.inputs.dataplane).collect();
     let secrets = views.map(secrets_of);
     let mut differences = Differences::new(&secrets);
     for (number, proxy) in proxies.iter().enumerate() {
@@ -130,7 +116,8 @@ pub fn compare(
     }
     let (changed_proxies, groups) = differences.finish(&names);
     let [denied_calls, allowed_calls] = permissions::compare(views, changes, &touched);
-    let (broken_calls, unchecked_calls) = compare_calls(views, changes, &touched, &proxies, &metadata, &secrets);
+    let (broken_calls, unchecked_calls) =
+        compare_calls(views, changes, &touched, &servers, &proxies, &metadata, &secrets);
     let running = proxies.iter().filter(|proxy| proxy.has_changed_listeners() && is_online(&proxy.inputs.dataplane));
     let closed_connections = list_closed_connections(views, running);
     let mut unapplied = new_problems(views, changes, &proxies);
@@ -142,7 +129,8 @@ pub fn compare(
     });
     Ok(MeshComparison {
         effect: MeshEffect {
-            total_proxies: all.len(),
+            total_proxies: before.count_dataplanes()
+                + names.iter().filter(|name| before.dataplane(name).is_none()).count(),
             changed_proxies,
             groups,
             broken_calls,
@@ -158,11 +146,54 @@ pub fn compare(
     })
 }
 
+/// The touched proxies by name, with at least the parts of their configurations that can differ.
+fn generate_touched(
+    views @ [before, after]: [&MeshView; 2],
+    changes: &[Change],
+    touched: &Touched,
+    servers: &BTreeSet<Kri>,
+    metadata: &dyn Fn(&str) -> Arc<ProxyMetadata>,
+) -> Vec<ComparedProxy> {
+    let held: Vec<_> =
+        changes.iter().map(|change| &change.key).filter(|key| MeshView::holds(before.mesh(), key)).collect();
+    let keeps_own_parts =
+        held.iter().all(|key| [DATAPLANE, MESH_TRAFFIC_PERMISSION].contains(&key.kind) || key.kind.is_destination);
+    let changes_identities = held.iter().any(|key| key.kind == MESH_IDENTITY);
+    let written: BTreeSet<_> = held.iter().filter(|key| key.kind == DATAPLANE).map(|key| &*key.name).collect();
+    let names: BTreeSet<_> =
+        views.into_iter().flat_map(|view| view.list_touched(touched)).map(|it| &**it.name()).collect();
+    let generate_all = |ports: Option<&Arc<BTreeSet<Kri>>>| {
+        let choose_cache = |name: &str| match ports {
+            _ if !keeps_own_parts || written.contains(name) => ProxyCache::default(),
+            Some(ports) if before.has_same_scope(after, name) => ProxyCache::for_calls_to(ports),
+            _ => ProxyCache::without_own_parts(),
+        };
+        let mut proxies = Vec::from_iter(
+            names.iter().map(|name| ComparedProxy::new(ProxyInputs::new(name, metadata(name)), choose_cache(name))),
+        );
+        // One view after the other: a shared part is dropped with its last user.
+        for (side, view) in views.into_iter().enumerate() {
+            for proxy in &mut proxies {
+                if side == 0 || changes_identities || written.contains(&*proxy.inputs.dataplane) {
+                    proxy.identify(view);
+                }
+                proxy.generate(side, view);
+            }
+        }
+        proxies
+    };
+    let narrowed =
+        affected_calls::find_changed_ports(views, &held, servers).map(|ports| generate_all(Some(&Arc::new(ports))));
+    // Only the other outbounds tell whether a problem is new.
+    narrowed.filter(|all| !all.iter().any(ComparedProxy::has_changed_problems)).unwrap_or_else(|| generate_all(None))
+}
+
 /// The broken calls, and those whose outcome is unknown. `proxies` are the touched ones.
 fn compare_calls(
     views @ [before, after]: [&MeshView; 2],
     changes: &[Change],
     touched: &Touched,
+    servers: &BTreeSet<Kri>,
     proxies: &[ComparedProxy],
     metadata: &dyn Fn(&str) -> Arc<ProxyMetadata>,
     secrets: &[Redactor],
@@ -170,12 +201,11 @@ fn compare_calls(
     if !affected_calls::may_change_outcomes(changes) {
         return Default::default();
     }
-    let servers = affected_calls::find_changed_servers(after, changes, touched);
-    let users = after.users_of(&servers);
-    let untouched =
-        after.dataplanes().map(|it| it.name()).filter(|name| users.contains(name) && !touched.contains(name));
-    let untouched = untouched.map(|name| {
-        let mut proxy = ComparedProxy::new(ProxyInputs::new(name, metadata(name)), ProxyCache::without_own_parts());
+    let ports = after.find_ports_leading_to(servers).map(Arc::new);
+    let users = after.list_touched(&after.users_of(servers)).into_iter().map(|it| it.name());
+    let untouched = users.filter(|name| !touched.contains(name)).map(|name| {
+        let cache = ports.as_ref().map_or_else(ProxyCache::without_own_parts, ProxyCache::for_calls_to);
+        let mut proxy = ComparedProxy::new(ProxyInputs::new(name, metadata(name)), cache);
         proxy.identify(after);
         proxy.generate(1, after);
         proxy.configs[0] = proxy.configs[1].clone();
@@ -187,11 +217,10 @@ fn compare_calls(
         .chain(&untouched)
         .filter_map(|it| Some((&*it.inputs.dataplane, [it.configs[0].as_deref()?, it.configs[1].as_deref()?])));
     let facts = MeshFacts { view: after, metadata: &|key| metadata(&key.name), caveats: &|_| Vec::new() };
-    let mut comparison = CallComparison::new(before, facts, &servers);
-    for class in affected_calls::classify_callers(views, callers) {
-        comparison.add_class(&class);
-    }
-    comparison.add_foreign_callers();
+    let classes = affected_calls::classify_callers(views, callers);
+    let mut comparison = CallComparison::new(before, facts, servers, &classes);
+    classes.iter().for_each(|class| comparison.add_class(class));
+    comparison.add_foreign_callers(changes);
     comparison.finish(secrets)
 }
 
@@ -235,11 +264,7 @@ fn new_problems(
     proxies: &[ComparedProxy],
 ) -> Vec<(Unapplied, Option<String>)> {
     let changed: BTreeSet<_> = changes.iter().map(|change| &change.key).collect();
-    let mut of_mesh = after.unapplied();
-    if of_mesh.iter().any(|item| !changed.contains(&item.key)) {
-        let known = before.unapplied();
-        of_mesh.retain(|item| changed.contains(&item.key) || known.binary_search(item).is_err());
-    }
+    let of_mesh = after.list_newly_unapplied(before, changes);
     let mut listed: BTreeSet<_> = of_mesh.iter().map(|item| (item.key.clone(), item.reason)).collect();
     let mut found: Vec<_> = of_mesh.into_iter().map(|item| (item, None)).collect();
     for proxy in proxies {

@@ -4,8 +4,9 @@ use api_types::MeshEffect;
 use model::Change;
 use serde_json::{Value, json};
 use traffic::{CallerHistory, PortSection};
+use xds::MeshView;
 
-use super::{CallRates, compare, omit_active_callers, rank_by_rate};
+use super::{CallRates, MeshComparison, compare, omit_active_callers, rank_by_rate};
 use crate::explain::tests::{
     DOMAIN, ask, identity, inbound, named, permission, proxy, resource, route, select, service, split, trust, with,
     zone_proxy,
@@ -15,14 +16,22 @@ use crate::observed::list_newly_denied;
 /// The mesh also has a service `canary`. A written document with the field `deleted` is deleted.
 pub(crate) fn preview(stored: &[Value], written: &[Value]) -> MeshEffect {
     ask(&[&[proxy("canary", 3), service("canary", 3, "http")], stored].concat(), |facts| {
-        let change = |document: &Value| {
-            let new = resource(document);
-            let before = facts.view.resource(&new.key).cloned();
-            Change { key: new.key.clone(), before, after: document.get("deleted").is_none().then_some(new) }
-        };
-        let changes: Vec<_> = written.iter().map(change).collect();
-        compare(facts.view, &changes, |_| Default::default(), |_| true).unwrap().effect
+        // It changes nothing, but all proxies are generated in full, and all resources and callers are checked.
+        let unused =
+            named("MeshOpenTelemetryBackend", "unused", json!({"endpoint": {"address": "10.9.9.9", "port": 4317}}));
+        let [found, whole] = [written, &[written, &[unused]].concat()].map(|it| compare_documents(facts.view, it));
+        assert_eq!((&found.effect, &found.unapplied), (&whole.effect, &whole.unapplied));
+        found.effect
     })
+}
+
+fn compare_documents(view: &MeshView, written: &[Value]) -> MeshComparison {
+    let change = |document: &Value| {
+        let new = resource(document);
+        let before = view.resource(&new.key).cloned();
+        Change { key: new.key.clone(), before, after: document.get("deleted").is_none().then_some(new) }
+    };
+    compare(view, &Vec::from_iter(written.iter().map(change)), |_| Default::default(), |_| true).unwrap()
 }
 
 /// Each case has the stored resources, a write, and the start of what it does to the calls of `caller` to `api`.
@@ -246,5 +255,68 @@ fn only_an_idle_caller_is_also_named_with_its_last_call() {
         rank_by_rate(&mut effect.broken_calls, Some(&rates));
         omit_active_callers(&mut effect);
         assert_eq!(effect.denied_callers.total, seen);
+    }
+}
+
+fn permit(server: &str, callers: &[&str]) -> Value {
+    let allow =
+        callers.iter().map(|it| json!({"spiffeID": {"type": "Exact", "value": format!("{DOMAIN}/workload/{it}")}}));
+    let document = inbound("MeshTrafficPermission", server, json!({"allow": Vec::from_iter(allow)}));
+    with(document, "spec.targetRef", json!({"kind": "Dataplane", "labels": {"kuma.io/workload": server}}))
+}
+
+/// A mesh in which proxies get only the services that permit them.
+fn scoped_mesh() -> Vec<Value> {
+    vec![
+        permission("all", "allow", "/nobody"),
+        named("MeshScope", "s", json!({"default": {"mode": "Permitted"}})),
+        permit("api", &["web", "guest"]),
+        proxy("web", 5),
+        proxy("api", 6),
+    ]
+}
+
+fn small_changes() -> [Value; 4] {
+    [
+        with(proxy("api", 2), "spec.networking.address", json!("10.0.1.2")),
+        proxy("api", 7),
+        permit("api", &["web", "canary"]),
+        with(service("api", 8, "http"), "name", json!("second")),
+    ]
+}
+
+#[test]
+fn small_changes_have_the_effects_that_a_comparison_of_everything_finds() {
+    let routed = vec![split(&[("api", 1), ("canary", 1)]), permit("canary", &["web"])];
+    let by_instance = vec![identity(json!({"kuma.io/display-name": "api-2"}))];
+    let others = [
+        deleted(proxy("canary", 3)),
+        with(proxy("web", 1), "spec.networking.address", json!("10.0.1.1")),
+        with(proxy("other", 1), "name", json!("web-1")),
+        permit("api", &["canary"]),
+        permit("canary", &["api"]),
+    ];
+    for stored in [vec![], routed, by_instance, vec![zone_proxy("ZoneIngress")]] {
+        for written in small_changes().into_iter().chain(others.clone()) {
+            preview(&[scoped_mesh(), stored.clone()].concat(), &[written]);
+        }
+    }
+}
+
+#[test]
+fn the_cost_of_a_small_change_does_not_grow_with_the_mesh() {
+    let measure = |others: u8, caller: &str, written: &Value| {
+        let others = (100..100 + others).flat_map(|number| {
+            let name = format!("other{number}");
+            [proxy(&name, number), service(&name, number, "http"), permit(&name, &[caller])]
+        });
+        ask(&Vec::from_iter(others.chain(scoped_mesh())), |facts| {
+            compare_documents(facts.view, std::slice::from_ref(written));
+            facts.view.counters()
+        })
+    };
+    // Except for a new service, the other outbounds of the callers do not count either.
+    for (written, caller) in small_changes().iter().zip(["web", "web", "web", "guest"]) {
+        assert_eq!(measure(2, caller, written), measure(40, caller, written), "{written}");
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn reconcile(
 ) {
     let (state, now) = (pass.state(), pass.now());
     let term_start = *term.term_start.get_or_insert(now);
-    let retires = term.next_retirement <= now;
+    let retires = term.next_retirement <= now && !pass.is_forecast();
     term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
     let dataplanes: Vec<_> = if timed || retires {
         state.list_kind(DATAPLANE).collect()

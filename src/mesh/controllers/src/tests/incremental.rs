@@ -269,3 +269,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_forecast_indexes_only_the_changes_since_the_last_one() {
+    let (mut state, cache) = (Zone::new().state, crate::IndexCache::default());
+    let count_indexed = |state: &mut State, name: &str| {
+        let spec = DATAPLANE.codec.admit(json!({"networking": {"address": "10.0.0.1"}})).unwrap();
+        let txn = Txn::new().put(Key::new(DATAPLANE, "one", name), Labels::new(), spec);
+        state.apply(&txn, Timestamp::UNIX_EPOCH, 1).unwrap();
+        let IndexedState { index, work_set, .. } = cache.update(state, &settings());
+        assert!(index.dataplanes("one", &Labels::new()).iter().eq(state.list_kind(DATAPLANE).map(|it| &it.key.name)));
+        work_set.presences.len()
+    };
+    assert_eq!(["a", "b"].map(|name| count_indexed(&mut state, name)), [1, 1]);
+    let mut rolled_back = state.clone();
+    assert_eq!([count_indexed(&mut state, "c"), count_indexed(&mut rolled_back, "d")], [1, 3]);
+}

@@ -94,6 +94,14 @@ impl TrafficCollector<'_> {
         ProxyCoverage { reporting, unsupported, offline: all.filter(|it| !state.is_proxy_online(&it.key)).count() }
     }
 
+    /// Whether no calls of the last `window_s` seconds are missing.
+    pub(super) fn is_complete(&self, state: &State, mesh: &str, window_s: u32) -> bool {
+        // Counting visits all proxies, and matters only if none reports.
+        let has_reports = self.coverage.as_ref().is_some_and(|it| it.reporting > 0);
+        let proxies = if has_reports { ProxyCoverage::default() } else { self.count_proxies(state, Some(mesh)) };
+        self.describe_gaps(window_s, proxies).is_empty()
+    }
+
     /// Why calls of the last `window_s` seconds are missing, as sentences.
     pub(super) fn describe_gaps(&self, window_s: u32, proxies: ProxyCoverage) -> Vec<String> {
         let of_zone =

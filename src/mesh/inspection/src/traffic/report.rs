@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use answers::explain::{ExplainError, find_dataplane};
 use answers::preview::CallRates;
-use answers::traffic::{TrafficFilter, is_about_other_requests};
+use answers::traffic::{MeshDirectory, TrafficFilter, is_about_other_requests};
 use api_types::{ObservedCalls, RequestExplanation, TrafficReport};
 use model::Kri;
 use model::registry::DATAPLANE;
@@ -173,8 +173,9 @@ impl Inspector {
     /// Calls per second in this zone, by the workload of the caller and the identifier of the service that it calls. A pair
     /// without calls is left out. `None` if calls are missing.
     pub(crate) async fn collect_call_rates(&self, mesh: &str, services: BTreeSet<String>) -> Option<CallRates> {
+        // The resources of the mesh only add names and outcomes to the calls.
         let (directory, mut collector) =
-            (self.read_directory(&self.status.store.snapshot(), mesh), self.start_collecting());
+            (MeshDirectory::new(self.status.site.zone(), std::iter::empty()), self.start_collecting());
         let mut rates = CallRates::new();
         // The current rate replaces the average, where there is one.
         for window_s in [PREVIEW_WINDOW_S, CURRENT_S / 2] {
@@ -187,7 +188,6 @@ impl Inspector {
             }
             rates.extend(of_window);
         }
-        let proxies = collector.count_proxies(&self.status.store.snapshot(), Some(mesh));
-        collector.describe_gaps(PREVIEW_WINDOW_S, proxies).is_empty().then_some(rates)
+        collector.is_complete(&self.status.store.snapshot(), mesh, PREVIEW_WINDOW_S).then_some(rates)
     }
 }

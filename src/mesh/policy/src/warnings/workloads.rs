@@ -16,7 +16,7 @@ use super::trust_domains::{NamedId, spiffe_ids};
 use crate::policy::Policy;
 
 /// The identities of the workloads of a mesh.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct KnownWorkloads {
     /// The trust domains whose workloads are known. `None` on a global control plane, which knows those of all zones.
     domains: Option<BTreeSet<String>>,

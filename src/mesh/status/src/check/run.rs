@@ -27,7 +27,7 @@ impl StatusService {
         items_max: Option<usize>,
     ) -> Result<CheckReport<CheckItem>, StatusError> {
         let started = Timestamp::now();
-        let both = futures::future::try_join(self.collect_faults(state, None), self.collect_propagation());
+        let both = futures::future::try_join(self.collect_faults(state, None, None), self.collect_propagation());
         let (mut unapplied, mut total) = Box::pin(both).await?;
         restrict_faults(&mut unapplied, meshes);
         restrict_propagation(&mut total, meshes, state);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use actors::ConnectedProxy;
 use api_types::PropagationStatus;
-use model::Unapplied;
+use model::{Key, Unapplied};
 use store::Revision;
 use traffic::TrafficTable;
 use xds::MeshView;
@@ -29,6 +29,9 @@ pub trait RunningControlPlane: Send + Sync + 'static {
 
     /// The resources that are not in effect, whichever proxies are connected.
     fn unapplied(&self) -> Vec<Unapplied>;
+
+    /// At least the items of [`Self::unapplied`] that concern these resources of a mesh.
+    fn list_unapplied_for(&self, mesh: &str, keys: &[Key]) -> Vec<Unapplied>;
 
     /// The calls that the connected proxies have reported.
     fn traffic(&self) -> Arc<TrafficTable>;
@@ -57,6 +60,10 @@ impl RunningControlPlane for actors::ControlPlane {
 
     fn unapplied(&self) -> Vec<Unapplied> {
         actors::ControlPlane::unapplied(self)
+    }
+
+    fn list_unapplied_for(&self, mesh: &str, keys: &[Key]) -> Vec<Unapplied> {
+        actors::ControlPlane::list_unapplied_for(self, mesh, keys)
     }
 
     fn traffic(&self) -> Arc<TrafficTable> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api_types::{UnappliedList, UnappliedStatus};
+use futures::future::join_all;
 use model::labels::ZONE;
 use model::registry::DATAPLANE;
 use model::{Key, UnappliedReason};
@@ -10,9 +11,13 @@ use policy::selection::{Selection, select};
 use policy::{Policy, ProxySubject};
 use serde::{Deserialize, Serialize};
 use store::State;
+use tokio::time::Instant;
 
 use super::features::list_ignored;
-use crate::questions::question::{Gathered, Question};
+use crate::ask::time_limit;
+use crate::questions::filter::StatusFilter;
+use crate::questions::peers::ReplicaAddress;
+use crate::questions::question::{Gathered, NoAnswer, Question};
 use crate::questions::zone_questions::ZoneFaultsQuestion;
 use crate::service::{StatusError, StatusService};
 
@@ -26,11 +31,36 @@ impl Question for ReplicaFaultsQuestion {
     const TIMEOUT: Duration = Duration::from_secs(2);
 }
 
+/// Asks a replica for some of its faults. One that does not know the question answers `null`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FilteredReplicaFaultsQuestion(pub(crate) StatusFilter);
+
+impl Question for FilteredReplicaFaultsQuestion {
+    type Answer = Option<UnappliedList>;
+    const NAME: &'static str = "filteredUnapplied";
+    const TIMEOUT: Duration = ReplicaFaultsQuestion::TIMEOUT;
+}
+
+/// Asks a zone for some of its faults.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FilteredFaultsQuestion(pub StatusFilter);
+
+impl Question for FilteredFaultsQuestion {
+    type Answer = UnappliedList;
+    const NAME: &'static str = "filteredFaults";
+    const TIMEOUT: Duration = ZoneFaultsQuestion::TIMEOUT;
+}
+
 impl StatusService {
     /// What the replicas of this control plane know.
     pub async fn collect_replica_faults(&self) -> UnappliedList {
-        let Gathered { answers, unreachable } = self.ask_replicas(&ReplicaFaultsQuestion).await;
-        let mut list = UnappliedList { unknown: unreachable, ..self.own_faults() };
+        self.collect_replica_faults_for(None).await
+    }
+
+    /// The same, but it may lack what does not match the filter.
+    pub async fn collect_replica_faults_for(&self, filter: Option<&StatusFilter>) -> UnappliedList {
+        let Gathered { answers, unreachable } = self.ask_replicas_for_faults(filter).await;
+        let mut list = UnappliedList { unknown: unreachable, ..self.list_own_faults(filter) };
         for (peer, mut other) in answers {
             other.replicas.iter_mut().for_each(|replica| replica.peer = Some(peer.clone()));
             list.append(other);
@@ -49,7 +79,12 @@ impl StatusService {
     ///
     /// # Errors
     /// If this process has neither proxies nor zones.
-    pub async fn collect_faults(&self, state: &State, key: Option<&Key>) -> Result<UnappliedList, StatusError> {
+    pub async fn collect_faults(
+        &self,
+        state: &State,
+        key: Option<&Key>,
+        filter: Option<&StatusFilter>,
+    ) -> Result<UnappliedList, StatusError> {
         if self.running.is_none() && self.zones.is_none() {
             return Err(StatusError::NoProxies);
         }
@@ -58,12 +93,40 @@ impl StatusService {
             Some(zone) => vec![zone.to_owned()],
             None => self.zone_names(state),
         };
-        let (mut list, gathered) =
-            futures::join!(self.collect_replica_faults(), self.ask_zones(zones, &ZoneFaultsQuestion));
-        list.unknown.extend(gathered.unreachable);
-        gathered.answers.into_iter().for_each(|(zone, answer)| list.append(set_zone(answer, &zone)));
+        let asked = join_all(zones.iter().map(|zone| self.ask_zone_for_faults(zone, filter)));
+        let (mut list, answers) = futures::join!(self.collect_replica_faults_for(filter), asked);
+        for (zone, answer) in zones.iter().zip(answers) {
+            match answer {
+                Ok(answer) => list.append(set_zone(answer, zone)),
+                Err(why) => list.unknown.push(why.for_zone(zone)),
+            }
+        }
         list.unknown.sort_by(|a, b| a.zone().cmp(b.zone()));
         Ok(list)
+    }
+
+    /// Asks for all faults if a replica cannot filter them.
+    async fn ask_replicas_for_faults(&self, filter: Option<&StatusFilter>) -> Gathered<UnappliedList, ReplicaAddress> {
+        if let Some(filter) = filter {
+            let Gathered { answers, unreachable } =
+                self.ask_replicas(&FilteredReplicaFaultsQuestion(filter.clone())).await;
+            if let Some(answers) = answers.into_iter().map(|(peer, list)| Some((peer, list?))).collect() {
+                return Gathered { answers, unreachable };
+            }
+        }
+        self.ask_replicas(&ReplicaFaultsQuestion).await
+    }
+
+    /// Asks for all faults if the zone refuses to filter them. After a timeout it is not asked again.
+    async fn ask_zone_for_faults(&self, zone: &str, filter: Option<&StatusFilter>) -> Result<UnappliedList, NoAnswer> {
+        if let Some(question) = filter.cloned().map(FilteredFaultsQuestion) {
+            let deadline = Instant::now() + time_limit(&question);
+            match self.ask_zone(zone, &question).await {
+                Err(NoAnswer::Failed(_) | NoAnswer::Unsupported(_)) if Instant::now() < deadline => {}
+                result => return result,
+            }
+        }
+        self.ask_zone(zone, &ZoneFaultsQuestion).await
     }
 }
 

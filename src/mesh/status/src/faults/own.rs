@@ -10,11 +10,16 @@ use store::{ReconnectPeriod, State};
 
 use super::{credentials, features, zone_ingresses};
 use crate::components::reports;
+use crate::questions::filter::StatusFilter;
 use crate::service::StatusService;
 
 impl StatusService {
     /// What this replica knows: about stored resources, its proxies and its zones. It does not wait for the store.
     pub fn own_faults(&self) -> UnappliedList {
+        self.list_own_faults(None)
+    }
+
+    pub(crate) fn list_own_faults(&self, filter: Option<&StatusFilter>) -> UnappliedList {
         let (state, mut resources) = (self.store.snapshot(), self.store.ignored());
         resources.extend(list_without_mesh(&state));
         resources.extend(access::list_unresolved(&state));
@@ -24,11 +29,17 @@ impl StatusService {
         resources.extend(self.list_unattached_policies(&state, |_| true));
         resources.extend(self.refused_joins.report(&state));
         resources.extend(self.unapplied_sources.iter().flat_map(|source| source()));
-        resources.extend(self.running.iter().flat_map(|running| running.unapplied()));
-        let expiries: Vec<_> = self.expiry_sources.iter().flat_map(|source| source()).collect();
+        resources.extend(self.running.iter().flat_map(|running| match filter {
+            Some(filter) => running.list_unapplied_for(&filter.mesh, &filter.list_keys(&state)),
+            None => running.unapplied(),
+        }));
+        // Services have no credentials.
+        let sources = self.expiry_sources.iter().filter(|_| filter.is_none_or(|it| !it.proxies.is_empty()));
+        let is_wanted = |key: &Key| filter.is_none_or(|it| it.has_proxy(&key.mesh, &key.name));
+        let expiries: Vec<_> = sources.flat_map(|source| source()).filter(|it| is_wanted(&it.key)).collect();
         let health = self.own_health(&expiries);
         resources.extend(list_expiring(expiries));
-        resources.extend(list_expiring(self.find_invalid_certificates(&state)));
+        resources.extend(list_expiring(self.find_invalid_certificates(&state, filter)));
         if self.store.leadership().borrow().leads {
             resources.extend(self.trust_waits.borrow().iter().cloned());
         }
@@ -39,19 +50,30 @@ impl StatusService {
         let on_proxies = self.running.iter().flat_map(|running| reports::list_unapplied(&running.proxies()));
         let in_zones = self.zones.iter().flat_map(|zones| zones.vitals()).flat_map(list_refused_copies);
         let all = resources.iter().map(UnappliedStatus::from).chain(on_proxies).chain(in_zones);
+        let all = all.filter(|item| filter.is_none_or(|it| it.matches(&state, item)));
         let (warnings, items): (Vec<_>, Vec<_>) = all.partition(|item| item.reason.is_warning());
         UnappliedList { total: items.len(), items, warnings, unknown: Vec::new(), replicas: vec![health] }
     }
 
     /// The workload certificates that are invalid by the clock of this replica. It includes those that other replicas and its
     /// connected zones have issued, because they cannot see that their own clocks are wrong.
-    fn find_invalid_certificates(&self, state: &State) -> Vec<Expiry> {
+    fn find_invalid_certificates(&self, state: &State, filter: Option<&StatusFilter>) -> Vec<Expiry> {
         let (now, zones) = (model::Timestamp::now(), self.zones.as_ref().map(|zones| zones.vitals()));
         let is_current = |insight: &&Arc<Resource>| {
             zones.as_ref().is_none_or(|zones| insight.label(ZONE).is_some_and(|zone| zones.contains_key(zone)))
         };
-        let insights = state.list_kind(registry::DATAPLANE_INSIGHT).filter(is_current);
-        let certificates = insights.filter_map(|insight| credentials::read_workload_certificate(insight));
+        let insights: Vec<_> = match filter {
+            Some(it) => it
+                .proxies
+                .iter()
+                .filter_map(|name| state.get(&Key::new(registry::DATAPLANE_INSIGHT, &it.mesh, name)))
+                .collect(),
+            None => state.list_kind(registry::DATAPLANE_INSIGHT).collect(),
+        };
+        let certificates = insights
+            .into_iter()
+            .filter(is_current)
+            .filter_map(|insight| credentials::read_workload_certificate(insight));
         certificates.filter(|it| credentials::is_invalid_at(it, now)).collect()
     }
 

@@ -100,7 +100,7 @@ async fn ask(status: &StatusService, state: &State, pending: &mut [PendingTrust]
 
 async fn report(status: &StatusService, zone: &str) -> Result<PropagationTotal, NoAnswer> {
     match &status.running {
-        Some(running) => Ok(replicas::collect(status, &**running, &Awaited::Newest, PAUSE_MIN).await),
+        Some(running) => Ok(replicas::collect(status, &**running, &Awaited::Newest, PAUSE_MIN, None).await),
         None => {
             let question = zones::new_question(status, None, PAUSE_MIN);
             let total = status.ask_zone(zone, &question).await?;

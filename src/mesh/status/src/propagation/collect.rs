@@ -11,6 +11,7 @@ use super::joining_endpoints::until_joined;
 use super::own::{Awaited, until_revision};
 use super::total::conclude;
 use super::{replicas, written, zones};
+use crate::questions::filter::StatusFilter;
 use crate::questions::timeout::with_timeout;
 use crate::service::{StatusError, StatusService};
 use crate::visibility::restrict_propagation;
@@ -21,7 +22,15 @@ impl StatusService {
     /// # Errors
     /// If this process has neither proxies nor zones.
     pub async fn collect_propagation(&self) -> Result<PropagationTotal, StatusError> {
-        collect(self, &Awaited::Newest, Duration::ZERO).await
+        collect(self, &Awaited::Newest, Duration::ZERO, None).await
+    }
+
+    /// The same, but it may lack the proxies that do not match the filter.
+    ///
+    /// # Errors
+    /// If this process has neither proxies nor zones.
+    pub async fn collect_propagation_for(&self, filter: Option<StatusFilter>) -> Result<PropagationTotal, StatusError> {
+        collect(self, &Awaited::Newest, Duration::ZERO, filter).await
     }
 
     /// Which proxies of some meshes run a write. Returns as soon as nothing is pending or something was rejected, and at the latest at the
@@ -50,7 +59,7 @@ impl StatusService {
         }
         let wait = deadline.saturating_duration_since(Instant::now());
         let timeout = timeout.map(|timeout| timeout.saturating_add(wait));
-        let mut total = with_timeout(timeout, collect(self, &awaited, wait)).await?;
+        let mut total = with_timeout(timeout, collect(self, &awaited, wait, None)).await?;
         total.propagation.folded &= has_joined;
         let (keys, _) = awaited.resolve(&*self.store);
         if awaited != Awaited::Newest {
@@ -66,10 +75,15 @@ impl StatusService {
     }
 }
 
-async fn collect(status: &StatusService, awaited: &Awaited, wait: Duration) -> Result<PropagationTotal, StatusError> {
+async fn collect(
+    status: &StatusService,
+    awaited: &Awaited,
+    wait: Duration,
+    filter: Option<StatusFilter>,
+) -> Result<PropagationTotal, StatusError> {
     match (&status.running, &status.zones) {
-        (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait).await),
-        (None, Some(_)) => Ok(zones::collect(status, awaited, wait).await),
+        (Some(running), _) => Ok(replicas::collect(status, &**running, awaited, wait, filter).await),
+        (None, Some(_)) => Ok(zones::collect(status, awaited, wait, filter).await),
         (None, None) => Err(StatusError::NoProxies),
     }
 }

@@ -9,6 +9,7 @@ use xds::{MeshView, Touched};
 
 use super::{outages, written};
 use crate::components::running::RunningControlPlane;
+use crate::questions::filter::StatusFilter;
 use crate::service::StatusService;
 
 fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
@@ -58,6 +59,22 @@ pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane,
         denies_calls,
         unfiltered: keys.is_empty(),
     }
+}
+
+/// The faults of some proxies, and which of them are not connected to this replica.
+pub(super) fn measure_proxies(
+    status: &StatusService,
+    running: &dyn RunningControlPlane,
+    filter: &StatusFilter,
+) -> Impact {
+    let (list, view) = (status.list_own_faults(Some(filter)), running.view(&filter.mesh));
+    let stored =
+        filter.proxies.iter().filter(|name| view.as_ref().is_some_and(|(view, _)| view.dataplane(name).is_some()));
+    let mut offline: BTreeSet<_> = stored.map(|name| ProxyName::new(&filter.mesh, name)).collect();
+    let connected = running.proxies().into_iter().filter(|it| filter.has_proxy(&it.id.mesh, &it.id.name));
+    let online = connected.filter(|it| offline.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
+    let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
+    Impact { online, offline, unapplied, warnings, ..Impact::default() }
 }
 
 /// Adds the report of another replica. A proxy is offline if it is connected to none.

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{impact, written};
 use crate::components::running::RunningControlPlane;
+use crate::questions::filter::StatusFilter;
 use crate::questions::question::Question;
 use crate::service::StatusService;
 
@@ -102,6 +103,8 @@ pub(crate) struct ReplicaPropagationQuestion {
     pub(crate) wait_ms: u64,
     /// Whether to report the [`Impact`], which visits the whole mesh, and the names of all proxies.
     pub(crate) with_impact: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) filter: Option<StatusFilter>,
 }
 
 impl Question for ReplicaPropagationQuestion {
@@ -150,6 +153,11 @@ impl ReplicaPropagationQuestion {
         propagation.folded &= caught_up.is_ok() && !awaits_status;
         if !self.with_impact {
             propagation.acknowledged_by.clear();
+        }
+        if let Some(filter) = &self.filter {
+            propagation.pending.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
+            propagation.rejected.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
+            return PropagationReport { propagation, impact: impact::measure_proxies(status, running, filter) };
         }
         let impact = if self.with_impact { impact::measure(status, running, &keys) } else { Impact::default() };
         PropagationReport { propagation, impact }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use super::own::{Awaited, RETRY_PAUSE, ReplicaPropagationQuestion};
 use super::total::sum_replicas;
 use crate::components::running::RunningControlPlane;
+use crate::questions::filter::StatusFilter;
 use crate::service::StatusService;
 
 impl StatusService {
@@ -28,14 +29,18 @@ pub(crate) async fn collect(
     running: &dyn RunningControlPlane,
     awaited: &Awaited,
     wait: Duration,
+    filter: Option<StatusFilter>,
 ) -> PropagationTotal {
     if !wait.is_zero() {
         // After a timeout the current state is reported.
         settle(status, running, awaited, wait).await;
     }
     // All replicas are asked again at the same time, because proxies may have moved between them during the wait.
-    let question =
-        ReplicaPropagationQuestion { with_impact: true, ..ReplicaPropagationQuestion::new(&*status.store, awaited) };
+    let question = ReplicaPropagationQuestion {
+        with_impact: true,
+        filter,
+        ..ReplicaPropagationQuestion::new(&*status.store, awaited)
+    };
     let (current, for_others) = (Revision(question.newest), add_position(status, &question));
     let (others, own) = futures::join!(status.ask_replicas(&for_others), question.answer(status, running));
     sum_replicas(awaited.revision().unwrap_or(current), current, own, others)

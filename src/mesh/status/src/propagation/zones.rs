@@ -11,11 +11,17 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::impact;
 use super::own::{Awaited, RETRY_PAUSE};
 use super::total::sum_zones;
+use crate::questions::filter::StatusFilter;
 use crate::questions::zone_questions::ZonePropagationQuestion;
 use crate::service::StatusService;
 
 /// Returns as soon as nothing is pending or something was rejected, and at the latest after `wait`.
-pub(super) async fn collect(status: &StatusService, awaited: &Awaited, wait: Duration) -> PropagationTotal {
+pub(super) async fn collect(
+    status: &StatusService,
+    awaited: &Awaited,
+    wait: Duration,
+    filter: Option<StatusFilter>,
+) -> PropagationTotal {
     let (keys, revision) = awaited.resolve(&*status.store);
     if !wait.is_zero() {
         let deadline = Instant::now() + wait;
@@ -23,7 +29,8 @@ pub(super) async fn collect(status: &StatusService, awaited: &Awaited, wait: Dur
         drop(timeout_at(deadline, settle(status, revision, deadline)).await);
     }
     let (current, zones) = (status.store.snapshot().revision(), status.zone_names(&status.store.snapshot()));
-    let mut reports = status.ask_zones(zones, &new_question(status, revision, Duration::ZERO)).await;
+    let question = ZonePropagationQuestion { filter, ..new_question(status, revision, Duration::ZERO) };
+    let mut reports = status.ask_zones(zones, &question).await;
     // For a client that waits, a zone of Kuma is as unknown as one that is offline.
     for peer in &mut reports.unreachable {
         if let UnreachablePeer::Zone { unsupported, .. } = peer {
@@ -73,6 +80,7 @@ pub(crate) fn new_question(
     ZonePropagationQuestion {
         revision: revision.unwrap_or_else(|| status.store.snapshot().revision()).0,
         newest: revision.is_none(),
+        filter: None,
         wait_ms: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX),
     }
 }

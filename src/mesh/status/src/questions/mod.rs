@@ -1,6 +1,7 @@
 //! Questions to the other replicas and to zones. [`crate::StatusService`] has the methods that ask them.
 
 pub(crate) mod dispatch;
+pub(crate) mod filter;
 pub(crate) mod peers;
 pub(crate) mod question;
 pub(crate) mod timeout;

@@ -166,7 +166,7 @@ mod tests {
             r#"{"config":{"mesh":"m","dataplane":"d","shadow":true,"diff":false}}"#,
         );
         check(
-            &ZonePropagationQuestion { revision: 7, newest: false, wait_ms: 5 },
+            &ZonePropagationQuestion { revision: 7, newest: false, wait_ms: 5, filter: None },
             r#"{"propagation":{"revision":7,"newest":false,"wait_ms":5}}"#,
         );
     }

@@ -32,8 +32,9 @@ impl ZoneConnections for ZoneLinks {
         let (zones, zone) = (self.zones.clone(), zone.to_owned());
         async move {
             let answer = match request {
-                ZoneRequest::Propagation(ZonePropagationQuestion { revision, newest, wait_ms }) => {
-                    zones.propagation(&zone, PropagationQuestion { revision, newest, wait_ms }).await
+                ZoneRequest::Propagation(ZonePropagationQuestion { revision, newest, wait_ms, filter }) => {
+                    let filter = filter.and_then(|it| serde_json::to_string(&it).ok()).unwrap_or_default();
+                    zones.propagation(&zone, PropagationQuestion { revision, newest, wait_ms, filter }).await
                 }
                 ZoneRequest::Admin(AdminPageQuestion { mesh, dataplane, request }) => {
                     let question = AdminQuestion { mesh, dataplane, page: Some(to_page(request)) };
@@ -100,8 +101,9 @@ fn to_request(question: Question) -> Option<ZoneRequest> {
         Question::Config(ConfigQuestion { mesh, dataplane, shadow, diff }) => {
             ZoneRequest::Config(ProxyConfigQuestion { mesh, dataplane, shadow, diff })
         }
-        Question::Propagation(PropagationQuestion { revision, newest, wait_ms }) => {
-            ZoneRequest::Propagation(ZonePropagationQuestion { revision, newest, wait_ms })
+        Question::Propagation(PropagationQuestion { revision, newest, wait_ms, filter }) => {
+            let filter = serde_json::from_str(&filter).ok();
+            ZoneRequest::Propagation(ZonePropagationQuestion { revision, newest, wait_ms, filter })
         }
         Question::Faults(_) => ZoneRequest::Faults,
         Question::Query(message) => ZoneRequest::Query(message),

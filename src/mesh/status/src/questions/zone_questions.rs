@@ -5,6 +5,7 @@ use std::time::Duration;
 use api_types::{PropagationTotal, UnappliedList};
 use serde::{Deserialize, Serialize};
 
+use super::filter::StatusFilter;
 use super::question::Question;
 
 /// Asks for a page of the admin API of a proxy. The answer is the text of the page.
@@ -59,6 +60,8 @@ pub struct ZonePropagationQuestion {
     pub newest: bool,
     /// How long to wait for the proxies, in milliseconds.
     pub wait_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<StatusFilter>,
 }
 
 impl Question for ZonePropagationQuestion {

@@ -73,7 +73,7 @@ impl<T: Clone> Keyed<T> {
 }
 
 /// A shared part, and its resources as one proxy gets them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Adapted<T> {
     pub(super) shared: Arc<T>,
     pub(super) clusters: Layer,

@@ -1,14 +1,18 @@
 //! Generates the configuration of a proxy.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::assemble::{EncodedPart, Keyed, ProxyParts};
+use model::Kri;
+use model::labels::GATEWAY;
+
+use super::assemble::{Adapted, EncodedPart, Keyed, ProxyParts};
 use super::base_resources::pod_table;
 use super::context::ProxyContext;
 use super::inputs::ProxyInputs;
 use super::proxy_cache::{Last, ProxyCache, is_same};
 use crate::proxy_config::ProxyConfig;
-use crate::view::MeshView;
+use crate::view::{MeshView, Outbounds};
 
 /// The configuration of a proxy; `None` when its Dataplane does not exist. If nothing has changed, it is
 /// the same `Arc` as last time.
@@ -18,17 +22,31 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
         return Some(config);
     }
     let mut last = cache.last.as_mut().filter(|last| last.is_of(view, inputs, entry));
-    let proxy = ProxyContext::derive(view, inputs, entry, last.as_deref_mut());
+    let mut proxy = ProxyContext::derive(view, inputs, entry, last.as_deref_mut());
     let omits_own = cache.omits_own_parts && !proxy.depends_on_others() && proxy.patches.is_none();
-    let parts = proxy.parts(last.as_deref(), omits_own);
+    let is_narrowed = omits_own && cache.called_ports.as_ref().is_some_and(|ports| proxy.narrow_outbounds(ports));
+    let parts = proxy.parts(last.as_deref(), omits_own, is_narrowed);
     let config = parts.assemble(&proxy, cache.last.as_ref().map(|last| &last.config));
     cache.last = Some(Last::new(proxy, parts, Arc::clone(&config)));
     Some(config)
 }
 
 impl ProxyContext<'_> {
+    /// Keeps only the outbounds for these ports, unless they can depend on the rest of the proxy. Returns whether it did.
+    fn narrow_outbounds(&mut self, ports: &BTreeSet<Kri>) -> bool {
+        if self.outbound_traits.bind_to_port
+            || !self.authorization_checks.is_empty()
+            || self.labels().contains_key(GATEWAY)
+        {
+            return false;
+        }
+        let kept = self.outbounds.list.iter().filter(|it| ports.contains(&it.destination)).cloned().collect();
+        self.outbounds = Outbounds::new(kept, Vec::new(), std::mem::take(&mut self.outbounds.unapplied));
+        true
+    }
+
     /// `last` is for the same Dataplane and metadata.
-    fn parts(&self, last: Option<&Last>, omits_own: bool) -> ProxyParts {
+    fn parts(&self, last: Option<&Last>, omits_own: bool, is_narrowed: bool) -> ProxyParts {
         let own = |part: fn(&Self) -> EncodedPart| if omits_own { Arc::default() } else { Arc::new(part(self)) };
         let (former, shared) = (last.map(|last| &last.parts), self.shared());
         let with_same_admin = last.filter(|last| is_same(last.inputs.admin.as_ref(), self.inputs.admin.as_ref()));
@@ -41,7 +59,9 @@ impl ProxyContext<'_> {
         let outbounds =
             Keyed::renew(former.map(|it| &it.outbounds), self.outbounds_key(), |key| self.outbound_part(key));
         let mut parts = ProxyParts {
-            inbounds: Keyed::renew(former.map(|it| &it.inbounds), self.inbounds_key(), |key| self.inbound_part(key)),
+            inbounds: Keyed::renew(former.map(|it| &it.inbounds), self.inbounds_key(), |key| {
+                if is_narrowed { Adapted::default() } else { self.inbound_part(key) }
+            }),
             passthrough: Keyed::renew(former.map(|it| &it.passthrough), self.passthrough_key(), |key| {
                 shared.passthroughs.get_or_make(key, || self.passthrough_part())
             }),
@@ -50,7 +70,7 @@ impl ProxyContext<'_> {
                 pod_table(self.view, self.entry, self.inputs.shadow, former.and_then(|it| it.pod_table.as_ref()))
             }),
             documents: Keyed::renew(former.map(|it| &it.documents), self.documents_key(), |key| {
-                shared.documents.get_or_make(key, || self.documents_part())
+                if is_narrowed { Arc::default() } else { shared.documents.get_or_make(key, || self.documents_part()) }
             }),
             secrets: with_same_secrets.map_or_else(|| own(Self::secret_part), |last| Arc::clone(&last.parts.secrets)),
             // Listeners that patches add to the base part can use the clusters of outbounds.

@@ -55,6 +55,8 @@ counters! {
     encoded_listeners,
     /// Encoded secrets.
     encoded_secrets,
+    /// Dataplanes, services and policies that were checked for being in effect.
+    checked_resources,
 }
 
 type Memo<V> = policy::Memo<InputsHash, V>;
@@ -123,6 +125,10 @@ impl MeshCache {
     /// The cache of the next view.
     pub(crate) fn next(&self) -> Self {
         Self { shared: Arc::clone(&self.shared), reduced: Arc::default() }
+    }
+
+    pub(crate) fn count_checked(&self, resources: usize) {
+        lock(&self.shared.counters).checked_resources += resources as u64;
     }
 
     /// The view without these resources, made by the first that asks.

@@ -1,9 +1,9 @@
 //! The cache of one proxy: its last configuration and the inputs of that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 
-use model::{Resource, registry};
+use model::{Kri, Resource, registry};
 
 use super::ProxyInputs;
 use super::assemble::ProxyParts;
@@ -22,13 +22,19 @@ use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Outbounds, Ports
 pub struct ProxyCache {
     pub(super) last: Option<Last>,
     pub(super) omits_own_parts: bool,
+    pub(super) called_ports: Option<Arc<BTreeSet<Kri>>>,
 }
 
 impl ProxyCache {
-    /// For comparing the listeners for calls, or two views that differ only in services and in other Dataplanes. Its configurations
-    /// lack the parts that are neither shared nor depend on those, so they must not be served.
+    /// For comparing the listeners for calls, or two views that differ only in services, permissions and other Dataplanes. Its
+    /// configurations lack the parts that are neither shared nor depend on those, so they must not be served.
     pub fn without_own_parts() -> Self {
-        Self { last: None, omits_own_parts: true }
+        Self { omits_own_parts: true, ..Self::default() }
+    }
+
+    /// For comparing the calls to these ports. Its configurations may also lack inbounds, DNS names and all other outbounds.
+    pub fn for_calls_to(ports: &Arc<BTreeSet<Kri>>) -> Self {
+        Self { called_ports: Some(Arc::clone(ports)), ..Self::without_own_parts() }
     }
 }
 

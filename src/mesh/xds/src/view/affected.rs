@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::dataplane::ListenerType;
+use model::labels::GATEWAY;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_PASSTHROUGH, MESH_SCOPE};
 use model::{Key, Kind, Kri};
 use policy::outbound::targets::targets_of;
 use policy::selection::{Selection, select};
 use policy::target_ref::service_kind;
-use policy::{Policy, PolicyTargets};
+use policy::{Policy, PolicyTargets, Shadow};
 
 use super::{MeshView, Touched};
 use crate::policies::{POLICIES, Part, Reads};
@@ -103,6 +104,42 @@ impl MeshView {
         let mut users = Touched::default();
         Search { view: self, searches: 0 }.touch_users(destinations, &mut users);
         users
+    }
+
+    /// The destinations whose calls may end at one of these dataplanes.
+    pub fn find_served(&self, dataplanes: &Touched) -> BTreeSet<Kri> {
+        if *dataplanes == Touched::All || self.zone_proxies().any(|entry| dataplanes.contains(entry.name())) {
+            return self.destinations().map(|it| it.kri.clone()).collect();
+        }
+        let (all, entries) = (&self.destinations, self.list_touched(dataplanes));
+        let services =
+            entries.iter().flat_map(|it| all.candidates(it.name(), &it.labels)).filter_map(|key| all.get(key));
+        let with_parents = services.flat_map(|it| all.with_member(&it.kri).filter_map(|key| all.get(key)).chain([it]));
+        with_parents.map(|it| it.kri.clone()).collect()
+    }
+
+    /// The ports at which sidecars may call these destinations, directly or through a route; `None` for all ports.
+    pub fn find_ports_leading_to(&self, destinations: &BTreeSet<Kri>) -> Option<BTreeSet<Kri>> {
+        let mut called = destinations.clone();
+        let routes =
+            self.list_destinations(destinations).into_iter().flat_map(|it| self.policies.routes_to(&it.labels));
+        for route in routes.filter(|route| route.spec.target_ref.label(GATEWAY).is_none()) {
+            for item in &route.spec.to {
+                let targets = targets_of(route, &item.target_ref, self.policies.destinations())?;
+                called.extend(targets.iter().map(|target| target.kri.clone()));
+            }
+        }
+        let services = self.list_destinations(&called).into_iter();
+        Some(services.flat_map(|it| it.ports.iter().map(|port| it.port_kri(port))).collect())
+    }
+
+    /// Whether a dataplane reaches the same destinations in another view with the same [`Self::ports_version`].
+    pub fn has_same_scope(&self, other: &Self, dataplane: &str) -> bool {
+        let [own, others] = [self, other].map(|view| {
+            let entry = view.dataplane(dataplane).filter(|entry| view.is_scoped(entry, Shadow::Excluded))?;
+            Some(view.scoped_outbounds(entry, Shadow::Excluded).hash)
+        });
+        own == others
     }
 }
 

@@ -1,6 +1,7 @@
 //! The dataplanes of a mesh, with indexes.
 
 mod gateway;
+mod workloads;
 
 use std::sync::{Arc, OnceLock};
 
@@ -187,6 +188,9 @@ pub(super) struct Dataplanes {
     direct_access: OrdSet<Arc<str>>,
     /// Zone ingresses and egresses.
     zone_proxies: OrdSet<Arc<str>>,
+    /// Dataplanes that list destinations themselves.
+    with_backends: OrdSet<Arc<str>>,
+    workloads: workloads::WorkloadIndex,
 }
 
 impl Dataplanes {
@@ -200,6 +204,14 @@ impl Dataplanes {
 
     pub(super) fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.zone_proxies.iter().filter_map(|name| self.by_name.get(name))
+    }
+
+    pub(super) fn with_backends(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+        self.with_backends.iter().filter_map(|name| self.get(name))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.by_name.len()
     }
 
     /// The dataplanes of Pods at an address. There are several while that of a former Pod is not yet deleted.
@@ -229,7 +241,12 @@ impl Dataplanes {
         if let Some(pod) = entry.filter(|entry| entry.labels.contains_key(SERVICE_ACCOUNT)) {
             self.pod_addresses.insert((pod.spec.address().into(), Arc::clone(name)));
         }
+        self.workloads.replace(gone.as_ref(), entry);
         for (names, is_member) in [
+            (
+                &mut self.with_backends,
+                entry.is_some_and(|it| it.own_backends.is_some() || !it.spec.outbounds().is_empty()),
+            ),
             (&mut self.direct_access, entry.is_some_and(|entry| entry.has_direct_access())),
             (&mut self.zone_proxies, entry.is_some_and(|entry| entry.spec.is_zone_proxy())),
         ] {

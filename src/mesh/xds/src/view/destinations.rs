@@ -306,6 +306,11 @@ impl Destinations {
         self.by_plaintext_address.get(address).into_iter().flatten()
     }
 
+    /// Local services that list a Pod without a sidecar, once for each.
+    pub(super) fn with_plaintext(&self) -> impl Iterator<Item = &Key> {
+        self.by_plaintext_address.values().flatten()
+    }
+
     /// Local services that list or may select a dataplane with this name and these labels.
     pub(super) fn candidates<'a>(&'a self, name: &str, labels: &'a Labels) -> impl Iterator<Item = &'a Key> {
         let by_name = self.by_dataplane.get(name).into_iter().chain(self.by_listed.get(name));

@@ -165,8 +165,21 @@ impl MeshView {
         self.dataplanes.iter()
     }
 
+    pub fn count_dataplanes(&self) -> usize {
+        self.dataplanes.len()
+    }
+
+    /// Those of these dataplanes that exist, by name.
+    pub fn list_touched(&self, touched: &Touched) -> Vec<&Arc<DataplaneEntry>> {
+        match touched {
+            Touched::None => Vec::new(),
+            Touched::Some(names) => names.iter().filter_map(|name| self.dataplane(name)).collect(),
+            Touched::All => self.dataplanes().collect(),
+        }
+    }
+
     /// The dataplanes that are zone ingresses or egresses.
-    pub(crate) fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
+    pub fn zone_proxies(&self) -> impl Iterator<Item = &Arc<DataplaneEntry>> {
         self.dataplanes.zone_proxies()
     }
 
@@ -178,6 +191,13 @@ impl MeshView {
     /// All destinations: MeshServices, MeshExternalServices, MeshMultiZoneServices, each by name.
     pub fn destinations(&self) -> impl Iterator<Item = &Arc<Destination>> {
         DESTINATION_KINDS.into_iter().flat_map(|kind| self.destinations.list_kind(&self.mesh, kind))
+    }
+
+    /// The destinations with these identifiers, which have no sections, in the order of [`Self::destinations`].
+    pub fn list_destinations(&self, wanted: &BTreeSet<Kri>) -> Vec<&Arc<Destination>> {
+        let mut found: Vec<_> = wanted.iter().flat_map(|kri| self.destinations.all_by_kri(kri)).collect();
+        found.sort_by_key(|&it| (DESTINATION_KINDS.iter().position(|kind| *kind == it.key.kind), &it.key.name));
+        found
     }
 
     pub fn endpoints_of(&self, destination: &Key) -> Option<&DestinationEndpoints> {

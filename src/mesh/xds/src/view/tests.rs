@@ -7,6 +7,7 @@ mod listed;
 mod reasons;
 mod replicated;
 mod staged;
+mod unapplied;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};

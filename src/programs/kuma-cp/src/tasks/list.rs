@@ -78,8 +78,9 @@ fn start_leader_tasks(
     TaskInputs { status, inspector, proxies, vault_health, .. }: &TaskInputs,
 ) -> Result<()> {
     let store = &status.store;
-    tasks.on_leader("controllers", (Arc::clone(store), settings.controllers()?), |(store, settings), now| {
-        controllers::run(store, settings, now.term)
+    let input = (Arc::clone(store), settings.controllers()?, inspector.controller_index.clone());
+    tasks.on_leader("controllers", input, |(store, settings, index), now| {
+        controllers::run(store, settings, index, now.term)
     });
     // After changes, and at least every minute.
     if proxies.is_some() {

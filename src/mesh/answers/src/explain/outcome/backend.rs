@@ -97,6 +97,11 @@ impl Backend {
         self.endpoint_count == 0
     }
 
+    /// Whether all instances of both treat foreign callers alike.
+    pub(crate) fn is_uniform_with(&self, other: &Self) -> bool {
+        matches!((&self.receivers[..], &other.receivers[..]), ([(own, _)], [(others, _)]) if own.class() == others.class())
+    }
+
     /// The share of the calls of this caller that fail, from 0 to 1. All endpoints count alike.
     pub(crate) fn failing_share(&self, spiffe_id: Option<&str>) -> f64 {
         if self.why_empty.is_some() {

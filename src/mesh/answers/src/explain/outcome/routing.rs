@@ -50,7 +50,10 @@ pub(crate) struct Routing {
 
 impl Routing {
     pub(crate) fn compare(listeners: [Option<ProxyResource<'_>>; 2]) -> Self {
-        let [Some(before), Some(after)] = listeners.map(|it| it.map_or(Some(Value::Null), read_filter)) else {
+        let read = |side: usize| listeners[side].map_or(Some(Value::Null), read_filter);
+        let ([old, new], before) = (listeners.map(|it| it.map(|it| it.version)), read(0));
+        let after = if old == new { before.clone() } else { read(1) };
+        let (Some(before), Some(after)) = (before, after) else {
             return Self { classes: Vec::new(), is_partial: true };
         };
         Self::compare_filters([before, after])

@@ -19,7 +19,7 @@ use crate::proxy_config::ProxyVariable;
 use crate::resource_set::ResourceSet;
 
 /// See the module.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DocumentsPart {
     pub(crate) encoded: EncodedPart,
     /// Kept for other workloads.

@@ -7,13 +7,17 @@ use model::UnappliedReason::{NoAuthorizationService, NoMatch};
 use model::registry::MESH_EXTERNAL_AUTHORIZATION;
 use policy::{InboundRule, Shadow};
 
-use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView};
+use crate::view::{AuthorizationCheck, DataplaneEntry, MeshView, Touched};
 
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let Some(all) = view.policies().rules_for(MESH_EXTERNAL_AUTHORIZATION) else { return };
     // For each policy, whether a port applies it, and its first failure.
     let mut results = BTreeMap::<_, (bool, Option<String>)>::new();
-    for entry in view.dataplanes() {
+    let mut selected = Touched::None;
+    for policy in view.policies().for_kind(MESH_EXTERNAL_AUTHORIZATION).into_iter().flat_map(|set| set.policies()) {
+        view.dataplanes.touch_selected(policy, &mut selected);
+    }
+    for entry in view.list_touched(&selected) {
         let rules = all.rules(&entry.subject, Shadow::Excluded);
         for inbound in entry.list_inbounds().iter().filter(|inbound| inbound.protocol.is_http()) {
             let Some(own) = rules.inbound(&inbound.address, inbound.port.into()) else { continue };

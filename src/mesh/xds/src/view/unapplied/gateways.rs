@@ -1,5 +1,7 @@
 //! Finds the certificates, instances and routes of gateways that have no effect.
 
+use std::sync::Arc;
+
 use identity::gateway_certificate::GatewayCertificateError;
 use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
@@ -11,8 +13,8 @@ use policy::warnings::list_route_mistakes;
 use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, GatewayEntry, MeshView};
 
-pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
-    found.extend(view.dataplanes().filter_map(|entry| find_missing_gateway(view, entry)));
+pub(super) fn check(view: &MeshView, dataplanes: &[&Arc<DataplaneEntry>], found: &mut Vec<Unapplied>) {
+    found.extend(dataplanes.iter().filter_map(|entry| find_missing_gateway(view, entry)));
     for gateway in view.gateways() {
         let instance = view.list_instances(gateway).next();
         // One of the global control plane may be meant for other zones.

@@ -10,3 +10,4 @@ mod policies;
 mod resources;
 mod scopes;
 mod services;
+mod subjects;

@@ -13,7 +13,8 @@ use crate::view::{Destination, MeshView};
 /// Reports each Service once, although a headless one has a MeshService for each Pod.
 pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
     let mut by_service = BTreeMap::new();
-    for service in view.destinations() {
+    let keys: BTreeSet<_> = view.destinations.with_plaintext().collect();
+    for service in keys.into_iter().filter_map(|key| view.destinations.get(key)) {
         let is_forbidden = view.plaintext_forbidden_by(service).is_some();
         let called = view.pods_without_sidecar(service).filter(|pod| pod.state != EndpointState::NotReady);
         // A Pod in the network of its node cannot have a sidecar, so it is no problem as long as it gets calls.

@@ -1,5 +1,6 @@
 //! Finds policies that are invalid, refer to something that does not exist, or need an identity.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use model::UnappliedReason::{
@@ -16,7 +17,7 @@ use model::registry::{
     DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS,
     MESH_TRAFFIC_PERMISSION,
 };
-use model::{Kri, Resource, Unapplied};
+use model::{Kind, Kri, Resource, Unapplied};
 use policy::Policy;
 use policy::backend::{self, Unresolved};
 use policy::outbound::targets::targets_of;
@@ -28,21 +29,23 @@ use policy::warnings::{
 use crate::view::identities::has_provider;
 use crate::view::{DataplaneEntry, MeshView, Mode, Touched};
 
-pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
+pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<Unapplied>) {
     let all = view.policies();
     found.extend(all.invalid().map(|invalid| Unapplied::new(&invalid.key, InvalidResource, &invalid.message)));
     super::authorizers::check(view, found);
     let lacks_identity = |entry: &&Arc<DataplaneEntry>| {
         !entry.spec.inbounds().is_empty() && !view.identity_of(entry).is_some_and(has_provider)
     };
-    let plaintext: Vec<_> = view.dataplanes().filter(lacks_identity).collect();
+    let list_plaintext =
+        |selected: &Touched| Vec::from_iter(view.list_touched(selected).into_iter().filter(lacks_identity));
+    let all_plaintext = LazyCell::new(|| list_plaintext(&Touched::All));
     let domains = KnownTrustDomains::read(|kind| view.list_kind(kind)).filter(|_| view.settings().mode == Mode::Zone);
-    let workloads = KnownWorkloads::in_zone(|kind| view.list_kind(kind));
-    let policies = all.kinds().filter_map(|kind| all.for_kind(kind)).flat_map(|set| set.policies());
-    for policy in policies.filter(|policy| !policy.shadow) {
+    let workloads = LazyCell::new(|| read_workloads(view));
+    for policy in policies.iter().filter(|policy| !policy.shadow) {
         let key = &policy.resource.key;
         // Only likely typos are reported: a workload may be scaled to zero, or not be deployed yet.
-        let typos = workloads.find_unknown(policy).into_iter().filter(|unknown| unknown.nearest_path.is_some());
+        let unknown = if policy.spec.rules.is_empty() { Vec::new() } else { workloads.find_unknown(policy) };
+        let typos = unknown.into_iter().filter(|unknown| unknown.nearest_path.is_some());
         found.extend(typos.map(|typo| Unapplied::new(key, NoMatch, typo.to_string())));
         let mut selected = Touched::None;
         view.dataplanes.touch_selected(policy, &mut selected);
@@ -61,7 +64,8 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             explain_unattached(policy, view.list_kind(MESH_GATEWAY)).map(|why| Unapplied::new(key, reason, why)),
         );
         if [MESH_TRAFFIC_PERMISSION, MESH_TLS].contains(&key.kind) {
-            found.extend(without_identity(view, policy, &plaintext));
+            let plaintext = if selected == Touched::All { &*all_plaintext } else { &list_plaintext(&selected) };
+            found.extend(without_identity(view, policy, plaintext));
         }
         if policy.is_confined && !view.settings().trusts_producers {
             found.extend(unsafe_producer_field(policy));
@@ -69,9 +73,27 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
         let unknown_ids = domains.iter().flat_map(|domains| domains.warnings(policy));
         found.extend(unknown_ids.map(|message| Unapplied::new(key, NoMatch, message)));
         found.extend(missing_telemetry_backend(view, policy));
-        check_requests(view, policy, found);
+        check_requests(view, policy, &selected, found);
         check_targets(view, policy, found);
     }
+}
+
+pub(super) fn read_workloads(view: &MeshView) -> KnownWorkloads {
+    KnownWorkloads::in_zone(|kind| list_resources(view, kind, || view.sample_workloads(|_| true)))
+}
+
+/// The resources of a kind, but of the Dataplanes only the given ones.
+fn list_resources<'a>(
+    view: &'a MeshView,
+    kind: Kind,
+    dataplanes: impl FnOnce() -> Vec<&'a Arc<DataplaneEntry>>,
+) -> std::vec::IntoIter<&'a Arc<Resource>> {
+    let found: Vec<_> = if kind == DATAPLANE {
+        dataplanes().into_iter().map(|entry| &entry.resource).collect()
+    } else {
+        view.list_kind(kind).collect()
+    };
+    found.into_iter()
 }
 
 /// The webhook refuses such a policy, but Kuma may have stored it.
@@ -102,9 +124,9 @@ fn missing_telemetry_backend(view: &MeshView, policy: &Policy) -> Option<Unappli
 }
 
 /// Checks the ports and the issuers of a policy for requests.
-fn check_requests(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
+fn check_requests(view: &MeshView, policy: &Policy, selected: &Touched, found: &mut Vec<Unapplied>) {
     let mut add = |reason, message: String| found.push(Unapplied::new(&policy.resource.key, reason, message));
-    if let Some(message) = find_tcp_port(policy, |kind| view.list_kind(kind)) {
+    if let Some(message) = find_tcp_port(policy, |kind| list_resources(view, kind, || view.list_touched(selected))) {
         add(NotHttp, message);
     }
     if let Some(message) = find_unknown_issuer(policy, view.list_kind(MESH_REQUEST_AUTHENTICATION)) {

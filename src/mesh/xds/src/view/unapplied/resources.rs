@@ -1,5 +1,6 @@
 //! All checks of a view, and those of Dataplanes and MeshIdentities.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use model::UnappliedReason::{
@@ -8,30 +9,55 @@ use model::UnappliedReason::{
 use model::kinds::conditions::ConditionStatus;
 use model::kinds::mesh_identity::{MeshIdentityStatus, ROTATION_FAILED, WAITING_FOR_TRUST};
 use model::labels::{NAMESPACE, WORKLOAD};
-use model::{Key, Resource, Unapplied, input, names, registry, shortened};
+use model::{Change, Key, Resource, Unapplied, input, names, registry, shortened};
 use policy::backend::Unresolved;
 use policy::warnings::label_hint;
 
+use super::subjects::Subjects;
 use super::{gateways, passthrough, plaintext, policies, scopes, services};
 use crate::view::{BackendSelector, DataplaneEntry, MeshView, reachable_backends};
 
 impl MeshView {
     /// The resources that are not in effect, sorted. It visits the whole mesh, so keep the result.
     pub fn unapplied(&self) -> Vec<Unapplied> {
+        self.check(&Subjects::All)
+    }
+
+    /// A part of [`Self::unapplied`] that has the items of these resources, and of the policies that select the Dataplanes among them.
+    pub fn list_unapplied_for(&self, keys: &[Key]) -> Vec<Unapplied> {
+        self.check(&Subjects::for_resources(self, keys))
+    }
+
+    /// The items of [`Self::unapplied`] that the view before these changes lacks, and all items of the changed resources.
+    pub fn list_newly_unapplied(&self, before: &Self, changes: &[Change]) -> Vec<Unapplied> {
+        let changed = changes.iter().map(|change| &change.key).filter(|key| Self::holds(self.mesh(), key)).collect();
+        let subjects = Subjects::for_changes([before, self], &changed);
+        let (mut found, known) = (self.check(&subjects), LazyCell::new(|| before.check(&subjects)));
+        found.retain(|item| changed.contains(&item.key) || known.binary_search(item).is_err());
+        found
+    }
+
+    fn check(&self, subjects: &Subjects) -> Vec<Unapplied> {
+        let (dataplanes, services, policies) =
+            (subjects.list_dataplanes(self), subjects.list_services(self), subjects.list_policies(self));
+        self.cache.count_checked(dataplanes.len() + services.len() + policies.len());
         let mut found: Vec<_> = self.invalid().map(|(key, why)| Unapplied::new(key, InvalidResource, why)).collect();
         found.extend(self.identities().filter_map(|identity| failed_identity(identity)));
         found.extend(self.identities().filter_map(|identity| waiting_identity(identity)));
-        let peers = self.dataplanes().flat_map(|entry| entry.direct_access_names()).chain(["*"]).collect();
-        for entry in self.dataplanes() {
+        let peers =
+            LazyCell::new(|| self.dataplanes().flat_map(|entry| entry.direct_access_names()).chain(["*"]).collect());
+        for entry in &dataplanes {
             found.extend(unmatched_direct_access(entry, &peers));
             found.extend(unresolved_outbounds(self, entry).chain(unmatched_backends(self, entry)));
             found.extend(missing_service(self, entry));
         }
-        policies::check(self, &mut found);
-        gateways::check(self, &mut found);
-        passthrough::check(self, &mut found);
-        scopes::check(self, &mut found);
-        services::check(self, &mut found);
+        policies::check(self, &policies, &mut found);
+        gateways::check(self, &dataplanes, &mut found);
+        if subjects.contains_kind(registry::MESH_PASSTHROUGH) {
+            passthrough::check(self, &mut found);
+        }
+        scopes::check(self, subjects, &mut found);
+        services::check(self, &services, &mut found);
         plaintext::check(self, &mut found);
         found.sort();
         found.dedup();
@@ -83,7 +109,10 @@ fn no_match(BackendSelector { kind, labels, .. }: &BackendSelector) -> String {
     format!("no {kind} has the labels {labels:?}{}", label_hint(labels))
 }
 
-fn unmatched_direct_access(entry: &DataplaneEntry, peers: &BTreeSet<&str>) -> Option<Unapplied> {
+fn unmatched_direct_access<'a>(
+    entry: &DataplaneEntry,
+    peers: &LazyCell<BTreeSet<&'a str>, impl FnOnce() -> BTreeSet<&'a str>>,
+) -> Option<Unapplied> {
     let names = &entry.spec.networking.as_ref()?.transparent_proxying.as_ref()?.direct_access_services;
     let unknown: Vec<_> = names.iter().filter(|name| !peers.contains(name.as_str())).collect();
     (!unknown.is_empty()).then(|| {

@@ -7,11 +7,12 @@ use model::registry::MESH_SCOPE;
 use policy::Shadow;
 use policy::warnings::label_hint;
 
+use super::subjects::Subjects;
 use crate::view::reachable_backends::select_for_scope;
 use crate::view::{BackendSelector, MeshView};
 
-pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
-    for scope in view.list_kind(MESH_SCOPE) {
+pub(super) fn check(view: &MeshView, subjects: &Subjects, found: &mut Vec<Unapplied>) {
+    for scope in view.list_kind(MESH_SCOPE).filter(|scope| subjects.contains(&scope.key)) {
         let refs = scope.spec::<MeshScope>().into_iter().flat_map(|spec| spec.default.refs.iter().flatten());
         for (index, reference) in refs.enumerate() {
             if !select_for_scope(reference).is_some_and(|selector| selects_a_port(view, &selector)) {
@@ -21,7 +22,7 @@ pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
             }
         }
     }
-    let transparent = view.dataplanes().filter(|entry| view.is_declared_transparent(entry));
+    let transparent = subjects.list_dataplanes(view).into_iter().filter(|entry| view.is_declared_transparent(entry));
     found.extend(transparent.filter_map(|entry| view.missing_scope(entry, Shadow::Excluded)));
 }
 

@@ -1,6 +1,7 @@
 //! Finds services that cannot be called.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use model::UnappliedReason::{
     HostnameSkipped, InvalidResource, MissingSecret, MissingTrust, NoHostname, NoMatch, NoVirtualAddress, NoZoneEgress,
@@ -23,9 +24,9 @@ use crate::view::endpoints::secrets_of;
 use crate::view::vips::is_headless;
 use crate::view::{Destination, Details, MeshView};
 
-pub(super) fn check(view: &MeshView, found: &mut Vec<Unapplied>) {
+pub(super) fn check(view: &MeshView, services: &[&Arc<Destination>], found: &mut Vec<Unapplied>) {
     let (mut zones, mut untrusted) = (BTreeSet::new(), BTreeSet::new());
-    for service in view.destinations() {
+    for service in services {
         found.extend(missing_hostname(view, service));
         found.extend(missing_trust(view, service).filter(|_| untrusted.insert(&service.kri.zone)));
         found.extend(instance_with_other_ports(view, service));
