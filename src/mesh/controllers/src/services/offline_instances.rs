@@ -65,7 +65,7 @@ pub(crate) fn reconcile(
 ) {
     let (state, now) = (pass.state(), pass.now());
     let term_start = *term.term_start.get_or_insert(now);
-    let retires = term.next_retirement <= now;
+    let retires = term.next_retirement <= now && !pass.is_forecast();
     term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
     let delay = settings.deregistration_delay;
     let storm_start = term.track_storm(pass, delay);
