@@ -19,6 +19,10 @@ const READY_LIMIT: Duration = Duration::from_secs(60);
 /// How long an answer may take: one that is paused never answers.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
+/// The pool can hold a connection that has had no request yet. The API closes it after `apiServer.readHeaderTimeout`, which
+/// would fail a request that is sent at that moment.
+const POOL_TIMEOUT: Duration = Duration::from_millis(300);
+
 /// What a control plane is started with.
 #[derive(Clone, Debug, Default)]
 pub struct ControlPlaneSettings {
@@ -104,7 +108,7 @@ impl ControlPlaneProcess {
         Self::launch_command(sandbox, name, settings, vec![program.into(), OsString::from("run")])
     }
 
-    fn launch_command(
+    pub(crate) fn launch_command(
         sandbox: &Sandbox,
         name: &str,
         settings: ControlPlaneSettings,
@@ -128,7 +132,7 @@ impl ControlPlaneProcess {
         variables.extend(settings.variables);
         let log = sandbox.dir().join(format!("{name}.log"));
         let process = Process::start(name, Path::new(&command[0]), &command[1..], &variables, log.clone())?;
-        let http = http_client().timeout(ANSWER_LIMIT).build();
+        let http = http_client().timeout(ANSWER_LIMIT).pool_idle_timeout(POOL_TIMEOUT).build();
         let http = http.context("could not make an HTTP client")?;
         Ok(Self {
             process,

@@ -43,9 +43,16 @@ pub struct Replicas {
     next: Place,
     /// The directory of the founder, with the token and the certificate.
     founder: Option<PathBuf>,
+    /// `None` for the `kuma-cp` of the sandbox.
+    program: Option<PathBuf>,
 }
 
 impl Replicas {
+    /// An empty group whose replicas run this `kuma-cp`.
+    pub fn with_program(program: PathBuf) -> Self {
+        Self { program: Some(program), ..Self::default() }
+    }
+
     /// A founder and two that joined it, which all vote; with further variables for all.
     ///
     /// # Errors
@@ -85,7 +92,9 @@ impl Replicas {
         }
         variables.extend(settings.variables);
         let settings_of_it = ControlPlaneSettings { variables };
-        let control_plane = ControlPlaneProcess::launch(sandbox, &name, settings_of_it, settings.by)?;
+        let program = self.program.clone().unwrap_or_else(|| sandbox.bin("kuma-cp"));
+        let command = settings.by.iter().map(Into::into).chain([program.into(), "run".into()]).collect();
+        let control_plane = ControlPlaneProcess::launch_command(sandbox, &name, settings_of_it, command)?;
         self.all.insert(place, Replica { control_plane, id: 0, address });
         Ok(place)
     }

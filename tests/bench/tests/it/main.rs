@@ -39,3 +39,10 @@ fn a_moved_endpoint_affects_only_permitted_callers() -> Result<()> {
 fn a_real_envoy_accepts_the_production_mesh() -> Result<()> {
     check(&mut load("sidecar --services 4 --endpoints 8"), "| Envoy's heap, MiB |")
 }
+
+#[test]
+fn no_instance_leaves_its_service_while_replicas_come_and_go() -> Result<()> {
+    let scenarios = "cold-start,new-replica,replica-loss,rolling-restart";
+    let mut command = load(&format!("run --proxies 6 --services 4 --replicas 2 --reports --only {scenarios}"));
+    check(&mut command, "| replica lost: endpoints removed at a caller | 0 |")
+}

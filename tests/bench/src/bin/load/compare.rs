@@ -52,5 +52,6 @@ pub(crate) async fn in_turn<V>(
         }
     }
     println!("{}", table(&columns));
-    Ok(())
+    // The faults of an earlier version are only figures.
+    columns.iter().skip(usize::from(columns.len() > 1)).try_for_each(|(_, figures)| figures.check())
 }

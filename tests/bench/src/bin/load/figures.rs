@@ -2,31 +2,47 @@
 
 use std::time::Duration;
 
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-/// The samples of each figure, in the order of measurement.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Figures(Vec<(String, Vec<f64>)>);
+pub(crate) struct Figures {
+    /// The samples of each figure, in the order of measurement.
+    samples: Vec<(String, Vec<f64>)>,
+    faults: Vec<String>,
+}
 
 impl Figures {
     /// Adds a sample. The name ends with the unit.
     pub(crate) fn add(&mut self, name: &str, sample: f64) {
-        match self.0.iter_mut().find(|(known, _)| known == name) {
+        match self.samples.iter_mut().find(|(known, _)| known == name) {
             Some((_, samples)) => samples.push(sample),
-            None => self.0.push((name.to_owned(), vec![sample])),
+            None => self.samples.push((name.to_owned(), vec![sample])),
         }
+    }
+
+    /// Adds a count that must be zero.
+    pub(crate) fn add_faults(&mut self, name: &str, count: usize) {
+        self.add(name, count as f64);
+        self.faults.extend((count > 0).then(|| format!("{name}: {count}")));
+    }
+
+    pub(crate) fn check(&self) -> Result<()> {
+        ensure!(self.faults.is_empty(), "{}", self.faults.join("; "));
+        Ok(())
     }
 
     /// Adds each median of `other` as one sample.
     pub(crate) fn add_medians(&mut self, other: &Self) {
-        for (name, samples) in &other.0 {
+        self.faults.extend_from_slice(&other.faults);
+        for (name, samples) in &other.samples {
             self.add(name, percentile(samples, 50));
         }
     }
 
     /// Prints the figures as progress.
     pub(crate) fn log(&self) {
-        for (name, samples) in &self.0 {
+        for (name, samples) in &self.samples {
             eprintln!("  {name}: {}", summary(samples));
         }
     }
@@ -38,10 +54,10 @@ pub(crate) fn table(columns: &[(String, Figures)]) -> String {
     let mut header = vec!["figure", title];
     header.extend(others.iter().flat_map(|(title, _)| [title.as_str(), "ratio"]));
     let mut text = format!("| {} |\n{}|", header.join(" | "), "|---".repeat(header.len()));
-    for (name, base) in &first.0 {
+    for (name, base) in &first.samples {
         let mut cells = vec![name.clone(), summary(base)];
         for (_, other) in others {
-            let samples = other.0.iter().find(|(known, _)| known == name).map_or(&[][..], |(_, samples)| samples);
+            let samples = other.samples.iter().find(|(known, _)| known == name).map_or(&[][..], |(_, samples)| samples);
             let ratio = percentile(samples, 50) / percentile(base, 50);
             cells.extend([summary(samples), if ratio.is_finite() { format!("{ratio:.2}") } else { String::new() }]);
         }

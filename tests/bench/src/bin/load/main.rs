@@ -3,6 +3,8 @@
 mod compare;
 mod envoys;
 mod figures;
+mod fleet;
+mod idle;
 mod mesh;
 mod plan;
 mod proxies;
@@ -40,6 +42,9 @@ enum Command {
     Envoys(envoys::Flags),
     /// Connects simulated zones to a global control plane
     Zones(zones::Flags),
+    /// Runs simulated proxies for another `load`
+    #[command(hide = true)]
+    Worker,
 }
 
 #[tokio::main]
@@ -51,6 +56,7 @@ async fn main() -> Result<()> {
             Command::Sidecar(flags) => sidecar::run(flags).await,
             Command::Envoys(flags) => envoys::run(flags).await,
             Command::Zones(flags) => zones::run(flags).await,
+            Command::Worker => proxies::serve().await,
         }
     };
     // Dropping the command kills its processes, which do not get our signals.

@@ -1,5 +1,6 @@
 //! The sizes and scenarios of a run.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -7,11 +8,13 @@ use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum, value_parser};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// How long any step may take.
+use crate::proxies::Role;
+
+/// How long a step may take without progress.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// File descriptors that a process needs in addition to one for each proxy.
-const OTHER_FILES: u64 = 512;
+pub(crate) const OTHER_FILES: u64 = 512;
 
 /// What to run.
 #[derive(Clone, Debug, Args)]
@@ -19,9 +22,18 @@ pub(crate) struct Plan {
     /// The kuma-cp to measure [default: the one beside this program]
     #[arg(long)]
     pub(crate) program: Option<PathBuf>,
-    /// Number of proxies. All connect at once before the first scenario, with up to 1,000 handshakes at a time
+    /// Number of proxies. All connect at once before the first scenario
     #[arg(long, default_value_t = 1000)]
     pub(crate) proxies: usize,
+    /// Number of replicas in the Raft group. The proxies are spread evenly, and change replicas as kuma-dp does
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
+    pub(crate) replicas: u8,
+    /// Only this many proxies wait for their first response at a time [default: all, as in a real mesh]
+    #[arg(long)]
+    pub(crate) handshakes: Option<NonZeroUsize>,
+    /// Proxies send traffic reports and pings in all scenarios, as kuma-dp does. All CPU times then include these
+    #[arg(long)]
+    pub(crate) reports: bool,
     /// Number of services. The proxies are spread over them
     #[arg(long, default_value_t = 100)]
     pub(crate) services: usize,
@@ -78,8 +90,16 @@ pub(crate) enum Scenario {
     PermissionOne,
     /// The certificate authority is replaced
     Rotation,
-    /// The control plane restarts, and all proxies reconnect
+    /// All replicas restart at once, and all proxies reconnect
     Reconnect,
+    /// Everything is killed. The replicas start on their data, and the proxies without a configuration
+    ColdStart,
+    /// A replica is added, and gets its share of the proxies
+    NewReplica,
+    /// The leader is killed, and its proxies move. It is started again afterwards
+    ReplicaLoss,
+    /// The replicas restart one after the other
+    RollingRestart,
     /// New Pods start at a fixed rate, and an old one is deleted whenever a new one is configured
     Rolling,
 }
@@ -90,21 +110,28 @@ impl Plan {
         u32::from(self.rate) * u32::from(self.seconds)
     }
 
-    /// Checks that there are enough proxies for the scenarios.
+    pub(crate) fn role(&self) -> Role {
+        if self.stored { Role::Stored } else { Role::Registering }
+    }
+
+    /// Checks that there are enough proxies and replicas for the scenarios.
     pub(crate) fn check(&self) -> Result<()> {
         let needed = self.services + self.replaced_pods() as usize;
         ensure!(
             self.proxies >= needed || !self.only.contains(&Scenario::Rolling),
             "--proxies: `rolling` needs {needed}, one for each service and --rate times --seconds to replace"
         );
+        let replicas = usize::from(self.replicas) + usize::from(self.only.contains(&Scenario::NewReplica));
+        let needs_quorum = self.only.contains(&Scenario::ReplicaLoss) || self.only.contains(&Scenario::RollingRestart);
+        ensure!(replicas >= 3 || !needs_quorum, "--replicas: `replica-loss` and `rolling-restart` need 3");
         Ok(())
     }
+}
 
-    /// Raises the limit of open files, also for the control plane, which inherits it.
-    pub(crate) fn raise_file_limit(&self) -> Result<()> {
-        let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
-        let needed = u64::try_from(self.proxies)? + OTHER_FILES;
-        ensure!(hard >= needed, "the limit of open files is {hard}, {needed} are needed: raise `ulimit -Hn`");
-        Ok(setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?)
-    }
+/// Raises the limit of open files. Replicas and workers inherit it.
+pub(crate) fn raise_file_limit(proxies_per_replica: usize) -> Result<()> {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    let needed = u64::try_from(proxies_per_replica)? + OTHER_FILES;
+    ensure!(hard >= needed, "the limit of open files is {hard}, and a replica needs {needed}: raise `ulimit -Hn`");
+    Ok(setrlimit(Resource::RLIMIT_NOFILE, hard, hard)?)
 }

@@ -2,12 +2,13 @@
 
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
+use nix::sys::signal::Signal;
 
 use crate::figures::{Figures, table};
+use crate::fleet::Fleet;
 use crate::mesh::{Mesh, Profile};
-use crate::plan::{Plan, Scenario};
-use crate::proxies::Fleet;
-use crate::scenarios::{calls, changes, connect, rolling, rounds};
+use crate::plan::{Plan, Scenario, raise_file_limit};
+use crate::scenarios::{calls, changes, connect, replicas, rolling, rounds};
 use crate::target::Target;
 
 /// What to run.
@@ -22,38 +23,36 @@ pub(crate) struct Flags {
 
 /// Runs the scenarios and prints their figures.
 pub(crate) async fn run(flags: Flags) -> Result<()> {
-    println!("{}", table(&[("value".to_owned(), measure(&flags.plan, flags.mesh).await?)]));
-    Ok(())
+    let figures = measure(&flags.plan, flags.mesh).await?;
+    println!("{}", table(&[("value".to_owned(), figures.clone())]));
+    figures.check()
 }
 
 /// Runs the scenarios on a new control plane.
 pub(crate) async fn measure(plan: &Plan, profile: Profile) -> Result<Figures> {
-    plan.raise_file_limit()?;
+    raise_file_limit(plan.proxies.div_ceil(plan.replicas.into()))?;
     let mesh = Mesh::new(profile, plan.services, plan.proxies, plan.permitted)?;
     plan.check()?;
     let mut figures = Figures::default();
     if plan.only.contains(&Scenario::Calls) {
         tokio::task::block_in_place(|| calls::measure_full_table(mesh, &mut figures))?;
     }
-    let mut target = Target::start(plan.program.as_deref(), mesh).await?;
-    eprintln!("the control plane is process {}", target.pid);
-    let mut fleet = Fleet::new(&target).await?;
+    let mut target = Target::start(plan.program.as_deref(), mesh, plan.replicas).await?;
+    let mut fleet = Fleet::default();
     let is_wanted = |scenario: &Scenario| *scenario == Scenario::Connect || plan.only.contains(scenario);
     for scenario in Scenario::value_variants().iter().copied().filter(is_wanted) {
         let result = run_scenario(&mut target, &mut fleet, plan, scenario).await;
-        let measured = result.with_context(|| {
-            format!("{scenario:?} failed; the log of the control plane:\n{}", target.control_plane.process().log_tail())
-        })?;
+        let measured = result.with_context(|| format!("{scenario:?} failed; {}", target.log_tails()))?;
         measured.log();
         figures.add_medians(&measured);
     }
-    figures.add("peak RSS, MiB", target.usage()?.peak_rss_mib);
+    figures.add("peak RSS, MiB", target.peak_rss_mib()?);
     if plan.keep {
-        eprintln!("Web interface: {}/gui/", target.control_plane.api());
+        eprintln!("Web interface: {}/gui/", target.api()?.api());
         tokio::signal::ctrl_c().await.context("could not wait for Ctrl-C")?;
     }
-    fleet.disconnect().await;
-    target.control_plane.process().kill().await?;
+    drop(fleet);
+    target.stop(&target.replicas.places(), Signal::SIGKILL).await?;
     Ok(figures)
 }
 
@@ -61,8 +60,14 @@ async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scena
     let count = usize::from(plan.rounds);
     match scenario {
         Scenario::Connect => {
-            let figures = connect::connect(target, fleet, plan.stored).await?;
+            let figures = connect::connect(target, fleet, plan).await?;
             rounds::add_moving_pod(target, fleet).await?;
+            // Proxies that move would distort the next scenarios.
+            if plan.only != [Scenario::Connect] {
+                replicas::until_balanced(target, fleet).await?;
+                target.until_idle(fleet).await?;
+                fleet.take_traffic().await?;
+            }
             Ok(figures)
         }
         Scenario::Idle => connect::idle(target, plan.seconds).await,
@@ -74,7 +79,11 @@ async fn run_scenario(target: &mut Target, fleet: &mut Fleet, plan: &Plan, scena
         Scenario::Service => rounds::repeat(target, fleet, plan, changes::service, count).await,
         Scenario::PermissionOne => rounds::repeat(target, fleet, plan, changes::permission_of_one, count).await,
         Scenario::Rotation => rounds::rotation(target, fleet).await,
-        Scenario::Reconnect => connect::reconnect(target, fleet).await,
+        Scenario::Reconnect => replicas::restart_all(target, fleet).await,
+        Scenario::ColdStart => connect::start_cold(target, fleet, plan).await,
+        Scenario::NewReplica => replicas::add(target, fleet).await,
+        Scenario::ReplicaLoss => replicas::kill_leader(target, fleet).await,
+        Scenario::RollingRestart => replicas::restart_in_turn(target, fleet).await,
         Scenario::Rolling => rolling::rolling(target, fleet, plan).await,
     }
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::compare::in_turn;
 use crate::figures::{Figures, ms};
+use crate::fleet::Fleet;
 use crate::mesh::check::Sample;
 use crate::mesh::{MESH, Mesh, Profile, workload};
 use crate::plan::TIMEOUT;
@@ -55,9 +56,9 @@ pub(crate) async fn run(flags: Flags) -> Result<()> {
 }
 
 async fn measure(program: Option<&Path>, mesh: Mesh, workers: usize) -> Result<Figures> {
-    let target = Target::start(program, mesh).await?;
+    let target = Target::start(program, mesh, 1).await?;
     target.store_dataplanes().await?;
-    target.until_idle(|| 0).await?;
+    target.until_idle(&Fleet::default()).await?;
     let mut agent = start_agent(&target, workers).await?;
     let usage = Usage::read(child_of(agent.id().context("kuma-dp has ended")?)?)?;
     let socket = target.sandbox.dir().join(NAME).join("kuma-envoy-admin.sock");
@@ -82,7 +83,7 @@ async fn measure(program: Option<&Path>, mesh: Mesh, workers: usize) -> Result<F
 
 /// Starts another instance of the first service, and waits until it is ready.
 async fn start_agent(target: &Target, workers: usize) -> Result<Process> {
-    let Target { control_plane, sandbox, .. } = target;
+    let (control_plane, sandbox) = (target.api()?, &target.sandbox);
     let [inbound, outbound, admin, dns, readiness] = free_ports()?;
     let mut dataplane = target.mesh.dataplane(0);
     dataplane["name"] = json!(NAME);

@@ -1,4 +1,4 @@
-//! CPU time and memory of a process.
+//! CPU time and memory of processes.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -48,6 +48,52 @@ impl Usage {
         let earlier = |thread| before.cpu_by_thread.get(thread).copied().unwrap_or_default();
         let precise: Duration = self.cpu_by_thread.iter().map(|(id, cpu)| cpu.saturating_sub(earlier(id))).sum();
         precise.max(self.coarse_cpu.saturating_sub(before.coarse_cpu + 2 * TICK))
+    }
+}
+
+/// The usage of numbered members of a group, by member and process ID. A member that has restarted has several processes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupUsage(BTreeMap<(usize, u32), Usage>);
+
+impl GroupUsage {
+    pub(crate) fn read(processes: impl IntoIterator<Item = (usize, u32)>) -> Result<Self> {
+        processes.into_iter().map(|id| Ok((id, Usage::read(id.1)?))).collect::<Result<_>>().map(Self)
+    }
+
+    /// Adds the last usage of processes that have ended.
+    pub(crate) fn add_ended(&mut self, ended: &Self) {
+        self.0.extend(ended.0.iter().map(|(id, usage)| (*id, Usage { rss_mib: 0.0, ..usage.clone() })));
+    }
+
+    pub(crate) fn rss_mib(&self) -> f64 {
+        self.0.values().map(|usage| usage.rss_mib).sum()
+    }
+
+    /// The sum of the members' peaks, which may have had different times.
+    pub(crate) fn peak_rss_mib(&self) -> f64 {
+        let mut peaks = BTreeMap::<_, f64>::new();
+        for ((member, _), usage) in &self.0 {
+            let peak = peaks.entry(member).or_default();
+            *peak = peak.max(usage.peak_rss_mib);
+        }
+        peaks.values().sum()
+    }
+
+    pub(crate) fn cpu_since(&self, before: &Self) -> Duration {
+        self.cpu_by_member(before).values().sum()
+    }
+
+    /// The member with the most CPU time since `before`.
+    pub(crate) fn busiest_since(&self, before: &Self) -> (usize, Duration) {
+        self.cpu_by_member(before).into_iter().max_by_key(|(_, cpu)| *cpu).unwrap_or_default()
+    }
+
+    fn cpu_by_member(&self, before: &Self) -> BTreeMap<usize, Duration> {
+        let mut times = BTreeMap::new();
+        for (id, usage) in &self.0 {
+            *times.entry(id.0).or_default() += usage.cpu_since(before.0.get(id).unwrap_or(&Usage::default()));
+        }
+        times
     }
 }
 

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) const MESH: &str = "default";
@@ -18,8 +19,10 @@ const CALLERS: usize = 5;
 
 const PODS_PER_NODE: usize = 30;
 
+const FIRST_ADDRESS: u32 = 0x0a00_0001;
+
 /// The policies and labels of a mesh.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 pub(crate) enum Profile {
     /// mTLS, transparent proxying and the default policies
     Bare,
@@ -31,7 +34,7 @@ pub(crate) enum Profile {
 }
 
 /// The profile and size of a mesh.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Mesh {
     pub(crate) profile: Profile,
     pub(crate) services: usize,
@@ -75,6 +78,16 @@ impl Mesh {
     pub(crate) fn callers(self, service: usize) -> impl Iterator<Item = usize> {
         let count = self.permitted.unwrap_or(CALLERS).min(self.services - 1);
         (1..=count).map(move |distance| (service + self.services - distance) % self.services)
+    }
+
+    /// Whether encoded endpoints have all instances that a service had at the start.
+    pub(crate) fn has_all_instances(self, service: usize, endpoints: &[u8]) -> bool {
+        let pods = memchr::memmem::find_iter(endpoints, b"10.").filter_map(|start| {
+            // In protobuf, a short text follows its length.
+            let text = endpoints.get(start..start + usize::from(*endpoints[..start].last()?))?;
+            str::from_utf8(text).ok()?.parse::<Ipv4Addr>().ok()?.to_bits().checked_sub(FIRST_ADDRESS)
+        });
+        pods.filter(|pod| (*pod as usize) < self.pods).count() >= (service..self.pods).step_by(self.services).len()
     }
 
     /// Whether a route sends some calls of a service to the next one.
@@ -128,7 +141,7 @@ pub(crate) fn pod_name(pod: usize) -> String {
 }
 
 pub(crate) fn address(pod: usize) -> String {
-    Ipv4Addr::from_bits(0x0a00_0001 + pod as u32).to_string()
+    Ipv4Addr::from_bits(FIRST_ADDRESS + pod as u32).to_string()
 }
 
 /// A Dataplane with one HTTP inbound and no labels but its workload.

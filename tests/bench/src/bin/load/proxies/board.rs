@@ -1,56 +1,38 @@
-//! The state that all proxies report to, and that scenarios wait for.
+//! The state that the proxies of a worker report to, and that scenarios wait for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
-use std::time::Instant;
+use std::time::SystemTime;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use envoy_model::Type;
 use tokio::sync::{Notify, watch};
 
-use super::goal::Goal;
+use super::goal::TrackedGoal;
+use super::messages::{Progress, Traffic};
 use super::wire::Received;
 use crate::mesh::check::Sample;
 use crate::plan::TIMEOUT;
 
-/// What all proxies have received since [`Board::take_traffic`].
-#[derive(Debug, Default)]
-pub(crate) struct Traffic {
-    pub(crate) bytes_by_type: [usize; Type::ALL.len()],
-    pub(crate) responses: usize,
-    pub(crate) last_ack: Option<Instant>,
-    /// Streams that ended or could not be opened.
-    pub(crate) failed_streams: usize,
-    /// Whether each Pod got a response.
-    is_affected: Vec<bool>,
-}
-
 #[derive(Default)]
-pub(crate) struct Board {
+pub(super) struct Board {
     /// Whether proxies report calls.
-    pub(crate) is_busy: watch::Sender<bool>,
-    goals: RwLock<Vec<Arc<Goal>>>,
+    pub(super) is_busy: watch::Sender<bool>,
+    goals: RwLock<Vec<Arc<TrackedGoal>>>,
+    progress: Mutex<Progress>,
     traffic: Mutex<Traffic>,
+    /// The Pods that `traffic` went to.
+    affected: Mutex<BTreeSet<usize>>,
     /// When each Pod first had all its services.
-    configured: Mutex<BTreeMap<usize, Instant>>,
+    configured: Mutex<BTreeMap<usize, SystemTime>>,
     samples: Mutex<BTreeMap<usize, Sample>>,
     failure: OnceLock<String>,
     changed: Notify,
 }
 
-impl Traffic {
-    pub(crate) fn affected_proxies(&self) -> usize {
-        self.is_affected.iter().filter(|is_affected| **is_affected).count()
-    }
-
-    pub(crate) fn kb_per_affected_proxy(&self) -> f64 {
-        self.bytes_by_type.iter().sum::<usize>() as f64 / 1000.0 / self.affected_proxies() as f64
-    }
-}
-
 impl Board {
     /// Tracks a goal from this call on. The future tells when it was reached.
-    pub(crate) fn track(&self, goal: Goal) -> impl Future<Output = Result<Instant>> {
+    pub(super) fn track(&self, goal: TrackedGoal) -> impl Future<Output = Result<SystemTime>> {
         let goal = Arc::new(goal);
         let mut goals = self.goals.write().unwrap_or_else(PoisonError::into_inner);
         goals.retain(|goal| goal.reached_at.get().is_none());
@@ -59,46 +41,43 @@ impl Board {
     }
 
     /// When the proxy of a Pod had all its services, their endpoints and its certificate.
-    pub(crate) async fn until_configured(&self, pod: usize) -> Result<Instant> {
+    pub(super) async fn until_configured(&self, pod: usize) -> Result<SystemTime> {
         let time = self.until(|| lock(&self.configured).get(&pod).copied()).await;
         time.with_context(|| {
             format!("proxy {pod} lacks services or secrets; {} have all", lock(&self.configured).len())
         })
     }
 
-    pub(crate) fn responses(&self) -> usize {
-        lock(&self.traffic).responses
+    pub(super) fn progress(&self) -> MutexGuard<'_, Progress> {
+        lock(&self.progress)
     }
 
-    /// Returns and resets the counters. Fails if a proxy has rejected a response.
-    pub(crate) fn take_traffic(&self) -> Result<Traffic> {
-        self.check()?;
-        Ok(std::mem::take(&mut lock(&self.traffic)))
+    /// Returns and resets the counters.
+    pub(super) fn take_traffic(&self) -> Traffic {
+        let affected_proxies = std::mem::take(&mut *lock(&self.affected)).len();
+        Traffic { affected_proxies, ..std::mem::take(&mut lock(&self.traffic)) }
     }
 
     /// The resources of the Pods that keep them.
-    pub(crate) fn samples(&self) -> MutexGuard<'_, BTreeMap<usize, Sample>> {
+    pub(super) fn samples(&self) -> MutexGuard<'_, BTreeMap<usize, Sample>> {
         lock(&self.samples)
     }
 
     /// The goals that a response contributes to, with the number of resources.
-    pub(super) fn matches(&self, pod: usize, received: &Received) -> Vec<(Arc<Goal>, usize)> {
+    pub(super) fn matches(&self, pod: usize, received: &Received) -> Vec<(Arc<TrackedGoal>, usize)> {
         let goals = self.goals.read().unwrap_or_else(PoisonError::into_inner);
         let counts = goals.iter().map(|goal| (goal, goal.matches(pod, received)));
         counts.filter(|(_, count)| *count > 0).map(|(goal, count)| (Arc::clone(goal), count)).collect()
     }
 
-    pub(super) fn record_ack(&self, pod: usize, ty: Type, bytes: usize, matches: &[(Arc<Goal>, usize)]) {
+    pub(super) fn record_ack(&self, pod: usize, ty: Type, bytes: usize, matches: &[(Arc<TrackedGoal>, usize)]) {
         {
             let mut traffic = lock(&self.traffic);
             traffic.bytes_by_type[ty as usize] += bytes;
-            traffic.responses += 1;
-            traffic.last_ack = Some(Instant::now());
-            if traffic.is_affected.len() <= pod {
-                traffic.is_affected.resize(pod + 1, false);
-            }
-            traffic.is_affected[pod] = true;
+            traffic.last_ack = Some(SystemTime::now());
         }
+        self.progress().responses += 1;
+        lock(&self.affected).insert(pod);
         for (goal, count) in matches {
             if goal.acknowledge(pod, *count) {
                 self.changed.notify_waiters();
@@ -107,7 +86,9 @@ impl Board {
     }
 
     pub(super) fn record_configured(&self, pod: usize) {
-        lock(&self.configured).insert(pod, Instant::now());
+        lock(&self.configured).insert(pod, SystemTime::now());
+        lock(&self.traffic).last_configured = Some(SystemTime::now());
+        self.progress().configured += 1;
         self.changed.notify_waiters();
     }
 
@@ -119,28 +100,30 @@ impl Board {
         traffic.failed_streams += 1;
     }
 
+    pub(super) fn record_removal(&self) {
+        lock(&self.traffic).removals += 1;
+    }
+
     /// Makes the run fail.
     pub(super) fn fail(&self, pod: usize, error: &anyhow::Error) {
         self.failure.get_or_init(|| format!("proxy {pod}: {error:#}"));
         self.changed.notify_waiters();
     }
 
-    fn check(&self) -> Result<()> {
+    pub(super) fn check(&self) -> Result<()> {
         self.failure.get().map_or(Ok(()), |failure| bail!("{failure}"))
     }
 
-    async fn until(&self, event: impl Fn() -> Option<Instant>) -> Result<Instant> {
-        let wait = async {
-            loop {
-                let changed = self.changed.notified();
-                self.check()?;
-                match event() {
-                    Some(time) => return Ok(time),
-                    None => changed.await,
-                }
+    async fn until(&self, event: impl Fn() -> Option<SystemTime>) -> Result<SystemTime> {
+        loop {
+            let (changed, responses) = (self.changed.notified(), self.progress().responses);
+            self.check()?;
+            if let Some(time) = event() {
+                return Ok(time);
             }
-        };
-        tokio::time::timeout(TIMEOUT, wait).await.with_context(|| format!("waited for {TIMEOUT:?}"))?
+            let has_changed = tokio::time::timeout(TIMEOUT, changed).await.is_ok();
+            ensure!(has_changed || self.progress().responses > responses, "no response for {TIMEOUT:?}");
+        }
     }
 }
 

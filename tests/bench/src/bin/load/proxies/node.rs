@@ -4,6 +4,7 @@ use envoy_types::pb::envoy::config::core::v3::Node;
 use envoy_types::pb::google::protobuf::{self, ListValue, Struct, value::Kind};
 use serde_json::{Value, json};
 
+use super::messages::Role;
 use crate::mesh::{MESH, Mesh, Profile, pod_name, workload};
 
 /// The memory that proxies report. Earlier versions of the control plane delay or cut the configuration of smaller proxies,
@@ -14,15 +15,14 @@ pub(crate) const MEMORY_BYTES: u64 = 64 << 30;
 const SPLIT_LISTENERS: &str = "feature-split-listeners";
 const CALL_REPORTS: &str = "feature-call-reports-2";
 
-/// The node of a Pod. Unless its Dataplane is stored, the proxy registers it.
-pub(super) fn node(mesh: Mesh, pod: usize, is_stored: bool) -> Node {
-    let mut metadata = if mesh.profile == Profile::Bare { bare() } else { injected(pod) };
+pub(super) fn node(mesh: Mesh, pod: usize, role: Role) -> Node {
+    let mut metadata = if mesh.profile == Profile::Bare || role == Role::Probe { bare() } else { injected(pod) };
     metadata["dataplane.proxyType"] = json!("dataplane");
     metadata["dataplane.admin.port"] = json!("9901");
     metadata["dataplane.readinessReporter.port"] = json!("9902");
     metadata["dynamicMetadata"]["memoryBytes"] = json!(MEMORY_BYTES.to_string());
     metadata["version"] = json!({"kumaDp": {"version": "3.0.0"}, "envoy": {"version": sandbox::envoy::VERSION}});
-    if !is_stored {
+    if role == Role::Registering {
         metadata["dataplane.resource"] = json!(mesh.dataplane(pod).to_string());
     }
     Node {
@@ -47,6 +47,7 @@ fn bare() -> Value {
 /// What the bootstrap of an injected sidecar contains. Each `kuma-dp` has its own temporary directory.
 fn injected(pod: usize) -> Value {
     let work_dir = format!("/tmp/kuma-dp-{pod:06}");
+    let agent_id = format!("{:016x}{pod:016x}", std::process::id());
     let redirect = |port: u16| json!({"enabled": true, "port": port});
     json!({
         "workdir": work_dir,
@@ -66,7 +67,7 @@ fn injected(pod: usize) -> Value {
             "redirect": {"inbound": redirect(15006), "outbound": redirect(15001), "dns": redirect(15053)},
         },
         "otelEnvInventory": {"pipeEnabled": true},
-        "dynamicMetadata": {"workers": "2", "agentId": format!("{pod:032x}"), "HOST_IP": format!("192.168.0.{}", pod % 250)},
+        "dynamicMetadata": {"workers": "2", "agentId": agent_id, "HOST_IP": format!("192.168.0.{}", pod % 250)},
     })
 }
 

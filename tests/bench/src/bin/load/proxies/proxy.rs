@@ -1,11 +1,13 @@
 //! One simulated proxy: the model of Envoy on a real stream.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use background::Backoff;
 use bytes::Bytes;
 use envoy_model::{Envoy, Type};
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
@@ -15,22 +17,30 @@ use traffic::{ReportEnvelope, ReportRequest};
 
 use super::board::Board;
 use super::calls::build_report;
-use super::goal::Goal;
+use super::goal::TrackedGoal;
+use super::messages::Role;
 use super::node::node;
 use super::stream::{Dialer, encode};
 use super::wire::{self, Decoder, Received};
 use crate::mesh::{Mesh, service_of};
 
-const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+/// That of `kuma-dp`.
+const RECONNECT_BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(500), Duration::from_secs(5)).with_jitter(0.0, 1.0);
 
 /// The state of a proxy. It survives a reconnect.
 pub(super) struct Proxy {
     mesh: Mesh,
     pod: usize,
-    is_stored: bool,
+    role: Role,
     board: Arc<Board>,
     envoy: Envoy,
-    decoder: Decoder,
+    decoder: Arc<Decoder>,
+    backoff: Backoff,
+    /// The types that the stream needs an answer for until it counts as served.
+    awaited: Vec<Type>,
+    /// Whether it has all instances of each service.
+    is_complete: BTreeMap<usize, bool>,
     /// Whether it has yet to get the listener of each service. `None` when it is configured.
     is_missing: Option<Vec<bool>>,
     unanswered: Vec<Unanswered>,
@@ -41,31 +51,50 @@ struct Unanswered {
     ty: Type,
     nonce: String,
     bytes: usize,
-    matches: Vec<(Arc<Goal>, usize)>,
+    matches: Vec<(Arc<TrackedGoal>, usize)>,
 }
 
 impl Proxy {
-    pub(super) fn new(mesh: Mesh, pod: usize, is_stored: bool, board: Arc<Board>) -> Self {
-        let is_missing = Some((0..mesh.services).map(|service| mesh.reaches(pod, service)).collect());
-        let (envoy, decoder) = (Envoy::impatient().with_runtime("system_grants"), Decoder::new());
-        Self { mesh, pod, is_stored, board, envoy, decoder, is_missing, unanswered: Vec::new() }
+    pub(super) fn new(mesh: Mesh, pod: usize, role: Role, board: Arc<Board>, decoder: Arc<Decoder>) -> Self {
+        Self {
+            mesh,
+            pod,
+            role,
+            board,
+            envoy: Envoy::impatient().with_runtime("system_grants"),
+            decoder,
+            backoff: RECONNECT_BACKOFF,
+            awaited: Vec::new(),
+            is_complete: BTreeMap::new(),
+            is_missing: Some((0..mesh.services).map(|to| role != Role::Probe && mesh.reaches(pod, to)).collect()),
+            unanswered: Vec::new(),
+        }
     }
 
     /// Connects, and reconnects whenever the stream ends.
     pub(super) async fn run(mut self, dialer: Arc<Dialer>, token: String) {
-        loop {
-            let Err(error) = self.run_stream(&dialer, &token).await;
+        // This spreads the proxies evenly over the replicas, and also those of each service.
+        let first = self.mesh.service(self.pod) + self.pod / self.mesh.services;
+        for attempt in first.. {
+            self.awaited = vec![Type::Cluster, Type::Listener];
+            let Err(error) = self.run_stream(&dialer, attempt, &token).await;
+            self.board.progress().served -= usize::from(self.awaited.is_empty());
             self.board.record_failed_stream(self.pod, &error);
-            tokio::time::sleep(RECONNECT_DELAY).await;
+            // These are not sent again, because the next stream begins with their versions.
+            for applied in self.unanswered.drain(..) {
+                self.board.record_ack(self.pod, applied.ty, applied.bytes, &applied.matches);
+            }
+            tokio::time::sleep(self.backoff.next_pause()).await;
         }
     }
 
-    async fn run_stream(&mut self, dialer: &Dialer, token: &str) -> Result<Infallible> {
-        self.unanswered.clear();
-        let mut node = Some(node(self.mesh, self.pod, self.is_stored));
-        let first = self.envoy.connect().into_iter();
-        let first = encode(first.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))?;
-        let mut stream = Box::pin(dialer.open(token, first)).await?;
+    async fn run_stream(&mut self, dialer: &Dialer, attempt: usize, token: &str) -> Result<Infallible> {
+        let first = || {
+            let (mut node, requests) = (Some(node(self.mesh, self.pod, self.role)), self.envoy.connect().into_iter());
+            encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))
+        };
+        let mut stream = Box::pin(dialer.open(attempt, token, first)).await?;
+        self.backoff.reset();
         let interval_s = AtomicU32::new(1);
         let report =
             send_reports(self.mesh, self.pod, self.board.is_busy.subscribe(), &interval_s, stream.requests.clone());
@@ -94,6 +123,7 @@ impl Proxy {
         let received = self.decoder.decode(message)?;
         let requests = self.envoy.receive(&received.response);
         self.update_sample(&received);
+        self.update_progress(&received);
         self.update_missing(&received);
         let matches = self.board.matches(self.pod, &received);
         self.unanswered.push(Unanswered { ty: received.response.ty, nonce: received.response.nonce, bytes, matches });
@@ -108,6 +138,23 @@ impl Proxy {
             }
         }
         encode(requests.into_iter().map(wire::request))
+    }
+
+    fn update_progress(&mut self, received: &Received) {
+        let mut progress = self.board.progress();
+        if self.awaited == [received.response.ty] {
+            progress.served += 1;
+            progress.served_streams += 1;
+        }
+        self.awaited.retain(|ty| *ty != received.response.ty);
+        for (service, is_complete) in received.services.iter().filter(|(to, _)| self.mesh.reaches(self.pod, *to)) {
+            let was_complete = self.is_complete.insert(*service, *is_complete);
+            progress.incomplete_services += usize::from(!is_complete);
+            progress.incomplete_services -= usize::from(was_complete == Some(false));
+            if was_complete == Some(true) && !is_complete {
+                self.board.record_removal();
+            }
+        }
     }
 
     fn update_missing(&mut self, received: &Received) {

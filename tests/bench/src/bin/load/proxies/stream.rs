@@ -1,34 +1,40 @@
 //! A delta xDS stream on its own TLS connection. Unlike tonic's client, it keeps no buffer as large as its largest message.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::{Buf, BufMut, Bytes};
+use failover::{AddressList, connect_stream};
 use futures::StreamExt;
 use futures::channel::mpsc;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::client::conn::http2;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use identity::client_tls::{Trust, client_config};
 use prost::Message;
-use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
-use tokio_rustls::TlsConnector;
+use tokio::sync::{Semaphore, watch};
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::client::Resumption;
+
+use super::messages::Behavior;
 
 const URL: &str = "https://localhost/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 
 const WINDOW_BYTES: u32 = 1 << 20;
 
-/// Below the control plane's limits for clients that have not authenticated.
-const HANDSHAKES_MAX: usize = 1000;
+/// The interval and the timeout of the pings of `kuma-dp`.
+const PING: Duration = Duration::from_secs(8);
 
-/// Opens streams to a control plane on this machine.
+/// Opens streams to replicas on this machine, and chooses among them with the code of `kuma-dp`.
 pub(super) struct Dialer {
-    connector: TlsConnector,
-    port: u16,
+    tls: ClientConfig,
+    /// Each worker has its own, because the number of local ports is limited for each destination.
+    host: String,
+    addresses: watch::Sender<Option<AddressList>>,
     handshakes: Semaphore,
+    pings: bool,
 }
 
 pub(super) struct Stream {
@@ -40,25 +46,41 @@ pub(super) struct Stream {
 }
 
 impl Dialer {
-    pub(super) fn new(ca_pem: String, port: u16) -> Result<Self> {
-        let mut config = client_config(&Trust::Pem(ca_pem), None)?;
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Self { connector: TlsConnector::from(Arc::new(config)), port, handshakes: Semaphore::new(HANDSHAKES_MAX) })
+    pub(super) fn new(worker: u8, Behavior { handshakes, pings }: Behavior) -> Result<Self> {
+        let mut tls = client_config(&Trust::InsecureSkipVerify, None)?;
+        tls.alpn_protocols = vec![b"h2".to_vec()];
+        // Real proxies cannot resume each other's sessions.
+        tls.resumption = Resumption::disabled();
+        let handshakes = Semaphore::new(handshakes.unwrap_or(Semaphore::MAX_PERMITS));
+        Ok(Self { tls, host: format!("127.0.{worker}.1"), addresses: watch::Sender::default(), handshakes, pings })
+    }
+
+    pub(super) fn set_ports(&self, ports: &[u16]) -> Result<()> {
+        let urls: Vec<_> = ports.iter().map(|port| format!("https://{}:{port}", self.host)).collect();
+        self.addresses.send_replace(Some(urls.join(",").parse()?));
+        Ok(())
     }
 
     /// Connects, sends the first requests, and waits until a response begins.
-    pub(super) async fn open(&self, token: &str, first: Bytes) -> Result<Stream> {
+    pub(super) async fn open(
+        &self,
+        attempt: usize,
+        token: &str,
+        first: impl FnOnce() -> Result<Bytes>,
+    ) -> Result<Stream> {
         let _permit = self.handshakes.acquire().await?;
-        let tcp = TcpStream::connect(("127.0.0.1", self.port)).await?;
-        tcp.set_nodelay(true)?;
-        let tls = self.connector.connect("localhost".try_into()?, tcp).await?;
+        let addresses = self.addresses.borrow().clone().context("no replica is known")?;
+        let tls = connect_stream(&addresses.for_attempt(attempt), Some(self.tls.clone())).await?;
         let (mut client, connection) = http2::Builder::new(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(self.pings.then_some(PING))
+            .keep_alive_timeout(PING)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(WINDOW_BYTES)
             .handshake(TokioIo::new(tls))
             .await?;
         let (requests, outgoing) = mpsc::unbounded();
-        requests.unbounded_send(first)?;
+        requests.unbounded_send(first()?)?;
         let request = hyper::Request::post(URL)
             .header("content-type", "application/grpc")
             .header("te", "trailers")

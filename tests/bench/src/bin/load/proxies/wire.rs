@@ -1,7 +1,8 @@
 //! Converts between xDS messages and those of the model of Envoy. Resources are neither copied nor fully decoded.
 
+use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -10,6 +11,7 @@ use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use prost::Message;
 
 use crate::mesh::check::INBOUND;
+use crate::mesh::{Mesh, service_of};
 
 /// The secrets of mTLS.
 const SECRETS: [&str; 2] = ["system_trust_bundle", "kri_mid_default_default__identity_"];
@@ -18,13 +20,25 @@ const SECRETS: [&str; 2] = ["system_trust_bundle", "kri_mid_default_default__ide
 pub(super) struct Received {
     pub(super) response: Response,
     bodies: Vec<Bytes>,
+    /// The services whose endpoints it has, and whether they are complete.
+    pub(super) services: Vec<(usize, bool)>,
 }
 
-/// Decodes the responses of one proxy.
+/// Decodes the responses of all proxies of a worker, which share names and contents.
 pub(super) struct Decoder {
+    mesh: Mesh,
+    /// The version of each resource that was seen last, by type and name.
+    latest: Mutex<[HashMap<Arc<str>, Decoded>; Type::ALL.len()]>,
     plain: Arc<Content>,
     /// A cluster of a service.
     outbound: Arc<Content>,
+}
+
+#[derive(Clone)]
+struct Decoded {
+    resource: XdsResource,
+    /// See [`Received::services`].
+    service: Option<(usize, bool)>,
 }
 
 impl Received {
@@ -35,9 +49,9 @@ impl Received {
 }
 
 impl Decoder {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(mesh: Mesh) -> Self {
         let outbound = Content { needs_endpoints: true, secrets: SECRETS.map(Arc::from).into(), ..Content::default() };
-        Self { plain: Arc::default(), outbound: Arc::new(outbound) }
+        Self { mesh, latest: Mutex::default(), plain: Arc::default(), outbound: Arc::new(outbound) }
     }
 
     pub(super) fn decode(&self, message: Bytes) -> Result<Received> {
@@ -45,19 +59,30 @@ impl Decoder {
         let ty = Type::ALL.into_iter().find(|ty| url(*ty) == type_url).context("a response has an unknown type")?;
         let removed = removed.into_iter().map(Arc::from).collect();
         let mut response = Response { ty, nonce, resources: Vec::with_capacity(resources.len()), removed };
-        let mut bodies = Vec::with_capacity(resources.len());
+        let (mut bodies, mut services) = (Vec::with_capacity(resources.len()), Vec::new());
+        let latest = &mut self.latest.lock().unwrap_or_else(PoisonError::into_inner)[ty as usize];
         for resource in resources {
             let (name, body) = (str::from_utf8(&resource.name)?, resource.any.unwrap_or_default().bytes);
             let version =
                 u64::from_str_radix(str::from_utf8(&resource.version)?, 16).context("a version is no hash")?;
-            response.resources.push(XdsResource {
-                name: name.into(),
-                version,
-                content: self.content(ty, name, &body)?,
-            });
+            let decoded = match latest.get(name) {
+                Some(known) if known.resource.version == version => known.clone(),
+                known => {
+                    let service = service_of(name).filter(|_| ty == Type::Endpoint);
+                    let service = service.map(|service| (service, self.mesh.has_all_instances(service, &body)));
+                    let content = self.content(ty, name, &body)?;
+                    let name = known.map_or_else(|| name.into(), |known| Arc::clone(&known.resource.name));
+                    let decoded =
+                        Decoded { resource: XdsResource { name: Arc::clone(&name), version, content }, service };
+                    latest.insert(name, decoded.clone());
+                    decoded
+                }
+            };
+            response.resources.push(decoded.resource);
+            services.extend(decoded.service);
             bodies.push(body);
         }
-        Ok(Received { response, bodies })
+        Ok(Received { response, bodies, services })
     }
 
     fn content(&self, ty: Type, name: &str, body: &Bytes) -> Result<Arc<Content>> {

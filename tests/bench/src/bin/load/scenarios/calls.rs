@@ -10,8 +10,9 @@ use traffic::{
 };
 
 use crate::figures::{Figures, ms};
+use crate::fleet::Fleet;
 use crate::mesh::{MESH, Mesh, outbound, pod_name, workload};
-use crate::proxies::{Fleet, build_report};
+use crate::proxies::{Order, build_report};
 use crate::target::Target;
 use crate::usage::Usage;
 
@@ -20,13 +21,13 @@ const WARM_UP: Duration = Duration::from_secs(traffic::REPORT_INTERVAL_MAX_S as 
 
 pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Result<Figures> {
     let (idle, mut figures) = (target.usage()?, Figures::default());
-    fleet.board.is_busy.send_replace(true);
+    fleet.tell(&Order::SetBusy(true)).await?;
     tokio::time::sleep(WARM_UP).await;
     let before = target.usage()?;
     tokio::time::sleep(Duration::from_secs(seconds.into())).await;
     let after = target.usage()?;
     figures.add("calls: CPU, ms per second", ms(after.cpu_since(&before)) / f64::from(seconds));
-    figures.add("calls: added RSS, MiB", after.rss_mib - idle.rss_mib);
+    figures.add("calls: added RSS, MiB", after.rss_mib() - idle.rss_mib());
     let list = format!("/meshes/{MESH}/_traffic");
     for (name, path, rate) in [
         ("check", "/check", "/traffic/callsPerSecond"),
@@ -34,11 +35,11 @@ pub(crate) async fn report(target: &Target, fleet: &Fleet, seconds: u16) -> Resu
         ("top service", &format!("{list}/{}", workload(1)), "/callers/0/traffic/requests"),
     ] {
         let started = Instant::now();
-        let answer = target.control_plane.get(path).await?;
+        let answer = target.api()?.get(path).await?;
         figures.add(&format!("calls: {name}, ms"), ms(started.elapsed()));
         ensure!(answer.pointer(rate).and_then(|it| it.as_f64()) > Some(0.0), "{path}: {:.2000}", answer.to_string());
     }
-    fleet.board.is_busy.send_replace(false);
+    fleet.tell(&Order::SetBusy(target.gets_reports)).await?;
     Ok(figures)
 }
 

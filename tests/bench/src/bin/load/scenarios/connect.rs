@@ -1,59 +1,69 @@
-//! All proxies connect, stay connected, and reconnect.
+//! All proxies start, and stay connected.
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use envoy_model::Type;
-use futures::future::try_join_all;
+use nix::sys::signal::Signal;
 
-use super::stopwatch::Stopwatch;
+use super::changes::moving_pod;
+use super::probe::Probe;
+use super::storm::{STATUS_DELAY, Storm};
 use crate::figures::{Figures, ms};
-use crate::mesh::{address, pod_name};
-use crate::proxies::{Fleet, Goal, Subject};
+use crate::fleet::Fleet;
+use crate::plan::Plan;
+use crate::proxies::{Behavior, Order, Role};
 use crate::target::Target;
-use crate::usage::Usage;
+use crate::usage::GroupUsage;
 
 /// How long the samples may still be incomplete after all proxies have their services.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Starts all proxies, and checks the configuration of some.
-pub(crate) async fn connect(target: &Target, fleet: &mut Fleet, is_stored: bool) -> Result<Figures> {
-    let (pods, mut figures) = (target.mesh.pods, Figures::default());
-    let empty = target.until_idle(|| 0).await?;
-    if is_stored {
+/// Starts all proxies for the first time.
+pub(crate) async fn connect(target: &mut Target, fleet: &mut Fleet, plan: &Plan) -> Result<Figures> {
+    let (pods, mut figures, mut probe) = (target.mesh.pods as f64, Figures::default(), Probe::default());
+    probe.connect(target, None).await?;
+    let empty = target.until_idle(fleet).await?;
+    if plan.stored {
         let start = Instant::now();
         target.store_dataplanes().await?;
-        figures.add("Dataplanes stored per second", pods as f64 / start.elapsed().as_secs_f64());
-        target.until_idle(|| 0).await?;
+        figures.add("Dataplanes stored per second", pods / start.elapsed().as_secs_f64());
+        let added_mib = target.until_idle(fleet).await?.rss_mib() - empty.rss_mib();
+        figures.add("RSS added by each stored Dataplane, KiB", added_mib * 1024.0 / pods);
     }
-    let tool = Usage::read(std::process::id())?;
-    let stopwatch = Stopwatch::start(target, fleet)?;
-    for pod in 0..pods {
-        fleet.start(pod, is_stored);
-    }
-    let mut configured = stopwatch.start;
-    for pod in 0..pods {
-        configured = configured.max(fleet.board.until_configured(pod).await?);
-    }
-    figures.add("all connect: all have their services, ms", ms(configured - stopwatch.start));
-    while let Err(error) = check_samples(target, fleet) {
-        if configured.elapsed() > SAMPLE_TIMEOUT {
-            return Err(error);
-        }
-        target.until_idle(|| fleet.board.responses()).await?;
-    }
-    let traffic = stopwatch.stop(target, fleet, "all connect", &mut figures).await?;
+    *fleet = start_workers(target, plan).await?;
+    let (empty_workers, mut storm) = (fleet.usage()?, Storm::start(target, fleet, probe).await?);
+    storm.probe.observe(start_proxies(target, fleet, plan)).await?;
+    let traffic = storm.finish_start(target, fleet, "all connect", &mut figures).await?;
     for (ty, bytes) in Type::ALL.into_iter().zip(traffic.bytes_by_type) {
-        figures.add(&format!("all connect: {ty:?}s sent to each, KB"), bytes as f64 / 1000.0 / pods as f64);
+        figures.add(&format!("all connect: {ty:?}s sent to each, KB"), bytes as f64 / 1000.0 / pods);
     }
-    figures.add("all connect: failed streams", traffic.failed_streams as f64);
-    figures.add("all connect: CPU of this tool, ms", ms(Usage::read(std::process::id())?.cpu_since(&tool)));
-    for sample in fleet.board.samples().values() {
-        figures.add("resources of a proxy, KB", sample.0.values().map(Vec::len).sum::<usize>() as f64 / 1000.0);
+    for bytes in fleet.check_samples().await? {
+        figures.add("resources of a proxy, KB", bytes as f64 / 1000.0);
     }
-    let rss_mib = target.usage()?.rss_mib;
-    figures.add("RSS with all proxies, MiB", rss_mib);
-    figures.add("RSS added by each proxy, KiB", (rss_mib - empty.rss_mib) * 1024.0 / pods as f64);
+    let (usage, workers) = (target.usage()?, fleet.usage()?);
+    let added_kib = |after: &GroupUsage, before: &GroupUsage| (after.rss_mib() - before.rss_mib()) * 1024.0 / pods;
+    figures.add("RSS with all proxies, MiB", usage.rss_mib());
+    figures.add("RSS added by each proxy, KiB", added_kib(&usage, &empty));
+    figures.add("this tool: CPU for each proxy, µs", workers.cpu_since(&empty_workers).as_micros() as f64 / pods);
+    figures.add("this tool: RSS for each proxy, KiB", added_kib(&workers, &empty_workers));
+    Ok(figures)
+}
+
+/// Kills and starts everything. The figures include the start of the replicas, and their first election.
+pub(crate) async fn start_cold(target: &mut Target, fleet: &mut Fleet, plan: &Plan) -> Result<Figures> {
+    let (places, mut figures, new_fleet) =
+        (target.replicas.places(), Figures::default(), start_workers(target, plan).await?);
+    let (mut storm, start) = (Storm::start(target, &new_fleet, Probe::default()).await?, Instant::now());
+    target.stop(&places, Signal::SIGKILL).await?;
+    *fleet = new_fleet;
+    target.reset_peak()?;
+    target.start_again(&places).await?;
+    storm.probe.connect(target, None).await?;
+    figures.add("cold start: replicas are ready, ms", ms(start.elapsed()));
+    fleet.start([target.prepare_launch(moving_pod(target.mesh), Role::Unmeasured)]).await?;
+    storm.probe.observe(start_proxies(target, fleet, plan)).await?;
+    storm.finish_start(target, fleet, "cold start", &mut figures).await?;
     Ok(figures)
 }
 
@@ -64,21 +74,22 @@ pub(crate) async fn idle(target: &Target, seconds: u16) -> Result<Figures> {
     Ok(figures)
 }
 
-/// Restarts the control plane. The time includes its start.
-pub(crate) async fn reconnect(target: &mut Target, fleet: &Fleet) -> Result<Figures> {
-    target.control_plane.process().stop().await?;
-    let (mesh, mut figures) = (target.mesh, Figures::default());
-    let stopwatch = Stopwatch { start: Instant::now(), control_plane: Usage::default() };
-    // A proxy gets an answer for both types, even if it has everything.
-    let goals =
-        [Type::Cluster, Type::Listener].map(|ty| fleet.board.track(Goal::new(mesh, ty, Subject::Response, |_| true)));
-    target.start_again().await?;
-    try_join_all(goals).await?;
-    stopwatch.stop(target, fleet, "all reconnect", &mut figures).await?;
-    Ok(figures)
+async fn start_workers(target: &mut Target, plan: &Plan) -> Result<Fleet> {
+    let behavior = Behavior { handshakes: plan.handshakes.map(usize::from), pings: plan.reports };
+    let fleet = Fleet::new(target.mesh, target.mesh.pods, target.ports(), behavior).await?;
+    fleet.tell(&Order::SetBusy(plan.reports)).await?;
+    target.gets_reports = plan.reports;
+    Ok(fleet)
 }
 
-fn check_samples(target: &Target, fleet: &Fleet) -> Result<()> {
-    let samples = fleet.board.samples();
-    samples.iter().try_for_each(|(pod, sample)| sample.check(target.mesh, *pod, &address(*pod)).context(pod_name(*pod)))
+/// Waits until each proxy has all instances of its services, and checks the configuration of some.
+async fn start_proxies(target: &Target, fleet: &Fleet, plan: &Plan) -> Result<()> {
+    let pods = target.mesh.pods;
+    fleet.start((0..pods).map(|pod| target.prepare_launch(pod, plan.role()))).await?;
+    fleet.until(|progress| progress.configured == pods).await?;
+    // Instances that are not known to run yet are endpoints until the first one is, so complete endpoints can shrink again.
+    tokio::time::sleep(STATUS_DELAY).await;
+    fleet.until(|progress| progress.served == pods && progress.incomplete_services == 0).await?;
+    let check = async || Ok(fleet.check_samples().await);
+    test_support::poll("the samples are complete", SAMPLE_TIMEOUT, check, Result::is_ok).await?.map(drop)
 }

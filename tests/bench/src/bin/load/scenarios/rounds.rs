@@ -2,29 +2,28 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use envoy_model::Type;
-use futures::future::try_join_all;
 
 use super::changes::{self, Change};
-use super::stopwatch::Stopwatch;
+use super::stopwatch::{Stopwatch, check_streams};
 use crate::figures::{Figures, ms};
+use crate::fleet::Fleet;
 use crate::mesh::{MESH, Mesh, address};
 use crate::plan::Plan;
-use crate::proxies::{Fleet, Goal, Subject};
+use crate::proxies::{Goal, Role, Subject};
 use crate::target::Target;
 
 /// Beyond the rounds of [`repeat`], so that each write changes something.
 const FIRST_OVERLAP_ROUND: usize = 1000;
 
 /// Starts the instance that [`changes::endpoint`] moves. Without a proxy it would not be an endpoint.
-pub(crate) async fn add_moving_pod(target: &Target, fleet: &mut Fleet) -> Result<()> {
-    let (pod, board) = (changes::moving_pod(target.mesh), std::sync::Arc::clone(&fleet.board));
-    let is_endpoint = board.track(changes::has_endpoint(target.mesh, 0, &address(pod), |_| true));
-    target.control_plane.apply(&target.mesh.dataplane(pod)).await?;
-    fleet.start_unmeasured(pod);
-    is_endpoint.await?;
-    target.until_idle(|| board.responses()).await.map(drop)
+pub(crate) async fn add_moving_pod(target: &Target, fleet: &Fleet) -> Result<()> {
+    let pod = changes::moving_pod(target.mesh);
+    let is_endpoint = fleet.track(vec![changes::has_endpoint(target.mesh, 0, &address(pod), |_| true)]).await?;
+    target.api()?.apply(&target.mesh.dataplane(pod)).await?;
+    fleet.start([target.prepare_launch(pod, Role::Unmeasured)]).await?;
+    is_endpoint.await.map(drop)
 }
 
 /// Measures a change several times, each time on an idle control plane.
@@ -40,16 +39,16 @@ pub(crate) async fn repeat(
         let change = change(target.mesh, round);
         if plan.preview {
             let before = target.usage()?;
-            let report =
-                target.control_plane.post("/preview", &serde_json::json!({"apply": [change.resource]})).await?;
+            let report = target.api()?.post("/preview", &serde_json::json!({"apply": [change.resource]})).await?;
             figures.add(&format!("{}: CPU of the preview, ms", change.name), ms(target.usage()?.cpu_since(&before)));
             let changed = report["meshes"][0]["changedProxies"].as_array().map_or(0, Vec::len);
             figures.add(&format!("{}: proxies in the preview", change.name), changed as f64);
         }
-        let (name, stopwatch) = (change.name, Stopwatch::start(target, fleet)?);
-        write(target, fleet, change).await?.await?;
-        let traffic = stopwatch.stop(target, fleet, name, &mut figures).await?;
-        ensure!(traffic.failed_streams == 0, "{} streams have ended", traffic.failed_streams);
+        let arrival = fleet.track(change.goals).await?;
+        let stopwatch = Stopwatch::start(target, fleet).await?;
+        target.api()?.apply(&change.resource).await?;
+        arrival.await?;
+        check_streams(target, &stopwatch.stop(target, fleet, change.name, &mut figures).await?)?;
     }
     Ok(figures)
 }
@@ -58,7 +57,7 @@ pub(crate) async fn repeat(
 pub(crate) async fn overlap(target: &Target, fleet: &Fleet, rounds: usize) -> Result<Figures> {
     let (mesh, mut figures) = (target.mesh, Figures::default());
     for round in (FIRST_OVERLAP_ROUND..).take(rounds) {
-        let stopwatch = Stopwatch::start(target, fleet)?;
+        let stopwatch = Stopwatch::start(target, fleet).await?;
         let timeout = write(target, fleet, changes::timeout(mesh, round)).await?;
         let (endpoint, permission) = tokio::try_join!(
             write(target, fleet, changes::endpoint(mesh, round)),
@@ -74,11 +73,12 @@ pub(crate) async fn overlap(target: &Target, fleet: &Fleet, rounds: usize) -> Re
 
 /// Deletes the certificate authority. The control plane creates another one, and a certificate for each proxy.
 pub(crate) async fn rotation(target: &Target, fleet: &Fleet) -> Result<Figures> {
-    let (stopwatch, mut figures) = (Stopwatch::start(target, fleet)?, Figures::default());
-    let goal =
-        fleet.board.track(Goal::new(target.mesh, Type::Secret, Subject::Named("_identity_".to_owned()), |_| true));
+    let (stopwatch, mut figures) = (Stopwatch::start(target, fleet).await?, Figures::default());
+    let goal = fleet
+        .track(vec![Goal::new(target.mesh, Type::Secret, Subject::Named("_identity_".to_owned()), |_| true)])
+        .await?;
     for part in ["root-ca", "private-key"] {
-        target.control_plane.delete(&format!("/meshes/{MESH}/secrets/identity-{part}")).await?;
+        target.api()?.delete(&format!("/meshes/{MESH}/secrets/identity-{part}")).await?;
     }
     goal.await?;
     stopwatch.stop(target, fleet, "new certificate authority", &mut figures).await?;
@@ -87,8 +87,8 @@ pub(crate) async fn rotation(target: &Target, fleet: &Fleet) -> Result<Figures> 
 
 /// Writes a change. The returned future tells how long it took from the API call to the last of its goals.
 async fn write(target: &Target, fleet: &Fleet, change: Change) -> Result<impl Future<Output = Result<Duration>>> {
-    let goals: Vec<_> = change.goals.into_iter().map(|goal| fleet.board.track(goal)).collect();
+    let arrival = fleet.track(change.goals).await?;
     let start = Instant::now();
-    target.control_plane.apply(&change.resource).await?;
-    Ok(async move { Ok(try_join_all(goals).await?.into_iter().fold(start, Instant::max) - start) })
+    target.api()?.apply(&change.resource).await?;
+    Ok(async move { Ok(arrival.await? - start) })
 }
