@@ -46,3 +46,14 @@ fn no_instance_leaves_its_service_while_replicas_come_and_go() -> Result<()> {
     let mut command = load(&format!("run --proxies 6 --services 4 --replicas 2 --reports --only {scenarios}"));
     check(&mut command, "| replica lost: endpoints removed at a caller | 0 |")
 }
+
+#[tokio::test]
+async fn a_new_pod_reaches_only_permitted_callers() -> Result<()> {
+    if let Err(error) = test_cluster::programs().await {
+        test_support::skip(format!("{error:#}"));
+        return Ok(());
+    }
+    let mut command =
+        load("kubernetes --pods 12 --services 6 --namespaces 2 --proxies 6 --permitted 2 --rounds 1 --seconds 1");
+    check(&mut command, "| new Pod gets its address: affected proxies | 2 | 6 |")
+}

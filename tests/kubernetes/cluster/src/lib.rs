@@ -199,7 +199,11 @@ impl TestCluster {
     }
 }
 
-async fn send(client: &Client, method: Method, path: &str, object: &Value) -> Result<Value, kube::Error> {
+/// Like [`TestCluster::request`], without a new connection.
+///
+/// # Errors
+/// What the API server answers.
+pub async fn send(client: &Client, method: Method, path: &str, object: &Value) -> Result<Value, kube::Error> {
     let body = if object.is_null() { Vec::new() } else { object.to_string().into_bytes() };
     let media_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
     let request = Request::builder().method(method).uri(path).header("content-type", media_type).body(body);

@@ -8,6 +8,9 @@ use crate::fleet::Fleet;
 use crate::plan::TIMEOUT;
 use crate::usage::GroupUsage;
 
+/// Replicas store new connections up to a second later, which is part of their cost.
+pub(crate) const STATUS_DELAY: Duration = Duration::from_millis(1100);
+
 /// A replica is idle if it uses less than a tenth of a core for this long. Its controllers pause for half as long.
 const IDLE_WINDOW: Duration = Duration::from_millis(100);
 

@@ -5,6 +5,7 @@ mod envoys;
 mod figures;
 mod fleet;
 mod idle;
+mod kubernetes;
 mod mesh;
 mod plan;
 mod proxies;
@@ -36,6 +37,8 @@ enum Command {
     Run(run::Flags),
     /// Runs the scenarios on two versions in turn, and prints medians and ratios
     Compare(compare::Flags),
+    /// Replaces Pods on a real Kubernetes API server without kubelets, for simulated proxies with and without a scope
+    Kubernetes(kubernetes::Flags),
     /// Starts one real sidecar in the production mesh, and measures Envoy's memory and CPU time
     Sidecar(sidecar::Flags),
     /// Runs real Envoys and measures how long a change takes to reach each of them
@@ -53,6 +56,7 @@ async fn main() -> Result<()> {
         match Cli::parse().command {
             Command::Run(flags) => run::run(flags).await,
             Command::Compare(flags) => compare::run(flags).await,
+            Command::Kubernetes(flags) => kubernetes::run(flags).await,
             Command::Sidecar(flags) => sidecar::run(flags).await,
             Command::Envoys(flags) => envoys::run(flags).await,
             Command::Zones(flags) => zones::run(flags).await,

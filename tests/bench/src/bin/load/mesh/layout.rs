@@ -8,16 +8,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) const MESH: &str = "default";
+pub(crate) const SYSTEM_NAMESPACE: &str = "kuma-system";
 /// The port of all services and inbounds.
 pub(crate) const PORT: u16 = 8080;
 
-/// The outbounds of the services have names that begin like this.
-const OUTBOUND_PREFIX: &str = "kri_msvc_default_default__service-";
+/// The outbounds of the services have names that begin like this. The namespace follows.
+const OUTBOUND_PREFIX: &str = "kri_msvc_default_default_";
 
 /// Permitted callers of each service, if permissions are not the scope.
 const CALLERS: usize = 5;
 
-const PODS_PER_NODE: usize = 30;
+pub(crate) const PODS_PER_NODE: usize = 30;
 
 const FIRST_ADDRESS: u32 = 0x0a00_0001;
 
@@ -41,6 +42,8 @@ pub(crate) struct Mesh {
     pub(crate) pods: usize,
     /// Each service gets only this many others: those with the next numbers.
     pub(crate) permitted: Option<usize>,
+    /// The services are spread over this many namespaces; zero outside Kubernetes.
+    pub(crate) namespaces: usize,
 }
 
 impl Mesh {
@@ -55,12 +58,17 @@ impl Mesh {
             "--permitted: expected 2 to {}",
             services - 1
         );
-        Ok(Self { profile, services, pods, permitted })
+        Ok(Self { profile, services, pods, permitted, namespaces: 0 })
     }
 
     /// The service of a Pod.
     pub(crate) fn service(self, pod: usize) -> usize {
         pod % self.services
+    }
+
+    /// The namespace of a Pod and its service; empty outside Kubernetes.
+    pub(crate) fn namespace(self, pod: usize) -> String {
+        self.service(pod).checked_rem(self.namespaces).map(|number| format!("team-{number}")).unwrap_or_default()
     }
 
     /// How many services each proxy must get.
@@ -126,14 +134,20 @@ pub(crate) fn workload(service: usize) -> String {
     format!("service-{service}")
 }
 
-/// The name of the listener, cluster and endpoints of a service.
+/// The name of the listener, cluster and endpoints of a service outside Kubernetes.
 pub(crate) fn outbound(service: usize) -> String {
-    format!("{OUTBOUND_PREFIX}{service}_main")
+    format!("{OUTBOUND_PREFIX}_service-{service}_main")
 }
 
-/// The inverse of [`outbound`].
+/// The inverse of [`outbound`], in any namespace.
 pub(crate) fn service_of(name: &str) -> Option<usize> {
-    name.strip_prefix(OUTBOUND_PREFIX)?.strip_suffix("_main")?.parse().ok()
+    name.strip_prefix(OUTBOUND_PREFIX)?
+        .strip_suffix("_main")?
+        .rsplit_once('_')?
+        .1
+        .strip_prefix("service-")?
+        .parse()
+        .ok()
 }
 
 pub(crate) fn pod_name(pod: usize) -> String {

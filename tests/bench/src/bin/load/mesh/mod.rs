@@ -4,4 +4,7 @@ pub(crate) mod check;
 mod layout;
 pub(crate) mod policies;
 
-pub(crate) use layout::{MESH, Mesh, PORT, Profile, address, bare_dataplane, outbound, pod_name, service_of, workload};
+pub(crate) use layout::{
+    MESH, Mesh, PODS_PER_NODE, PORT, Profile, SYSTEM_NAMESPACE, address, bare_dataplane, outbound, pod_name,
+    service_of, workload,
+};

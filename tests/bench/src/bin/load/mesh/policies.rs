@@ -39,16 +39,20 @@ pub(crate) fn identity() -> Value {
 
 /// The permission of a service, for its callers and further workloads.
 pub(crate) fn permission(mesh: Mesh, service: usize, further: &[String]) -> Value {
+    let callers = mesh.callers(service).map(|caller| match mesh.namespaces {
+        0 => spiffe_id(&workload(caller)),
+        _ => format!("spiffe://{MESH}.default.mesh.local/ns/{}/sa/{}", mesh.namespace(caller), workload(caller)),
+    });
     let spec = json!({
         "targetRef": {"kind": "Dataplane", "labels": {"kuma.io/workload": workload(service)}},
-        "rules": allow(mesh.callers(service).map(workload).chain(further.iter().cloned())),
+        "rules": allow(callers.chain(further.iter().map(|name| spiffe_id(name)))),
     });
     resource("MeshTrafficPermission", &workload(service), spec)
 }
 
-/// The rules of a permission for these workloads.
-pub(crate) fn allow(workloads: impl IntoIterator<Item = String>) -> Value {
-    let matchers = workloads.into_iter().map(|name| json!({"spiffeID": {"type": "Exact", "value": spiffe_id(&name)}}));
+/// The rules of a permission for these SPIFFE IDs.
+pub(crate) fn allow(ids: impl IntoIterator<Item = String>) -> Value {
+    let matchers = ids.into_iter().map(|id| json!({"spiffeID": {"type": "Exact", "value": id}}));
     json!([{"default": {"allow": matchers.collect::<Value>()}}])
 }
 

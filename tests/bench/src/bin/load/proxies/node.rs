@@ -26,7 +26,7 @@ pub(super) fn node(mesh: Mesh, pod: usize, role: Role) -> Node {
         metadata["dataplane.resource"] = json!(mesh.dataplane(pod).to_string());
     }
     Node {
-        id: format!("{MESH}.{}", pod_name(pod)),
+        id: format!("{MESH}.{}.{}", pod_name(pod), mesh.namespace(pod)).trim_end_matches('.').to_owned(),
         cluster: workload(mesh.service(pod)),
         metadata: Some(to_struct(&metadata)),
         ..Node::default()

@@ -11,10 +11,7 @@ use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use prost::Message;
 
 use crate::mesh::check::INBOUND;
-use crate::mesh::{Mesh, service_of};
-
-/// The secrets of mTLS.
-const SECRETS: [&str; 2] = ["system_trust_bundle", "kri_mid_default_default__identity_"];
+use crate::mesh::{Mesh, SYSTEM_NAMESPACE, service_of};
 
 /// A response, and the bytes of each of its resources.
 pub(super) struct Received {
@@ -50,7 +47,10 @@ impl Received {
 
 impl Decoder {
     pub(super) fn new(mesh: Mesh) -> Self {
-        let outbound = Content { needs_endpoints: true, secrets: SECRETS.map(Arc::from).into(), ..Content::default() };
+        let namespace = if mesh.namespaces > 0 { SYSTEM_NAMESPACE } else { "" };
+        let secrets =
+            vec!["system_trust_bundle".into(), format!("kri_mid_default_default_{namespace}_identity_").into()];
+        let outbound = Content { needs_endpoints: true, secrets, ..Content::default() };
         Self { mesh, latest: Mutex::default(), plain: Arc::default(), outbound: Arc::new(outbound) }
     }
 
@@ -99,7 +99,13 @@ impl Decoder {
         address.write(&fields.address);
         let mut secrets = if name == INBOUND { self.outbound.secrets.clone() } else { Vec::new() };
         let mut parts = Vec::new();
-        for filter in fields.chains.iter().flat_map(|chain| &chain.filters).filter(|it| it.discovery.is_some()) {
+        for filter in fields
+            .chains
+            .iter()
+            .flat_map(|chain| &chain.filters)
+            .chain(&fields.filters)
+            .filter(|it| it.discovery.is_some())
+        {
             parts.push((Type::Filter, filter.name.as_str().into()));
             parts.extend(filter.name.strip_suffix("/http").map(|chain| (Type::Route, chain.into())));
             secrets.extend(filter.name.strip_suffix("/revocation").map(|chain| format!("{chain}/identities").into()));
@@ -175,6 +181,8 @@ struct ListenerFields {
     address: Bytes,
     #[prost(message, repeated, tag = "3")]
     chains: Vec<ChainFields>,
+    #[prost(message, repeated, tag = "9")]
+    filters: Vec<FilterFields>,
 }
 
 #[derive(Message)]

@@ -35,7 +35,7 @@ pub(crate) fn endpoint(mesh: Mesh, round: usize) -> Change {
 pub(crate) fn permission(mesh: Mesh, round: usize) -> Change {
     let client = format!("auditor-{round:04}");
     let goal = listener(mesh, INBOUND, |_| true).containing(spiffe_id(&client).as_bytes());
-    let resource = resource("MeshTrafficPermission", "auditor", json!({"rules": allow([client])}));
+    let resource = resource("MeshTrafficPermission", "auditor", json!({"rules": allow([spiffe_id(&client)])}));
     Change { name: "permission for all", resource, goals: vec![goal] }
 }
 
@@ -73,11 +73,11 @@ pub(crate) fn service(mesh: Mesh, round: usize) -> Change {
 }
 
 /// The selected callers of a service have an endpoint with this address.
-pub(super) fn has_endpoint(mesh: Mesh, service: usize, address: &str, selects: impl Fn(usize) -> bool) -> Goal {
+pub(crate) fn has_endpoint(mesh: Mesh, service: usize, address: &str, selects: impl Fn(usize) -> bool) -> Goal {
     // With its length as in protobuf, it does not match the beginning of a longer address.
     let marker = [&[address.len() as u8], address.as_bytes()].concat();
     let concerns = |pod| selects(pod) && mesh.reaches(pod, service);
-    Goal::new(mesh, Type::Endpoint, Subject::Named(outbound(service)), concerns).containing(&marker)
+    Goal::new(mesh, Type::Endpoint, Subject::Named(format!("_{}_", workload(service))), concerns).containing(&marker)
 }
 
 fn listener(mesh: Mesh, name: &str, concerns: impl Fn(usize) -> bool) -> Goal {

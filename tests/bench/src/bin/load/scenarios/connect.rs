@@ -8,9 +8,10 @@ use nix::sys::signal::Signal;
 
 use super::changes::moving_pod;
 use super::probe::Probe;
-use super::storm::{STATUS_DELAY, Storm};
+use super::storm::Storm;
 use crate::figures::{Figures, ms};
 use crate::fleet::Fleet;
+use crate::idle::STATUS_DELAY;
 use crate::plan::Plan;
 use crate::proxies::{Behavior, Order, Role};
 use crate::target::Target;

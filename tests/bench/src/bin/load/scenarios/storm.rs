@@ -8,11 +8,9 @@ use super::probe::Probe;
 use super::stopwatch::Stopwatch;
 use crate::figures::{Figures, ms};
 use crate::fleet::{Fleet, to_instant};
+use crate::idle::STATUS_DELAY;
 use crate::proxies::Traffic;
 use crate::target::Target;
-
-/// Replicas store new connections up to a second later, which is part of their cost.
-pub(super) const STATUS_DELAY: Duration = Duration::from_millis(1100);
 
 /// The state before a storm.
 pub(super) struct Storm {
