@@ -4,22 +4,26 @@ use std::net::Ipv4Addr;
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) const MESH: &str = "default";
+pub(crate) const SYSTEM_NAMESPACE: &str = "kuma-system";
 /// The port of all services and inbounds.
 pub(crate) const PORT: u16 = 8080;
 
-/// The outbounds of the services have names that begin like this.
-const OUTBOUND_PREFIX: &str = "kri_msvc_default_default__service-";
+/// The outbounds of the services have names that begin like this. The namespace follows.
+const OUTBOUND_PREFIX: &str = "kri_msvc_default_default_";
 
 /// Permitted callers of each service, if permissions are not the scope.
 const CALLERS: usize = 5;
 
-const PODS_PER_NODE: usize = 30;
+pub(crate) const PODS_PER_NODE: usize = 30;
+
+const FIRST_ADDRESS: u32 = 0x0a00_0001;
 
 /// The policies and labels of a mesh.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 pub(crate) enum Profile {
     /// mTLS, transparent proxying and the default policies
     Bare,
@@ -31,13 +35,15 @@ pub(crate) enum Profile {
 }
 
 /// The profile and size of a mesh.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Mesh {
     pub(crate) profile: Profile,
     pub(crate) services: usize,
     pub(crate) pods: usize,
     /// Each service gets only this many others: those with the next numbers.
     pub(crate) permitted: Option<usize>,
+    /// The services are spread over this many namespaces; zero outside Kubernetes.
+    pub(crate) namespaces: usize,
 }
 
 impl Mesh {
@@ -52,12 +58,17 @@ impl Mesh {
             "--permitted: expected 2 to {}",
             services - 1
         );
-        Ok(Self { profile, services, pods, permitted })
+        Ok(Self { profile, services, pods, permitted, namespaces: 0 })
     }
 
     /// The service of a Pod.
     pub(crate) fn service(self, pod: usize) -> usize {
         pod % self.services
+    }
+
+    /// The namespace of a Pod and its service; empty outside Kubernetes.
+    pub(crate) fn namespace(self, pod: usize) -> String {
+        self.service(pod).checked_rem(self.namespaces).map(|number| format!("team-{number}")).unwrap_or_default()
     }
 
     /// How many services each proxy must get.
@@ -75,6 +86,16 @@ impl Mesh {
     pub(crate) fn callers(self, service: usize) -> impl Iterator<Item = usize> {
         let count = self.permitted.unwrap_or(CALLERS).min(self.services - 1);
         (1..=count).map(move |distance| (service + self.services - distance) % self.services)
+    }
+
+    /// Whether encoded endpoints have all instances that a service had at the start.
+    pub(crate) fn has_all_instances(self, service: usize, endpoints: &[u8]) -> bool {
+        let pods = memchr::memmem::find_iter(endpoints, b"10.").filter_map(|start| {
+            // In protobuf, a short text follows its length.
+            let text = endpoints.get(start..start + usize::from(*endpoints[..start].last()?))?;
+            str::from_utf8(text).ok()?.parse::<Ipv4Addr>().ok()?.to_bits().checked_sub(FIRST_ADDRESS)
+        });
+        pods.filter(|pod| (*pod as usize) < self.pods).count() >= (service..self.pods).step_by(self.services).len()
     }
 
     /// Whether a route sends some calls of a service to the next one.
@@ -113,14 +134,20 @@ pub(crate) fn workload(service: usize) -> String {
     format!("service-{service}")
 }
 
-/// The name of the listener, cluster and endpoints of a service.
+/// The name of the listener, cluster and endpoints of a service outside Kubernetes.
 pub(crate) fn outbound(service: usize) -> String {
-    format!("{OUTBOUND_PREFIX}{service}_main")
+    format!("{OUTBOUND_PREFIX}_service-{service}_main")
 }
 
-/// The inverse of [`outbound`].
+/// The inverse of [`outbound`], in any namespace.
 pub(crate) fn service_of(name: &str) -> Option<usize> {
-    name.strip_prefix(OUTBOUND_PREFIX)?.strip_suffix("_main")?.parse().ok()
+    name.strip_prefix(OUTBOUND_PREFIX)?
+        .strip_suffix("_main")?
+        .rsplit_once('_')?
+        .1
+        .strip_prefix("service-")?
+        .parse()
+        .ok()
 }
 
 pub(crate) fn pod_name(pod: usize) -> String {
@@ -128,7 +155,7 @@ pub(crate) fn pod_name(pod: usize) -> String {
 }
 
 pub(crate) fn address(pod: usize) -> String {
-    Ipv4Addr::from_bits(0x0a00_0001 + pod as u32).to_string()
+    Ipv4Addr::from_bits(FIRST_ADDRESS + pod as u32).to_string()
 }
 
 /// A Dataplane with one HTTP inbound and no labels but its workload.
