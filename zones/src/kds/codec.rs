@@ -81,8 +81,12 @@ fn message(kind: Kind) -> Option<MessageDescriptor> {
 /// Writes a resource.
 pub(super) fn encode(copy: &ResourceCopy) -> Result<DiscoveryResource, CodecError> {
     let ResourceCopy { key, labels, spec, status } = copy;
-    let meta =
-        Meta { name: key.name.to_string(), mesh: key.mesh.to_string(), version: String::new(), labels: labels.clone().into_iter().collect() };
+    let meta = Meta {
+        name: key.name.to_string(),
+        mesh: key.mesh.to_string(),
+        version: String::new(),
+        labels: labels.clone().into_iter().collect(),
+    };
     let resource =
         KumaResource { meta: Some(meta), spec: Some(encode_spec(key.kind, spec)?), status: status.as_ref().map(json) };
     Ok(DiscoveryResource {

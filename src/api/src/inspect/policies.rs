@@ -18,9 +18,6 @@ use crate::request::routes::Answer;
 use crate::response::errors::Problem;
 use crate::response::json::{self, Items};
 
-/// Policies that route requests.
-const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
-
 #[derive(Serialize, JsonSchema)]
 pub(super) struct MergedPolicies {
     policies: Vec<MergedPolicy>,
@@ -142,7 +139,7 @@ pub(crate) async fn list_for_route(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let (outbound, route) = (kri(&call, "outbound")?, kri(&call, "route")?);
-    let kinds = policy_kinds().filter(|kind| !ROUTES.contains(kind));
+    let kinds = policy_kinds().filter(|kind| !registry::ROUTES.contains(kind));
     policies(confs(&view, kinds, |rules| {
         rules.for_route(&route, &outbound).or_else(|| rules.for_destination(&outbound).cloned())
     }))
@@ -167,7 +164,7 @@ pub(crate) async fn routes(call: Call) -> Answer {
     let state = call.state().await?;
     let view = view(&call, &state)?;
     let outbound = kri(&call, "outbound")?;
-    let routes = ROUTES.into_iter().filter_map(|kind| {
+    let routes = registry::ROUTES.into_iter().filter_map(|kind| {
         let of_kind = view.rules(kind)?;
         let rule = of_kind.to.compute(&outbound)?;
         // A TCP route has one configuration, without matches, and does not name its policy.

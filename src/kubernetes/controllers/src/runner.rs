@@ -19,7 +19,7 @@ use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::ServiceEndpoints;
 use model::labels::{IS_HEADLESS_SERVICE, WORKLOAD as WORKLOAD_LABEL};
 use model::registry::{
-    DATAPLANE, MESH, MESH_IDENTITY, MESH_METRIC, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD,
+    DATAPLANE, MESH, MESH_IDENTITY, MESH_METRIC, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, ROUTES, WORKLOAD,
 };
 use model::{Change as StoredChange, Kind, Labels, Resource};
 use server::limits::{FairQueue, Priority};
@@ -35,7 +35,6 @@ use crate::objects::ClusterNews;
 use crate::plan::{Plan, Planner, is_generated};
 use crate::task::{Outcome, TaskContext, measured};
 use crate::view::ClusterView;
-use crate::view::gateway_backends::ROUTES;
 use crate::work::{Work, source_of};
 use crate::{gateway_api, network_definitions};
 

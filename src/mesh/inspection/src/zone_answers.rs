@@ -10,8 +10,8 @@ use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use status::{
-    AdminPageQuestion, Dispatcher, FilteredFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion, ProxyConfigQuestion,
-    ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
+    AdminPageQuestion, Dispatcher, FilteredFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
+    ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
 };
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
 

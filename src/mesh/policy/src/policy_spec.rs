@@ -94,7 +94,7 @@ impl PolicySpec {
         let rules = raw.rules.unwrap_or_default().into_iter().map(rule_item).collect();
         let default = raw.default.map(without_nulls).filter(|conf| !conf.is_null());
         let target = raw.target_ref.unwrap_or_else(TargetRef::mesh);
-        let is_route = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE].contains(&kind);
+        let is_route = registry::ROUTES.contains(&kind);
         let is_gateway_route = is_route && target.kind == RefKind::MeshGateway;
         Ok(Self { target_ref: target.with_gateway_as_dataplanes(), is_gateway_route, to, rules, default })
     }

@@ -1,5 +1,7 @@
 //! Names of Envoy resources, and the statistics names made from them.
 
+use model::kinds::mesh_gateway::GATEWAY_LISTENER;
+
 pub use model::Kri;
 
 /// Secret with the CAs of all trust domains.
@@ -36,8 +38,6 @@ pub(crate) const PASSTHROUGH_OUTBOUND: &str = "self_transparentproxy_passthrough
 pub(crate) const ZONE_INGRESS: &str = "self_zoneingress_dp_";
 /// The same for a zone egress.
 const ZONE_EGRESS: &str = "self_zoneegress_dp_";
-/// The same for a gateway.
-const GATEWAY: &str = "self_gateway_dp_";
 /// The same for inbounds.
 const INBOUND: &str = "self_inbound_dp_";
 
@@ -68,12 +68,12 @@ pub fn zone_egress(section: &str) -> String {
 
 /// Listener of a port of a gateway.
 pub fn gateway(port: u16) -> String {
-    format!("{GATEWAY}{port}")
+    format!("{GATEWAY_LISTENER}{port}")
 }
 
 /// The port in the name of a listener of a gateway, or of one of its parts.
 pub fn parse_gateway_port(name: &str) -> Option<u16> {
-    listener_of(name).strip_prefix(GATEWAY)?.parse().ok()
+    listener_of(name).strip_prefix(GATEWAY_LISTENER)?.parse().ok()
 }
 
 /// The identifier of the port that a cluster leads to. A gateway has a cluster for each way in which it calls a port.

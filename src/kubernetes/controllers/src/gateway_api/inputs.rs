@@ -13,14 +13,13 @@ use kubernetes_convert::controllers::gateway_api::{
 use kubernetes_convert::objects::{ObjectMeta, ServiceView};
 use model::kinds::mesh_service::MeshService;
 use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
-use model::registry::{MESH, MESH_SERVICE};
+use model::registry::{MESH, MESH_SERVICE, ROUTES};
 use model::{Key, Labels, Resource};
 use policy::Policy;
 use store::State;
 
 use crate::compare::Wanted;
 use crate::plan::Change;
-use crate::view::gateway_backends::ROUTES;
 
 /// A route and the objects of the cluster that it depends on.
 pub(super) struct RouteInputs {

@@ -4,13 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::labels::{DISPLAY_NAME, NAMESPACE};
-use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
-use model::{Key, Kind, Resource};
+use model::{Key, Resource};
 use policy::backend::list_in_policy;
 use policy::{Policy, PolicyRole};
-
-/// The kinds of the routes of gateways.
-pub(crate) const ROUTES: [Kind; 2] = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE];
 
 /// The routes to each Service, by its namespace and name.
 #[derive(Debug, Default)]

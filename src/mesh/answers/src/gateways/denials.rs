@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
+use model::registry::ROUTES;
 use model::{Change, Key, Kri, sni};
 use policy::Shadow;
 use policy::backend::list_in_policy;
@@ -39,8 +39,7 @@ pub fn list_gateway_calls(view: &MeshView, is_wanted: impl Fn(&Key) -> bool) -> 
     let (mut calls, mut zones) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
     for gateway in view.gateways() {
         for (id, entry) in BTreeMap::from_iter(view.list_instances(gateway).map(|it| (identity_of(view, it), it))) {
-            let kinds =
-                [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].into_iter().filter_map(|kind| view.policies().rules_for(kind));
+            let kinds = ROUTES.into_iter().filter_map(|kind| view.policies().rules_for(kind));
             let routes = kinds.flat_map(|all| all.rules(&entry.subject, Shadow::Excluded).policies.to_vec());
             for route in routes.filter(|it| it.spec.is_gateway_route && is_wanted(&it.resource.key)) {
                 let referrer = view.settings().referrer(&route.kri.namespace, None);

@@ -110,7 +110,8 @@ pub(super) fn name_port(WorkloadPort { labels, section, .. }: &WorkloadPort, zon
             return name + &zone.map(|zone| format!(" via {zone}")).unwrap_or_default();
         }
     };
-    let workload = name_workload(&labels.clone().into_iter().collect(), labels.get(DISPLAY_NAME).map_or("", String::as_str));
+    let workload =
+        name_workload(&labels.clone().into_iter().collect(), labels.get(DISPLAY_NAME).map_or("", String::as_str));
     format!("{workload}{}:{section}", zone.map(|zone| format!("@{zone}")).unwrap_or_default())
 }
 

@@ -10,9 +10,8 @@ use checks::{CheckCode, codes};
 use model::Kind;
 use model::defaults::NO_LIMIT;
 use model::registry::{
-    MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_HTTP_ROUTE,
-    MESH_PASSTHROUGH, MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TCP_ROUTE, MESH_TIMEOUT,
-    MESH_TRAFFIC_PERMISSION,
+    MESH_CIRCUIT_BREAKER, MESH_EXTERNAL_AUTHORIZATION, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_PASSTHROUGH,
+    MESH_RATE_LIMIT, MESH_REQUEST_AUTHENTICATION, MESH_SCOPE, MESH_TIMEOUT, MESH_TRAFFIC_PERMISSION, ROUTES,
 };
 use traffic::FailureCause::{self, *};
 use traffic::{FailureSample, PASSTHROUGH, SeriesSubject, Symptom};
@@ -293,7 +292,7 @@ fn list_deciding_kinds(symptom: Symptom) -> Vec<Kind> {
         }
         Symptom::Failing(AuthorizationUnavailable | AuthorizationSkipped) => vec![MESH_EXTERNAL_AUTHORIZATION],
         Symptom::Failing(Blocked) => vec![MESH_SCOPE, MESH_PASSTHROUGH],
-        Symptom::Failing(NoRoute) => vec![MESH_HTTP_ROUTE, MESH_TCP_ROUTE],
+        Symptom::Failing(NoRoute) => ROUTES.to_vec(),
         _ => Vec::new(),
     }
 }

@@ -1,6 +1,7 @@
 //! The built-in gateways of the input. Tags connected their instances, listeners and routes; now names do.
 
 use model::Labels;
+use model::kinds::mesh_gateway::INFRASTRUCTURE_SUFFIX;
 use model::labels::{DISPLAY_NAME, GATEWAY, NAMESPACE, SERVICE_ACCOUNT};
 use serde_json::{Value, json};
 
@@ -107,7 +108,7 @@ impl<'a> KnownGateway<'a> {
 
 /// The one that the control plane creates for the Gateway that replaces a MeshGatewayInstance.
 pub(crate) fn name_service_account(instance: &OldResource) -> String {
-    format!("{}-kuma", instance.name)
+    format!("{}{INFRASTRUCTURE_SUFFIX}", instance.name)
 }
 
 /// The conversion of the resource refuses malformed tags.

@@ -95,7 +95,7 @@ impl Entry<'_> {
             _ => false,
         };
         // The routes of gateways are not merged.
-        let is_route = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE].contains(&self.draft.kind);
+        let is_route = registry::ROUTES.contains(&self.draft.kind);
         let [is_for_gateway, is_other_for_gateway] = [self, other].map(|it| it.top.0 == OldRefKind::MeshGateway);
         self.draft.kind == other.draft.kind
             && is_for_gateway == is_other_for_gateway

@@ -20,6 +20,13 @@ use super::text_enum::text_enum;
 use crate::codec::Codec;
 use crate::{Kind, registry};
 
+/// The name of a gateway's listener in Envoy is this and its port.
+pub const GATEWAY_LISTENER: &str = "self_gateway_dp_";
+/// On Kubernetes, the Deployment and the Service of a Gateway have its name with this suffix.
+pub const INFRASTRUCTURE_SUFFIX: &str = "-kuma";
+/// The annotation that chooses the type of that Service.
+pub const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
+
 /// Accepts clients from outside the mesh. Its instances are the proxies whose label `gateways.kuma.io/name` has its name.
 /// Not in Kuma 3.0.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::registry::{MESH_ACCESS_LOG, MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
+use model::registry::{MESH_ACCESS_LOG, MESH_HTTP_ROUTE, ROUTES};
 use model::{Kind, Kri, Resource};
 use serde_json::{Value, json};
 
@@ -42,7 +42,7 @@ fn to_bank(namespace: &str) -> Value {
 
 #[test]
 fn merging_leads_no_request_of_a_producer_elsewhere() {
-    for kind in [MESH_HTTP_ROUTE, MESH_TCP_ROUTE] {
+    for kind in ROUTES {
         let conf = merged(&[route(kind, PRODUCER, to_bank("")), route(kind, CONSUMER, json!({}))]);
         assert!(conf.to_string().contains(r#""k8s.kuma.io/namespace":"shop""#), "{conf}");
     }

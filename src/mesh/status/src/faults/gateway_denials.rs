@@ -11,9 +11,7 @@ use api_types::{NamedResource, UnappliedList, UnappliedStatus, UnreachablePeer};
 use futures::future::join_all;
 use model::UnappliedReason::UnresolvedReference;
 use model::labels::{GATEWAY, ZONE};
-use model::registry::{
-    DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_IDENTITY, MESH_TCP_ROUTE, MESH_TLS, MESH_TRAFFIC_PERMISSION,
-};
+use model::registry::{DATAPLANE, MESH_GATEWAY, MESH_IDENTITY, MESH_TLS, MESH_TRAFFIC_PERMISSION, ROUTES};
 use model::{Key, Kind, Unapplied};
 use serde::{Deserialize, Serialize};
 use store::State;
@@ -37,8 +35,7 @@ struct DenialFilter {
 impl DenialFilter {
     /// One for each mesh with a gateway that the written resources can cut off.
     fn list(state: &State, written: &[Key]) -> Vec<Self> {
-        let is_relevant =
-            |key: &&Key| DECIDING_KINDS.contains(&key.kind) || [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind);
+        let is_relevant = |key: &&Key| DECIDING_KINDS.contains(&key.kind) || ROUTES.contains(&key.kind);
         let filters = state.first_in_each_mesh(MESH_GATEWAY).map(|first| Self {
             mesh: first.mesh.to_string(),
             written: written.iter().filter(|it| it.mesh == first.mesh).filter(is_relevant).map(Into::into).collect(),

@@ -10,9 +10,6 @@ use policy::label_index::SelectorIndex;
 use policy::target_ref::includes;
 use policy::{MeshRules, Policy, PolicySet, PolicyTargets};
 
-/// Policies that send traffic to other destinations than their target.
-pub(super) const ROUTES: [Kind; 2] = [registry::MESH_HTTP_ROUTE, registry::MESH_TCP_ROUTE];
-
 /// Changed policies of one kind; `None` for a deleted one.
 pub(super) type PolicyChanges = BTreeMap<Key, Option<Arc<Resource>>>;
 
@@ -63,7 +60,9 @@ impl Policies {
         for (route, backends) in changes.keys().filter_map(|key| next.routes.remove(key)) {
             backends.iter().for_each(|labels| next.by_backend.remove(&route.resource.key, labels));
         }
-        for route in after.iter().filter(|_| ROUTES.contains(&kind) || kind == registry::MESH_EXTERNAL_AUTHORIZATION) {
+        for route in
+            after.iter().filter(|_| registry::ROUTES.contains(&kind) || kind == registry::MESH_EXTERNAL_AUTHORIZATION)
+        {
             let backends = backends_of(route);
             backends.iter().for_each(|labels| next.by_backend.insert(&route.resource.key, labels));
             next.routes.insert(route.resource.key.clone(), (Arc::clone(route), backends));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use http::StatusCode;
+use model::kinds::mesh_gateway::GATEWAY_LISTENER;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -15,8 +16,6 @@ use super::state::{StateDir, read_json};
 use crate::envoy::admin::{AdminAddress, AdminClient};
 use crate::health::readiness::bind_address;
 
-/// The port follows.
-const GATEWAY_LISTENER: &str = "self_gateway_dp_";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Longer than the readiness reporter waits for Envoy. After it, the request is repeated.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

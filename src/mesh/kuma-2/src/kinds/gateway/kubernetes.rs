@@ -1,5 +1,6 @@
 //! A MeshGatewayInstance and its MeshGateway become a Gateway of the Gateway API.
 
+use model::kinds::mesh_gateway::SERVICE_TYPE;
 use model::labels::{MESH, value_violations};
 use model::names::dns_1035_label;
 use model::{Labels, registry};
@@ -11,7 +12,6 @@ use crate::input::tags::ANY;
 use crate::output::job::ResourceJob;
 use crate::report::{Result, refuse};
 
-const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
 /// They do not decide who can reach the gateway.
 const DEPLOYMENT_FIELDS: [&str; 3] = ["replicas", "resources", "podTemplate"];
 

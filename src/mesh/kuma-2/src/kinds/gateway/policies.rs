@@ -1,8 +1,6 @@
 //! Routes and policies with a `targetRef` that applied only to gateways.
 
-use model::registry::{
-    MESH_FAULT_INJECTION, MESH_HTTP_ROUTE, MESH_PROXY_PATCH, MESH_RATE_LIMIT, MESH_TCP_ROUTE, MESH_TIMEOUT,
-};
+use model::registry::{MESH_FAULT_INJECTION, MESH_HTTP_ROUTE, MESH_PROXY_PATCH, MESH_RATE_LIMIT, MESH_TIMEOUT, ROUTES};
 use model::{Kind, Labels};
 use serde_json::{Value, json};
 
@@ -86,7 +84,7 @@ pub(super) fn find_targets<'a>(
     gateways: impl Iterator<Item = &'a KnownGateway<'a>>,
     selectors: &[Labels],
 ) -> Result<Vec<(String, Value)>> {
-    let is_route = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&kind);
+    let is_route = ROUTES.contains(&kind);
     let targets =
         gateways.flat_map(|it| it.list_targets(selectors, |it| !is_route || it.is_http == (kind == MESH_HTTP_ROUTE)));
     let targets = Vec::from_iter(targets);

@@ -6,7 +6,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use model::Kri;
-use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
+use model::registry::ROUTES;
 use policy::{RuleOrigin, backend};
 
 use crate::proxy_builder::context::ProxyContext;
@@ -22,7 +22,7 @@ impl ProxyContext<'_> {
         rules: InputsHash,
         used: &mut Vec<Arc<InputsHash>>,
     ) -> Option<InputsHash> {
-        let routes = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].map(|kind| self.rules.get(&kind)?.to.compute(called));
+        let routes = ROUTES.map(|kind| self.rules.get(&kind)?.to.compute(called));
         let items: Vec<_> = routes.into_iter().flatten().flat_map(|rule| &rule.origin).collect();
         if items.is_empty() {
             return None;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::kinds::dataplane::ListenerType;
-use model::registry::MESH_EXTERNAL_SERVICE;
+use model::registry::{MESH_EXTERNAL_SERVICE, ROUTES};
 use model::{Key, Labels, sni};
 use policy::backend::list_in_route;
 use policy::label_index::remove_from;
@@ -13,7 +13,6 @@ use policy::target_ref::service_kind;
 use policy::{ByInbound, InboundKey, Policy};
 
 use super::callers::{Callers, ListenerRules, may_select, terminated};
-use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, Destination, Details, MeshView, Port};
 
 /// The permitted callers of all destinations.

@@ -6,12 +6,11 @@ use identity::gateway_certificate::GatewayCertificateError;
 use model::UnappliedReason::{AcmeFailed, InvalidCertificate, MissingSecret, UnresolvedReference};
 use model::kinds::dataplane::ProxyRole;
 use model::labels::NAMESPACE;
-use model::registry::SECRET;
+use model::registry::{ROUTES, SECRET};
 use model::{Unapplied, input};
 use policy::Shadow;
 use policy::warnings::list_route_mistakes;
 
-use crate::view::policies::ROUTES;
 use crate::view::{DataplaneEntry, GatewayEntry, MeshView};
 
 pub(super) fn check(view: &MeshView, dataplanes: &[&Arc<DataplaneEntry>], found: &mut Vec<Unapplied>) {

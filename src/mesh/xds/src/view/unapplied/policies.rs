@@ -14,8 +14,7 @@ use model::kinds::mesh_request_authentication::{
 use model::kinds::target_ref::{BackendRef, RefKind};
 use model::labels::GATEWAY;
 use model::registry::{
-    DATAPLANE, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_REQUEST_AUTHENTICATION, MESH_TCP_ROUTE, MESH_TLS,
-    MESH_TRAFFIC_PERMISSION, by_name,
+    DATAPLANE, MESH_GATEWAY, MESH_REQUEST_AUTHENTICATION, MESH_TLS, MESH_TRAFFIC_PERMISSION, ROUTES, by_name,
 };
 use model::{Kind, Kri, Resource, Unapplied};
 use policy::Policy;
@@ -152,7 +151,7 @@ fn check_targets(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
             let hint = item.target_ref.labels.as_ref().map(label_hint).unwrap_or_default();
             let message = format!("spec.to[{index}].targetRef matches no resource or port{hint}");
             found.push(Unapplied::new(key, NoMatch, message));
-        } else if [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].contains(&key.kind) {
+        } else if ROUTES.contains(&key.kind) {
             let called = targets.iter().flatten().next().map(|target| &target.kri);
             // A backend without traffic need not exist yet, as at the start of a canary release.
             let used = backend::list_in_route(&item.conf).filter(|backend| backend.weight > 0);

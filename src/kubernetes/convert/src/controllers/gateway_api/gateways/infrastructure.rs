@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::kinds::mesh_gateway::SERVICE_TYPE;
 use model::labels;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -13,9 +14,6 @@ use super::objects::{GatewayView, InfrastructureSpec};
 use crate::annotations::{IGNORE, SIDECAR_INJECTION};
 use crate::injector::SIDECAR;
 use crate::objects::{ObjectMeta, ServiceView, or_default};
-
-/// On a Gateway: the type of its Service.
-const SERVICE_TYPE: &str = "gateways.kuma.io/service-type";
 
 /// The settings for the Pods of Gateways.
 #[derive(Clone, Debug, Default)]

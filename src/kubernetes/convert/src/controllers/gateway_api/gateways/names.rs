@@ -2,6 +2,7 @@
 //! another's name.
 
 use identity::token::short_hash;
+use model::kinds::mesh_gateway::INFRASTRUCTURE_SUFFIX;
 
 /// The limit of label values, and of the names of Services.
 const LABEL_LEN_MAX: usize = 63;
@@ -20,7 +21,7 @@ pub fn name_mesh_gateway(namespace: &str, name: &str) -> String {
 
 /// The name of the Deployment, the Service and the ServiceAccount of a Gateway.
 pub fn name_infrastructure(gateway: &str) -> String {
-    let name = format!("{gateway}-kuma");
+    let name = format!("{gateway}{INFRASTRUCTURE_SUFFIX}");
     let is_valid = name.len() <= LABEL_LEN_MAX && !name.contains('.') && name.starts_with(char::is_alphabetic);
     if is_valid { name } else { name_uniquely(&format!("kuma-{gateway}"), &[gateway]) }
 }

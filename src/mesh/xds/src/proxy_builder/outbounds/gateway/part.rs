@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::registry::{MESH_HTTP_ROUTE, MESH_TCP_ROUTE};
+use model::registry::ROUTES;
 use model::{Unapplied, UnappliedReason};
 use policy::Policy;
 
@@ -56,7 +56,7 @@ impl ProxyContext<'_> {
 
     /// Within each kind, the lowest precedence is first.
     fn list_gateway_routes(&self) -> impl Iterator<Item = &Arc<Policy>> {
-        let rules = [MESH_HTTP_ROUTE, MESH_TCP_ROUTE].into_iter().filter_map(|kind| self.rules.get(&kind));
+        let rules = ROUTES.into_iter().filter_map(|kind| self.rules.get(&kind));
         rules.flat_map(|rules| rules.policies.iter()).filter(|policy| policy.spec.is_gateway_route)
     }
 
