@@ -102,10 +102,11 @@ impl Inspector {
         let metadata = |name: &str| read_metadata(state, &Key::new(DATAPLANE, mesh, name)).unwrap_or_default();
         let is_connected = |name: &str| state.is_proxy_online(&Key::new(DATAPLANE, mesh, name));
         let view = self.mesh_view(state, mesh);
-        let MeshComparison { mut effect, unapplied, distrusted, after } =
+        let MeshComparison { mut effect, unapplied, distrusted, after, servers } =
             compare(&view, changes, metadata, is_connected)?;
         if effect.denied_calls.total > 0 {
-            effect.denied_callers = list_newly_denied([&view, &after], self.status.read_callers(mesh));
+            effect.denied_callers =
+                list_newly_denied([&view, &after], &servers, |is_wanted| self.status.read_callers(mesh, is_wanted));
         }
         for (item, proxy) in unapplied {
             let status = UnappliedStatus::from(&item);

@@ -26,7 +26,7 @@ impl StatusService {
             .on(|FilteredReplicaFaultsQuestion(filter)| ready(Some(self.list_own_faults(Some(&filter)))))
             .on(|_: FeaturesQuestion| ready(Some(name_features())))
             .on(|ReplicaTrafficQuestion(query)| self.read_own_traffic(query))
-            .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh)))
+            .on(|ReplicaCallersQuestion(mesh)| ready(self.read_recent_callers(&mesh, &|_| true)))
             .try_on(|question: ReplicaStageQuestion| self.read_own_stage(question))
             .try_on(|question: ReplicaPropagationQuestion| async move {
                 Ok::<_, StatusError>(question.answer(self, running.ok_or(StatusError::NoProxies)?).await)

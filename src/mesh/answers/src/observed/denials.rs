@@ -1,5 +1,6 @@
 //! The callers that were seen, and would be denied.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +8,9 @@ use api_types::{Excerpt, SeenCall};
 use model::Resource;
 use model::kinds::mesh_traffic_permission::MeshTrafficPermission;
 use traffic::{CallerHistory, WorkloadPort};
-use xds::MeshView;
+use xds::{MeshView, Touched};
 
-use super::ports::{accept_claims, describe_call, index_ports};
+use super::ports::{accept_claims, add_other_instances, describe_call, index_ports};
 use crate::access::identity_of;
 use crate::callers::workload;
 
@@ -27,7 +28,7 @@ pub fn list_audited(
     services: Option<&BTreeSet<String>>,
     zone: Option<&str>,
 ) -> Excerpt<SeenCall> {
-    let mut ports = index_ports(view);
+    let mut ports = index_ports(view, &Touched::All);
     if let Some(services) = services {
         ports.retain(|_, port| port.services.keys().any(|kri| services.contains(&kri.with_section("").to_string())));
     }
@@ -42,20 +43,31 @@ pub fn list_audited(
 }
 
 /// All callers that are allowed in the first view, and denied in the second. [`crate::preview::omit_active_callers`] shortens the list.
-pub fn list_newly_denied(views: [&MeshView; 2], history: CallerHistory) -> Excerpt<SeenCall> {
-    let [before, after] = views.map(index_ports);
-    let mut workloads = BTreeMap::<_, BTreeSet<_>>::new();
-    for entry in views[0].dataplanes() {
-        workloads.entry(identity_of(views[0], entry).unwrap_or_default()).or_default().insert(workload(entry));
-    }
+/// Only `servers` may decide differently. `read_history` returns the callers of at least the ports that its argument accepts.
+pub fn list_newly_denied(
+    views: [&MeshView; 2],
+    servers: &Touched,
+    read_history: impl FnOnce(&dyn Fn(&WorkloadPort) -> bool) -> CallerHistory,
+) -> Excerpt<SeenCall> {
+    let servers = add_other_instances(views, servers);
+    let [before, after] = views.map(|view| index_ports(view, &servers));
+    let wanted: BTreeSet<_> = before.keys().map(|port| &port.labels).collect();
+    let history = read_history(&|port| wanted.contains(&port.labels));
+    let workloads = LazyCell::new(|| {
+        let mut by_id = BTreeMap::<_, BTreeSet<_>>::new();
+        for entry in views[0].sample_workloads(|_| true) {
+            by_id.entry(identity_of(views[0], entry).unwrap_or_default()).or_default().insert(workload(entry));
+        }
+        by_id
+    });
     select_calls(history, |port, caller, time| {
         let instances = before.get(port)?;
         let [old, new] = [instances, after.get(port)?].map(|it| it.list_reach(caller, |_| true));
         let is_denied = !new.is_empty() && (new.iter().min() < old.iter().min() || new.iter().max() < old.iter().max());
-        let edges = workloads.get(caller).into_iter().flatten().flat_map(|name| {
+        let edges = is_denied.then(|| workloads.get(caller))?.into_iter().flatten().flat_map(|name| {
             instances.services.keys().map(move |kri| (name.clone(), kri.with_section("").to_string()))
         });
-        is_denied.then(|| SeenCall { edges: edges.collect(), ..describe_call(port, None, caller, time) })
+        Some(SeenCall { edges: edges.collect(), ..describe_call(port, None, caller, time) })
     })
 }
 

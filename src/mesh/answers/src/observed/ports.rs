@@ -1,17 +1,18 @@
 //! The ports of the workloads in a view, as the history of callers identifies them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::SeenCall;
 use model::kinds::dataplane::{ListenerType, ProxyRole};
+use model::kinds::mesh_service::MeshServiceSelector;
 use model::labels::DISPLAY_NAME;
 use model::registry::MESH_EXTERNAL_SERVICE;
 use model::{Kri, Timestamp, sni};
 use traffic::{CallerHistory, OTHER_PORTS, PortSection, WorkloadPort, has_identity};
-use xds::MeshView;
 use xds::generators::dataplane::zone_listeners;
 use xds::generators::transparent_proxy::NO_SERVICE_PORT;
 use xds::view::name_workload;
+use xds::{MeshView, Touched};
 
 use crate::access::{CallerIdentity, Grant, InboundAccess};
 use crate::namespaced_name;
@@ -54,11 +55,30 @@ impl PortInstances<'_> {
     }
 }
 
-pub(super) fn index_ports(view: &MeshView) -> BTreeMap<WorkloadPort, PortInstances<'_>> {
+/// These proxies, and all that share a port with one of them in either view.
+pub(super) fn add_other_instances(views: [&MeshView; 2], proxies: &Touched) -> Touched {
+    if *proxies == Touched::All
+        || views.into_iter().flat_map(MeshView::zone_proxies).any(|it| proxies.contains(it.name()))
+    {
+        return Touched::All;
+    }
+    let entries = views.into_iter().flat_map(|view| view.list_touched(proxies));
+    let mut names = BTreeSet::new();
+    for labels in BTreeSet::from_iter(entries.map(|entry| entry.identify_port(PortSection::OtherPorts).labels)) {
+        let mut selector = MeshServiceSelector::default();
+        selector.dataplane_labels.get_or_insert_default().match_labels = Some(labels.into_iter().collect());
+        names.extend(
+            views.into_iter().flat_map(|view| view.selected_dataplanes(&selector)).map(|it| it.name()).cloned(),
+        );
+    }
+    Touched::Some(names)
+}
+
+pub(super) fn index_ports<'a>(view: &'a MeshView, proxies: &Touched) -> BTreeMap<WorkloadPort, PortInstances<'a>> {
     let external = view.destinations().filter(|it| it.key.kind == MESH_EXTERNAL_SERVICE);
     let external: Vec<_> = external.flat_map(|it| it.ports.iter().map(|port| it.port_kri(port))).collect();
     let mut ports = BTreeMap::<_, PortInstances<'_>>::new();
-    for entry in view.dataplanes().filter(|it| !matches!(it.role(), ProxyRole::Gateway(_))) {
+    for entry in view.list_touched(proxies).into_iter().filter(|it| !matches!(it.role(), ProxyRole::Gateway(_))) {
         let mut add = |section, access: &InboundAccess, services: Vec<Kri>| {
             let port = ports.entry(entry.identify_port(section)).or_default();
             port.dataplanes.push(entry.name());

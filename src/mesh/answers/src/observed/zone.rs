@@ -75,7 +75,7 @@ pub fn review_callers(
     failover: &FailoverCallers,
     reporting: impl Fn(&str) -> CallerReporting,
 ) -> ZoneCallers {
-    let ports = index_ports(view);
+    let ports = index_ports(view, &xds::Touched::All);
     let by_label = PortsByLabel::new(&ports);
     // A proxy speaks only for its own identity. Its other claims remain ports without an instance, which get no permission.
     accept_claims(&mut history, |port, id| {

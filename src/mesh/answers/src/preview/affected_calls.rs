@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use api_types::{CallChange, Excerpt};
 use model::registry::{
     DATAPLANE, MESH_ACCESS_LOG, MESH_CIRCUIT_BREAKER, MESH_FAULT_INJECTION, MESH_HEALTH_CHECK, MESH_IDENTITY,
     MESH_METRIC, MESH_RATE_LIMIT, MESH_RETRY, MESH_TIMEOUT, MESH_TLS, MESH_TRACE, MESH_TRAFFIC_PERMISSION, MESH_TRUST,
@@ -62,6 +63,30 @@ pub(super) fn find_changed_ports(
     let written = changed.iter().filter_map(|key| after.resource(key)).map(|it| Kri::from_resource(it));
     let others = after.endpoints_changed_since(before.endpoints_version())?.chain(servers).cloned();
     after.find_ports_leading_to(&written.chain(others).collect())
+}
+
+/// The proxies that keep their configuration, and whose calls to `servers` have to be compared.
+pub(super) fn list_untouched_callers<'a>(
+    after: &'a MeshView,
+    changes: &[Change],
+    touched: &Touched,
+    servers: &BTreeSet<Kri>,
+    denied: &Excerpt<CallChange>,
+) -> Vec<&'a str> {
+    let mut callers = after.list_touched(&after.users_of(servers));
+    callers.retain(|entry| !touched.contains(entry.name()));
+    let is_whole =
+        denied.items.len() == denied.total && denied.items.iter().all(|it| it.callers.items.len() == it.callers.total);
+    if is_whole && changes.iter().all(|change| change.key.kind == MESH_TRAFFIC_PERMISSION) {
+        // Only the calls of denied workloads can break. One instance of each other one shows the routes that cannot be evaluated.
+        let (denied, mut seen) =
+            (BTreeSet::from_iter(denied.items.iter().flat_map(|it| &it.callers.items)), BTreeSet::new());
+        callers.retain(|entry| {
+            let name = workload(entry);
+            denied.contains(&name) || seen.insert(name)
+        });
+    }
+    callers.into_iter().map(|entry| &**entry.name()).collect()
 }
 
 /// Proxies that share their outbounds.

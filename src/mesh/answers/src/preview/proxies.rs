@@ -29,6 +29,8 @@ pub struct MeshComparison {
     pub distrusted: Vec<String>,
     /// The mesh with the changes.
     pub after: MeshView,
+    /// The proxies that may accept other callers than before.
+    pub servers: Touched,
 }
 
 /// One proxy, with each pair in the order before and after.
@@ -116,8 +118,9 @@ pub fn compare(
     }
     let (changed_proxies, groups) = differences.finish(&names);
     let [denied_calls, allowed_calls] = permissions::compare(views, changes, &touched);
+    let untouched = affected_calls::list_untouched_callers(&after, changes, &touched, &servers, &denied_calls);
     let (broken_calls, unchecked_calls) =
-        compare_calls(views, changes, &touched, &servers, &proxies, &metadata, &secrets);
+        compare_calls(views, changes, &untouched, &servers, &proxies, &metadata, &secrets);
     let running = proxies.iter().filter(|proxy| proxy.has_changed_listeners() && is_online(&proxy.inputs.dataplane));
     let closed_connections = list_closed_connections(views, running);
     let mut unapplied = new_problems(views, changes, &proxies);
@@ -143,6 +146,8 @@ pub fn compare(
         unapplied,
         distrusted: distrusted.map(|(domain, _)| domain.clone()).collect(),
         after,
+        // The name of a service is in the SNI that its instances check.
+        servers: if changes.iter().any(|change| change.key.kind.is_destination) { Touched::All } else { touched },
     })
 }
 
@@ -192,7 +197,7 @@ fn generate_touched(
 fn compare_calls(
     views @ [before, after]: [&MeshView; 2],
     changes: &[Change],
-    touched: &Touched,
+    untouched: &[&str],
     servers: &BTreeSet<Kri>,
     proxies: &[ComparedProxy],
     metadata: &dyn Fn(&str) -> Arc<ProxyMetadata>,
@@ -202,8 +207,7 @@ fn compare_calls(
         return Default::default();
     }
     let ports = after.find_ports_leading_to(servers).map(Arc::new);
-    let users = after.list_touched(&after.users_of(servers)).into_iter().map(|it| it.name());
-    let untouched = users.filter(|name| !touched.contains(name)).map(|name| {
+    let untouched = untouched.iter().map(|name| {
         let cache = ports.as_ref().map_or_else(ProxyCache::without_own_parts, ProxyCache::for_calls_to);
         let mut proxy = ComparedProxy::new(ProxyInputs::new(name, metadata(name)), cache);
         proxy.identify(after);

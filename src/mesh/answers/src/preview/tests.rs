@@ -249,7 +249,11 @@ fn only_an_idle_caller_is_also_named_with_its_last_call() {
             let port = before.view.dataplane("api-2").unwrap().identify_port(PortSection::Inbound("8080".to_owned()));
             let mut history = CallerHistory::default();
             history.add(port, format!("{DOMAIN}/workload/web"), 60);
-            ask(&[lock("api-2")], |after| list_newly_denied([before.view, after.view], history))
+            let MeshComparison { after, servers, .. } = compare_documents(before.view, &[lock("api-2")]);
+            list_newly_denied([before.view, &after], &servers, |is_wanted| {
+                history.ports.retain(|port, _| is_wanted(port));
+                history
+            })
         });
         let rates = CallRates::from([(("web".to_owned(), "kri_msvc_m_east__api_".to_owned()), rate)]);
         rank_by_rate(&mut effect.broken_calls, Some(&rates));

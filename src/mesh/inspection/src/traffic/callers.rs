@@ -134,7 +134,7 @@ impl Inspector {
         let ((mut history, unreachable), inspector) = (self.status.ask_for_recent_callers(&mesh).await, self.clone());
         let result = run_blocking(move || {
             let state = inspector.status.store.snapshot();
-            history.merge(inspector.status.read_callers(&mesh));
+            history.merge(inspector.status.read_callers(&mesh, &|_| true));
             compute(&state, &inspector.mesh_view(&state, &mesh), history)
         });
         (result.await, unreachable)

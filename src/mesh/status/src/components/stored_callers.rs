@@ -8,7 +8,7 @@ use model::kinds::config::Config;
 use model::registry::CONFIG;
 use model::{Key, Resource};
 use store::State;
-use traffic::CallerHistory;
+use traffic::{CallerHistory, WorkloadPort};
 
 pub(crate) const NAME_PREFIX: &str = "kuma-callers-";
 
@@ -17,19 +17,23 @@ pub(crate) const NAME_PREFIX: &str = "kuma-callers-";
 pub(crate) struct StoredCallers(Mutex<BTreeMap<Key, (Arc<Resource>, CallerHistory)>>);
 
 impl StoredCallers {
-    pub(crate) fn read(&self, state: &State, mesh: &str) -> CallerHistory {
+    pub(crate) fn read(&self, state: &State, mesh: &str, is_wanted: &dyn Fn(&WorkloadPort) -> bool) -> CallerHistory {
         let (mut all, mut parsed) = (CallerHistory::default(), self.0.lock().unwrap_or_else(PoisonError::into_inner));
         parsed.retain(|key, (record, _)| state.get(key).is_some_and(|current| Arc::ptr_eq(current, record)));
         for record in state.list_kind(CONFIG).filter(|it| it.key.name.starts_with(NAME_PREFIX)) {
             let (_, history) = parsed.entry(record.key.clone()).or_insert_with(|| (Arc::clone(record), decode(record)));
-            all.merge(copy_mesh(history, mesh));
+            all.merge(copy_mesh(history, mesh, is_wanted));
         }
         all
     }
 }
 
-pub(crate) fn copy_mesh(history: &CallerHistory, mesh: &str) -> CallerHistory {
-    let ports = history.ports.iter().filter(|(port, _)| port.mesh == mesh);
+pub(crate) fn copy_mesh(
+    history: &CallerHistory,
+    mesh: &str,
+    is_wanted: &dyn Fn(&WorkloadPort) -> bool,
+) -> CallerHistory {
+    let ports = history.ports.iter().filter(|(port, _)| port.mesh == mesh && is_wanted(port));
     CallerHistory {
         ports: ports.map(|(port, it)| (port.clone(), it.clone())).collect(),
         lost_until: history.lost_until,

@@ -13,7 +13,7 @@ use model::{Key, Labels, Spec};
 use serde::{Deserialize, Serialize};
 use store::{CommitError, Store, Txn};
 use tokio::time::{Instant, timeout};
-use traffic::{CALLER_RETENTION_S, CallerHistory, TrafficTable};
+use traffic::{CALLER_RETENTION_S, CallerHistory, TrafficTable, WorkloadPort};
 
 use crate::components::stored_callers::{NAME_PREFIX, copy_mesh, decode};
 use crate::questions::question::Question;
@@ -48,10 +48,11 @@ enum SaveError {
 }
 
 impl StatusService {
-    /// The callers in a mesh of this zone, except those of the last minute at other replicas. It may have to parse all that are stored.
-    pub fn read_callers(&self, mesh: &str) -> CallerHistory {
-        let mut all = self.read_recent_callers(mesh);
-        all.merge(self.stored_callers.read(&self.store.snapshot(), mesh));
+    /// The callers of some ports in a mesh of this zone, except those of the last minute at other replicas.
+    /// It may have to parse all that are stored.
+    pub fn read_callers(&self, mesh: &str, is_wanted: &dyn Fn(&WorkloadPort) -> bool) -> CallerHistory {
+        let mut all = self.read_recent_callers(mesh, is_wanted);
+        all.merge(self.stored_callers.read(&self.store.snapshot(), mesh, is_wanted));
         all
     }
 
@@ -63,8 +64,8 @@ impl StatusService {
         (all, others.unreachable)
     }
 
-    pub(crate) fn read_recent_callers(&self, mesh: &str) -> CallerHistory {
-        self.running.as_ref().map(|it| copy_mesh(&it.traffic().lock_callers(), mesh)).unwrap_or_default()
+    pub(crate) fn read_recent_callers(&self, mesh: &str, is_wanted: &dyn Fn(&WorkloadPort) -> bool) -> CallerHistory {
+        self.running.as_ref().map(|it| copy_mesh(&it.traffic().lock_callers(), mesh, is_wanted)).unwrap_or_default()
     }
 
     /// Stores the callers of this replica every minute, and a last time when `shutdown` completes.
@@ -120,7 +121,7 @@ async fn save(store: &dyn Store, table: &TrafficTable, now: u32, may_expire: boo
 #[cfg(test)]
 mod tests {
     use store::MemoryStore;
-    use traffic::{PortSection, WorkloadPort};
+    use traffic::PortSection;
 
     use super::*;
     use crate::components::stored_callers::StoredCallers;
@@ -143,8 +144,8 @@ mod tests {
             table.lock_callers().add(port.clone(), format!("spiffe://a/{caller}"), now);
             save(&store, &table, now, may_expire).await.unwrap();
             let state = store.snapshot();
-            let stored = cache.read(&state, "m");
-            assert!(cache.read(&state, "other").ports.is_empty());
+            let stored = cache.read(&state, "m", &|_| true);
+            assert!(cache.read(&state, "other", &|_| true).ports.is_empty());
             assert_eq!((state.revision().0, stored.ports[&port].last_calls.len()), (writes, kept), "{caller} at {now}");
         }
     }

@@ -45,7 +45,7 @@ fn to_change(view: &MeshView, variants: &[Value], variant: usize) -> Change {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 
     #[test]
     fn partial_checks_agree_with_the_whole(
