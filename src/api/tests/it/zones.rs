@@ -241,7 +241,8 @@ async fn peers_filter_their_faults_unless_they_run_an_earlier_release() {
     // The zone knows no filter, and its fault has the message "no".
     for (peers, expected) in [(current, "web no"), (Arc::new(EarlierReplica(other)), "db web no")] {
         let mut status = new_replica();
-        (status.peers, status.zones) = (Some(peers), Some(Arc::new(Zones(vec!["east"]))));
+        status.peers = Some(peers);
+        status.zones = Some(Arc::new(Zones(vec!["east"])));
         let list = status.collect_faults(&state, None, Some(&filter)).await.unwrap();
         assert_eq!(Vec::from_iter(list.items.iter().map(|it| &*it.message)).join(" "), expected);
         assert_eq!(list.unknown, []);
