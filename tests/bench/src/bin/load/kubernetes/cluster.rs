@@ -50,6 +50,26 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Marks all policies as applied. They would wait forever for the Pods without a proxy, which is extra work.
+    pub(super) async fn confirm_policies(&self) -> Result<()> {
+        let ready = json!({
+            "type": "Ready", "status": "True", "reason": "Applied", "message": "it is in effect",
+            "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z",
+        });
+        let status = json!({"status": {"observedGeneration": 1, "conditions": [ready]}});
+        for kind in model::registry::KINDS.iter().copied().filter(|kind| kind.is_policy) {
+            let path = model::crd::path(kind, SYSTEM_NAMESPACE);
+            let list = test_cluster::send(&self.client, Method::GET, &path, &Value::Null).await?;
+            let names = list["items"].as_array().into_iter().flatten().filter_map(|it| it["metadata"]["name"].as_str());
+            run_all(
+                names
+                    .map(async |name| self.send(Method::PATCH, &format!("{path}/{name}/status"), status.clone()).await),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn remove_scope(&mut self) -> Result<()> {
         self.mesh.permitted = None;
         self.send(Method::DELETE, &format!("{KUMA}/namespaces/{SYSTEM_NAMESPACE}/meshscopes/permitted"), Value::Null)
@@ -133,7 +153,7 @@ impl Cluster {
             "apiVersion": "kuma.io/v1alpha1", "kind": policy["type"],
             "metadata": {"name": policy["name"], "labels": labels}, "spec": policy["spec"],
         });
-        self.send(Method::POST, &format!("{KUMA}/namespaces/{SYSTEM_NAMESPACE}/{}", kind.path), object).await
+        self.send(Method::POST, &model::crd::path(kind, SYSTEM_NAMESPACE), object).await
     }
 
     fn slice(&self, service: usize, further: Option<(usize, Phase)>) -> Value {

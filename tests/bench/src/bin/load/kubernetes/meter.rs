@@ -56,7 +56,8 @@ impl<'a> Meter<'a> {
 
     /// Adds the figures since the start, and returns the CPU time.
     pub(super) async fn stop(&self, fleet: &Fleet, event: &str, figures: &mut Figures) -> Result<Duration> {
-        let (cpu, traffic) = (self.settle(fleet).await?.cpu_since(&self.usage), fleet.take_traffic().await?);
+        let usage = self.settle(fleet).await?;
+        let (cpu, traffic) = (usage.cpu_since(&self.usage), fleet.take_traffic().await?);
         eprintln!("{event}: {cpu:.0?} of CPU time");
         let mut add = |name: &str, value| figures.add(&format!("{event}: {name}"), value);
         add("CPU, ms", ms(cpu));
@@ -75,6 +76,8 @@ impl<'a> Meter<'a> {
         for ((method, before), after) in METHODS.iter().zip(self.requests).zip(self.count_requests().await?) {
             add(&format!("{method} requests"), after - before);
         }
+        // After a change, a scrape checks the whole mesh for faults. Without it, the leader would do so within five seconds.
+        figures.add("scrape after each event: CPU, ms", ms(self.usage()?.cpu_since(&usage)));
         Ok(cpu)
     }
 

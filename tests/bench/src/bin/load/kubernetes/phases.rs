@@ -75,6 +75,7 @@ async fn measure(flags: &Flags, cluster: &mut Cluster, control_plane: &mut Contr
     }
     meter.stop(&no_proxies, "first start", &mut starts).await?;
     control_plane.process().stop().await?;
+    cluster.confirm_policies().await?;
     control_plane.launch_again()?;
     let mut meter = Meter::new(control_plane).await?;
     meter.stop(&no_proxies, "restart", &mut starts).await?;

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use futures::future::try_join_all;
 use nix::sys::signal::Signal;
-use sandbox::{ControlPlaneProcess, Place};
+use sandbox::Place;
+use tokio::fs::read_to_string;
 
 use super::probe::Probe;
 use super::storm::Storm;
@@ -73,7 +73,7 @@ pub(crate) async fn until_balanced(target: &Target, fleet: &Fleet) -> Result<()>
     let (mut smallest_gap, mut improved_at) = (usize::MAX, Instant::now());
     loop {
         fleet.until(|progress| progress.served == target.mesh.pods).await?;
-        let counts = try_join_all(target.running().map(|(_, replica)| count_proxies(replica))).await?;
+        let counts = count_connections(&target.ports()).await?;
         let gap = counts.iter().max().zip(counts.iter().min()).map_or(0, |(most, fewest)| most - fewest);
         if gap <= (counts.iter().sum::<usize>() / counts.len() / 10).max(2) {
             return Ok(());
@@ -90,13 +90,21 @@ pub(crate) async fn until_balanced(target: &Target, fleet: &Fleet) -> Result<()>
 /// Stops a replica, and waits until the others have a leader and serve all proxies.
 async fn evacuate(target: &mut Target, fleet: &Fleet, place: Place, signal: Signal) -> Result<()> {
     let before = fleet.progress().await?.served_streams;
-    // The moving Pod and the proxy of a probe are not counted when they move.
-    let moves = count_proxies(&target.replicas.get(place)?.control_plane).await?.saturating_sub(2);
+    // Once half have moved, `served` counts no dead stream. The moving Pod and the proxy of the probe are not counted.
+    let moves = count_connections(&target.ports()).await?[place].saturating_sub(2).div_ceil(2);
     target.stop(&[place], signal).await?;
     fleet.until(|progress| progress.served_streams >= before + moves && progress.served == target.mesh.pods).await?;
     target.replicas.leader().await.map(drop)
 }
 
-async fn count_proxies(replica: &ControlPlaneProcess) -> Result<usize> {
-    Ok(replica.metric("xds_streams_active", "").await? as usize)
+/// The established connections to each port. Metrics have them too, but a scrape costs as much as many moves.
+async fn count_connections(ports: &[u16]) -> Result<Vec<usize>> {
+    const ESTABLISHED: &str = "01";
+    let table = read_to_string("/proc/net/tcp").await? + &read_to_string("/proc/net/tcp6").await.unwrap_or_default();
+    let local_ports = Vec::from_iter(table.lines().filter_map(|line| {
+        let mut fields = line.split_ascii_whitespace();
+        let (local, state) = (fields.nth(1)?, fields.nth(1)?);
+        u16::from_str_radix(local.split_once(':')?.1, 16).ok().filter(|_| state == ESTABLISHED)
+    }));
+    Ok(ports.iter().map(|port| local_ports.iter().filter(|local| *local == port).count()).collect())
 }
