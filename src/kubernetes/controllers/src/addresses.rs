@@ -1,7 +1,6 @@
 //! Compares the addresses in stored resources with those that Pods and Services have now. Kubernetes gives a released
 //! address to somebody else, and a resource that still has it would take that one's calls.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::annotations::GATEWAY_BACKEND;
@@ -78,13 +77,9 @@ impl Addresses {
     }
 
     /// The Pods that have lost no address. The others must not be endpoints: no certificate tells who answers without a sidecar.
-    pub(crate) fn current_holders<'a>(&self, pods: &'a [PodView]) -> Cow<'a, [PodView]> {
-        let holds = |pod: &PodView| self.lost_by(pod).is_none();
-        if pods.iter().all(holds) {
-            Cow::Borrowed(pods)
-        } else {
-            pods.iter().filter(|pod| holds(pod)).cloned().collect()
-        }
+    pub(crate) fn current_holders<'a>(&self, mut pods: Vec<&'a PodView>) -> Vec<&'a PodView> {
+        pods.retain(|pod| self.lost_by(pod).is_none());
+        pods
     }
 
     pub(crate) fn take_service(&mut self, old: Option<&ServiceView>, new: Option<&ServiceView>) {

@@ -15,7 +15,7 @@ use kubernetes_convert::controllers::{
 use kubernetes_convert::objects::{ObjectMeta, PodView};
 use model::kinds::dataplane::Dataplane;
 use model::kinds::mesh_service::{MeshServiceStatus, ServiceEndpoints};
-use model::labels::{MANAGED_BY, SERVICE_ACCOUNT, SERVICE_NAME, WORKLOAD as WORKLOAD_LABEL};
+use model::labels::{MANAGED_BY, SERVICE_ACCOUNT};
 use model::registry::{DATAPLANE, MESH, MESH_SERVICE, MESH_TLS, MESH_ZONE_ADDRESS, WORKLOAD};
 use model::{Key, Kind, Resource};
 use policy::PolicySet;
@@ -195,9 +195,8 @@ impl Planner<'_> {
 
     fn pod(&self, namespace: &str, name: &str) -> Plan {
         let stored: Vec<_> = self.named(DATAPLANE, &format!("{name}.{namespace}")).collect();
-        let found = self.namespace(namespace).and_then(|(space, metadata)| {
-            Some((space, metadata, space.pods.iter().find(|pod| pod.metadata.name == name)?))
-        });
+        let found =
+            self.namespace(namespace).and_then(|(space, metadata)| Some((space, metadata, space.pods.named(name)?)));
         let Some((space, metadata, pod)) = found else {
             // Kubernetes would delete it later or never, and its address may belong to somebody else by then.
             return self.exactly(Vec::new(), &stored);
@@ -231,14 +230,14 @@ impl Planner<'_> {
         {
             return plan;
         }
-        let node = self.view.nodes.iter().find(|node| node.metadata.name == pod.spec.node_name);
+        let node = self.view.node(&pod.spec.node_name);
         let former = stored.first().filter(|_| !is_outdated).and_then(|own| own.spec::<Dataplane>());
         let facts = DataplaneFacts {
             former_inbounds: former.map_or(&[], Dataplane::inbounds),
             namespace: metadata,
             meshes: &self.meshes(),
             services: &space.services,
-            endpoint_slices: &space.slices,
+            endpoint_slices: &space.slices.find(pod.status.addresses()),
             node_labels: node.map(|node| &node.metadata.labels),
         };
         let source = Some(("Pod", pod.metadata.clone()));
@@ -274,33 +273,31 @@ impl Planner<'_> {
     }
 
     fn service(&self, namespace: &str, name: &str) -> Plan {
-        let is_of_service = |resource: &&Arc<Resource>| {
-            resource.label(SERVICE_NAME) == Some(name)
-                && is_managed(resource)
-                && resource.key.name.rsplit_once('.').is_some_and(|(_, space)| space == namespace)
-        };
-        let services: Vec<_> = self.state.list_kind(MESH_SERVICE).filter(is_of_service).collect();
+        let services = self.view.members.list(MESH_SERVICE, namespace, name).filter_map(|key| self.state.get(key));
+        let services: Vec<_> = services.filter(|service| is_managed(service)).collect();
         let addresses: Vec<_> =
             self.named(MESH_ZONE_ADDRESS, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
-        let found = self.namespace(namespace).and_then(|(space, metadata)| {
-            Some((space, metadata, space.services.iter().find(|service| service.metadata.name == name)?))
-        });
+        let found = self
+            .namespace(namespace)
+            .and_then(|(space, metadata)| Some((space, metadata, space.services.named(name)?)));
         let Some((space, metadata, service)) = found else {
             let mut plan = self.exactly(Vec::new(), &services);
             plan.changes.extend(self.exactly(Vec::new(), &addresses).changes);
             return plan;
         };
         let stored = services.iter().find(|it| short_name(&it.key) == name && it.label(GATEWAY_BACKEND).is_none());
+        let (slices, stored_endpoints) =
+            (space.find_slices(name), stored.and_then(|it| ServiceEndpoints::from_service(it)));
         let facts = MeshServiceFacts {
             retained_in: stored.and_then(|it| self.retained_in(namespace, it)),
-            stored_endpoints: stored.and_then(|it| ServiceEndpoints::from_service(it)),
+            stored_endpoints,
             namespace: metadata,
             meshes: &self.meshes(),
-            endpoint_slices: &space.slices,
-            pods: &self.view.addresses.current_holders(&space.pods),
+            endpoint_slices: &slices,
+            pods: &self.view.addresses.current_holders(space.find_endpoint_pods(&slices, stored_endpoints)),
         };
         let mut wanted = mesh_services(service, &facts);
-        let newest = self.newest_meshed_pod(space, service);
+        let newest = self.newest_meshed_pod(space, &slices);
         let warnings = self.service_warnings(space, service, &wanted, newest);
         if let Some(mesh) =
             self.view.gateway_backends.find_mesh(namespace, name, services.first().map(|it| &*it.key.mesh))
@@ -345,12 +342,8 @@ impl Planner<'_> {
     }
 
     fn workload(&self, namespace: &str, name: &str) -> Plan {
-        let is_in_it = |dataplane: &&Arc<Resource>| {
-            dataplane.label(WORKLOAD_LABEL) == Some(name)
-                && dataplane.key.name.rsplit_once('.').is_some_and(|(_, space)| space == namespace)
-        };
-        let dataplanes = self.state.list_kind(DATAPLANE).filter(is_in_it);
-        let meshes: BTreeSet<_> = dataplanes.map(|dataplane| dataplane.key.mesh.to_string()).collect();
+        let dataplanes = self.view.members.list(DATAPLANE, namespace, name);
+        let meshes: BTreeSet<_> = dataplanes.map(|dataplane| dataplane.mesh.to_string()).collect();
         let stored: Vec<_> = self.named(WORKLOAD, &format!("{name}.{namespace}")).filter(|r| is_managed(r)).collect();
         match workload(namespace, name, &meshes) {
             WorkloadOutcome::Unused => self.exactly(Vec::new(), &stored),
@@ -377,7 +370,7 @@ impl Planner<'_> {
     fn node(&self, name: &str) -> Plan {
         let taint = || {
             let cni_pods = self.view.cni_pods.as_ref()?;
-            let node = self.view.nodes.iter().find(|node| node.metadata.name == name)?;
+            let node = self.view.node(name)?;
             let space = self.view.namespaces.get(&cni_pods.namespace);
             let taints = cni_pods.taints(node, space.map_or(&[], |space| &space.pods))?;
             Some(Action::Taint { node: name.to_owned(), version: node.metadata.resource_version.clone(), taints })

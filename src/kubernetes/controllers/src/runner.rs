@@ -236,6 +236,7 @@ impl Runner<'_> {
             return None;
         }
         let state = self.store.snapshot();
+        self.view.members.catch_up(&state);
         let (settings, zone) = (&self.settings.dataplane, self.settings.zone.as_str());
         let allowed_namespaces = &self.settings.allowed_namespaces;
         let planner = Planner { view: &self.view, state: &state, settings, allowed_namespaces, zone };

@@ -2,6 +2,8 @@
 
 mod callers;
 pub(crate) mod gateway_backends;
+mod indexed;
+mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +12,14 @@ use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::{CniPods, is_scraped};
 use kubernetes_convert::objects::{EndpointSliceView, MetadataView, NodeView, ObjectMeta, PodView, ServiceView};
 use model::Change;
+use model::kinds::mesh_service::ServiceEndpoints;
 
 use self::callers::Callers;
 use self::gateway_backends::GatewayBackends;
+use self::indexed::{HasTerms, Indexed};
+use self::members::StoredMembers;
 use crate::addresses::Addresses;
-use crate::objects::{Arriving, ClusterNews, HasMetadata};
+use crate::objects::{Arriving, ClusterNews};
 use crate::work::{self, Unsearched, Work};
 
 /// The objects of a namespace.
@@ -22,9 +27,9 @@ use crate::work::{self, Unsearched, Work};
 pub(crate) struct NamespaceView {
     /// `None` when it does not exist. Its objects can outlast it, if somebody removes its finalizers.
     pub(crate) metadata: Option<ObjectMeta>,
-    pub(crate) pods: Vec<PodView>,
-    pub(crate) services: Vec<ServiceView>,
-    pub(crate) slices: Vec<EndpointSliceView>,
+    pub(crate) pods: Indexed<PodView>,
+    pub(crate) services: Indexed<ServiceView>,
+    pub(crate) slices: Indexed<EndpointSliceView>,
     pub(crate) unsearched: Unsearched,
 }
 
@@ -33,6 +38,20 @@ impl NamespaceView {
     pub(crate) fn everything<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = Work> + 'a {
         let pods = self.pods.iter().map(|pod| Work::pod(namespace, &pod.metadata.name));
         pods.chain(self.services.iter().map(|service| Work::service(namespace, &service.metadata.name)))
+    }
+
+    pub(crate) fn find_slices(&self, service: &str) -> Vec<&EndpointSliceView> {
+        self.slices.find([service]).into_iter().filter(|slice| slice.is_of(service)).collect()
+    }
+
+    /// The Pods that can be endpoints of a Service: those in its slices, and the stored ones, which may hand their calls over.
+    pub(crate) fn find_endpoint_pods(
+        &self,
+        slices: &[&EndpointSliceView],
+        stored: Option<&ServiceEndpoints>,
+    ) -> Vec<&PodView> {
+        let stored = stored.iter().flat_map(|it| &it.pods).filter_map(|pod| Some(pod.name.rsplit_once('.')?.0));
+        self.pods.find(slices.iter().flat_map(|slice| slice.terms()).chain(stored))
     }
 
     fn is_empty(&self) -> bool {
@@ -44,7 +63,9 @@ impl NamespaceView {
 #[derive(Debug, Default)]
 pub(crate) struct ClusterView {
     pub(crate) namespaces: BTreeMap<String, NamespaceView>,
+    /// Ordered by name.
     pub(crate) nodes: Vec<NodeView>,
+    pub(crate) members: StoredMembers,
     pub(crate) addresses: Addresses,
     pub(crate) callers: Callers,
     pub(crate) gateway_backends: GatewayBackends,
@@ -89,7 +110,7 @@ impl ClusterView {
         if let Some((name, namespace)) = change.key.name.rsplit_once('.')
             && let Some(space) = self.namespaces.get_mut(namespace)
         {
-            if let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == name) {
+            if let Some(pod) = space.pods.named(name) {
                 work.extend(is_scraped(&pod.metadata).then(|| Work::pod(namespace, name)));
                 work::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
@@ -173,7 +194,7 @@ impl ClusterView {
         for rival in rivals {
             if let Work::Pod { namespace, name } = &rival
                 && let Some(space) = self.namespaces.get_mut(namespace)
-                && let Some(pod) = space.pods.iter().find(|pod| pod.metadata.name == *name)
+                && let Some(pod) = space.pods.named(name)
             {
                 work::queue_for_pod_address(&mut space.unsearched, pod, work);
             }
@@ -181,18 +202,15 @@ impl ClusterView {
         }
     }
 
-    fn take_objects<T: HasMetadata>(
+    fn take_objects<T: HasTerms>(
         &mut self,
         event: WatchEvent<Arriving<T>>,
-        list: fn(&mut NamespaceView) -> &mut Vec<T>,
+        list: fn(&mut NamespaceView) -> &mut Indexed<T>,
         mut concerns: impl FnMut(&mut NamespaceView, Option<&T>, Option<&T>, &mut BTreeSet<Work>),
         work: &mut BTreeSet<Work>,
     ) {
         let mut replace = |space: &mut NamespaceView, name: &str, new: Option<T>| {
-            let objects = list(space);
-            let place = objects.iter().position(|object| object.metadata().name == name);
-            let old = place.map(|place| objects.swap_remove(place));
-            objects.extend(new.clone());
+            let old = list(space).replace(name, new.clone());
             concerns(space, old.as_ref(), new.as_ref(), work);
         };
         match event {
@@ -218,7 +236,7 @@ impl ClusterView {
                     let mut old: BTreeMap<_, _> = old.iter().map(|object| (&object.metadata().name, object)).collect();
                     new.iter().for_each(|new| concerns(space, old.remove(&new.metadata().name), Some(new), work));
                     old.into_values().for_each(|old| concerns(space, Some(old), None, work));
-                    *list(space) = new;
+                    *list(space) = new.into();
                 }
                 self.namespaces.retain(|_, space| !space.is_empty());
             }
@@ -258,6 +276,10 @@ impl ClusterView {
         Some((space, space.metadata.as_ref()?))
     }
 
+    pub(crate) fn node(&self, name: &str) -> Option<&NodeView> {
+        self.nodes.binary_search_by_key(&name, |node| &node.metadata.name).ok().map(|place| &self.nodes[place])
+    }
+
     fn take_nodes(&mut self, event: WatchEvent<Arriving<NodeView>>, work: &mut BTreeSet<Work>) {
         let (gone, new) = match event {
             WatchEvent::Applied(Arriving(node)) => (vec![node.metadata.name.clone()], vec![node]),
@@ -282,6 +304,9 @@ impl ClusterView {
         let appeared: BTreeSet<_> =
             self.nodes.iter().map(|node| &node.metadata.name).filter(|name| !names_before.contains(*name)).collect();
         let is_moved = addresses(&self.nodes) != addresses_before;
+        if appeared.is_empty() && !is_moved {
+            return;
+        }
         for (namespace, space) in &self.namespaces {
             let waiting = space.pods.iter().filter(|pod| appeared.contains(&pod.spec.node_name));
             work.extend(waiting.map(|pod| Work::pod(namespace, &pod.metadata.name)));
@@ -305,6 +330,8 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
 
     #[test]
@@ -326,19 +353,35 @@ mod tests {
     fn a_pod_that_has_lost_its_address_leaves_its_services() {
         let (mut view, mut work) = (ClusterView::default(), BTreeSet::new());
         for (namespace, start) in [("old", "2026-01-01T10:00:00Z"), ("new", "2026-01-01T10:00:01Z")] {
-            let pod = serde_json::json!({"metadata": {"namespace": namespace, "name": "web"},
+            let pod = json!({"metadata": {"namespace": namespace, "name": "web"},
                 "status": {"podIP": "10.0.0.1", "podIPs": [{"ip": "10.0.0.1"}], "startTime": start}});
             work.clear();
-            view.take(
-                ClusterNews::Pods(WatchEvent::Applied(Arriving(serde_json::from_value(pod).unwrap()))),
-                &mut work,
-            );
+            view.take(ClusterNews::Pods(WatchEvent::Applied(Arriving(from_value(pod).unwrap()))), &mut work);
         }
         assert!(work.contains(&Work::Search { namespace: "old".into() }));
         assert_eq!(
-            ["old", "new"].map(|name| view.addresses.current_holders(&view.namespaces[name].pods).len()),
+            ["old", "new"].map(|name| view.addresses.current_holders(view.namespaces[name].pods.find(["web"])).len()),
             [0, 1]
         );
+    }
+
+    #[test]
+    fn plans_get_only_the_objects_of_their_service_or_pod() {
+        let pod = |n| json!({"metadata": {"name": format!("pod-{n}")}, "status": {"podIP": format!("fd00::{n}")}});
+        let slice = |n| {
+            let by_name = json!({"targetRef": {"kind": "Pod", "name": format!("pod-{}", n + 100)}});
+            json!({"metadata": {"name": format!("slice-{n}"), "labels": {"kubernetes.io/service-name": format!("web-{n}")}},
+                "endpoints": [{"addresses": [format!("fd00::{n}")]}, by_name]})
+        };
+        let space = NamespaceView {
+            pods: from_value::<Vec<_>>((0..200).map(pod).collect()).unwrap().into(),
+            slices: from_value::<Vec<_>>((0..100).map(slice).collect()).unwrap().into(),
+            ..NamespaceView::default()
+        };
+        let slices = space.find_slices("web-1");
+        let pods = space.find_endpoint_pods(&slices, None);
+        assert_eq!(Vec::from_iter(pods.iter().map(|pod| &pod.metadata.name)), ["pod-1", "pod-101"]);
+        assert_eq!((slices.len(), space.slices.find(pods[0].status.addresses()).len()), (1, 1));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What has to be looked at when an object changes. All namespaces wait while a change is taken, so long searches are left for
 //! the turn of its namespace.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use kubernetes_convert::annotations::ZONE_PROXY_TYPE;
 use kubernetes_convert::controllers::CniPods;
@@ -160,10 +160,10 @@ pub(crate) fn queue_for_slice(
 ) {
     for slice in [old, new].into_iter().flatten() {
         let (namespace, Some(name)) = (&slice.metadata.namespace, slice.service()) else { continue };
-        let service = view.services.iter().find(|service| service.metadata.name == name);
+        let service = view.services.named(name);
         work.extend(service.map(|_| Work::service(namespace, name)));
         if service.is_none_or(|service| service.spec.selector.is_empty()) {
-            work.extend(existing(view, &targets(slice).collect()));
+            work.extend(existing(view, targets(slice)));
         }
     }
 }
@@ -181,18 +181,14 @@ pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: 
         return work.extend(view.everything(namespace));
     }
     let pods = std::mem::take(&mut view.unsearched.pods);
-    if !pods.is_empty() {
-        let slices = view.slices.iter().filter(|slice| targets(slice).any(|target| pods.contains(target)));
-        let names: BTreeSet<_> = slices.filter_map(EndpointSliceView::service).collect();
-        let services = view.services.iter().map(|service| &*service.metadata.name).filter(|name| names.contains(name));
-        work.extend(services.map(|name| Work::service(namespace, name)));
-    }
+    let names = view.slices.find(pods.iter().map(String::as_str)).into_iter().filter_map(EndpointSliceView::service);
+    work.extend(names.filter(|name| view.services.named(name).is_some()).map(|name| Work::service(namespace, name)));
     let Unsearched { services, last_service, .. } = &mut view.unsearched;
     let next = services.keys().find(|name| *name > last_service).or(services.keys().next()).cloned();
     let Some((name, service)) = next.and_then(|name| services.remove_entry(&name)) else { return };
     last_service.clone_from(&name);
     if service.spec.selector.is_empty() {
-        work.extend(existing(view, &view.slices.iter().filter(|slice| slice.is_of(&name)).flat_map(targets).collect()));
+        work.extend(existing(view, view.find_slices(&name).into_iter().flat_map(targets)));
     } else {
         let pods = view.pods.iter().filter(|pod| service.selects(&pod.metadata.labels, ignored_labels));
         work.extend(pods.map(|pod| Work::pod(namespace, &pod.metadata.name)));
@@ -201,9 +197,8 @@ pub(crate) fn search(namespace: &str, view: &mut NamespaceView, ignored_labels: 
 }
 
 /// The work for those Pods of a namespace that have one of these names or addresses.
-fn existing(view: &NamespaceView, names: &HashSet<&str>) -> Vec<Work> {
-    let is_meant = |pod: &&PodView| pod.status.addresses().chain([&*pod.metadata.name]).any(|it| names.contains(it));
-    let pods = view.pods.iter().filter(is_meant).map(|pod| &pod.metadata);
+fn existing<'a>(view: &NamespaceView, names: impl Iterator<Item = &'a str>) -> Vec<Work> {
+    let pods = view.pods.find(names).into_iter().map(|pod| &pod.metadata);
     pods.map(|pod| Work::pod(&pod.namespace, &pod.name)).collect()
 }
 
@@ -233,8 +228,8 @@ mod tests {
         let endpoints = ["a", "made-up"].map(|name| json!({"targetRef": {"kind": "Pod", "name": name}}));
         let metadata = json!({"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}});
         NamespaceView {
-            pods: from_value(json!(["a", "b", "c"].map(pod))).unwrap(),
-            slices: from_value(json!([{"metadata": metadata, "endpoints": endpoints}])).unwrap(),
+            pods: from_value::<Vec<_>>(json!(["a", "b", "c"].map(pod))).unwrap().into(),
+            slices: from_value::<Vec<_>>(json!([{"metadata": metadata, "endpoints": endpoints}])).unwrap().into(),
             ..NamespaceView::default()
         }
     }
@@ -269,7 +264,7 @@ mod tests {
         let slice = view.slices[0].clone();
         queue_for_slice(&view, None, Some(&slice), &mut work);
         assert_eq!(std::mem::take(&mut work), [Work::pod("shop", "a")].into());
-        view.services.push(service(&json!({})));
+        view.services.replace("web", Some(service(&json!({}))));
         let pod = view.pods[0].clone();
         queue_for_pod(&mut view, Some(&pod), None, &mut work);
         search("shop", &mut view, &[], &mut work);

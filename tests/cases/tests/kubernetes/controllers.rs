@@ -153,13 +153,14 @@ fn services_are_mesh_services() {
         with_selectors(&mut objects, &mut golden);
         with_pods(&mut objects);
         let meshes = metadata(parse_kind(&objects, "Mesh")).into_iter().map(|mesh| mesh.name).collect();
+        let (slices, pods) = (parse_kind(&objects, "EndpointSlice"), parse_kind(&objects, "Pod"));
         let facts = MeshServiceFacts {
             retained_in: None,
             stored_endpoints: None,
             namespace: &metadata(parse_kind(&objects, "Namespace")).remove(0),
             meshes: &meshes,
-            endpoint_slices: &parse_kind(&objects, "EndpointSlice"),
-            pods: &parse_kind(&objects, "Pod"),
+            endpoint_slices: &Vec::from_iter(&slices),
+            pods: &Vec::from_iter(&pods),
         };
         let derived = Derived::Exactly(mesh_services(&parse_kind(&objects, "Service").remove(0), &facts).collect());
         compare(derived, &objects, "MeshService", golden)

@@ -1,10 +1,9 @@
 //! Collects the facts for the warnings about a Service.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kubernetes_convert::controllers::{MeshServices, ObjectWarning, ServiceWarningFacts, service_warnings};
-use kubernetes_convert::objects::{PodView, ServiceView};
+use kubernetes_convert::objects::{EndpointSliceView, PodView, ServiceView};
 use model::Resource;
 use model::kinds::dataplane::Dataplane;
 use model::registry::DATAPLANE;
@@ -20,11 +19,9 @@ impl Planner<'_> {
     pub(super) fn newest_meshed_pod<'a>(
         &'a self,
         space: &'a NamespaceView,
-        service: &ServiceView,
+        slices: &[&EndpointSliceView],
     ) -> Option<MeshedPod<'a>> {
-        let slices = space.slices.iter().filter(|slice| slice.is_of(&service.metadata.name));
-        let listed: BTreeSet<_> = slices.flat_map(crate::work::targets).collect();
-        let pods = space.pods.iter().filter(|pod| listed.contains(&*pod.metadata.name));
+        let pods = slices.iter().copied().flat_map(crate::work::targets).filter_map(|name| space.pods.named(name));
         let meshed = pods.filter_map(|pod| Some((pod, self.dataplane_of(pod)?)));
         meshed.max_by_key(|(pod, _)| (&pod.metadata.creation_timestamp, &pod.metadata.name))
     }

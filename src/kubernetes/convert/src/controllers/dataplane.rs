@@ -43,8 +43,8 @@ pub struct DataplaneFacts<'a> {
     pub meshes: &'a BTreeSet<String>,
     /// Services of the namespace.
     pub services: &'a [ServiceView],
-    /// Their endpoints.
-    pub endpoint_slices: &'a [EndpointSliceView],
+    /// At least the EndpointSlices that list an address of the Pod.
+    pub endpoint_slices: &'a [&'a EndpointSliceView],
     /// The inbounds that the Pod has so far.
     pub former_inbounds: &'a [Inbound],
     /// Labels of the Pod's Node; `None` when it is not known.
@@ -169,7 +169,7 @@ pub fn dataplane_object(
 fn services_of<'a>(
     pod: &PodView,
     services: &'a [ServiceView],
-    slices: &[EndpointSliceView],
+    slices: &[&EndpointSliceView],
     ignored_labels: &[String],
 ) -> Vec<Cow<'a, ServiceView>> {
     let has_its_address =

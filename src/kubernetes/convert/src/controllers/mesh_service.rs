@@ -35,10 +35,10 @@ pub struct MeshServiceFacts<'a> {
     pub namespace: &'a ObjectMeta,
     /// The names of all meshes.
     pub meshes: &'a BTreeSet<String>,
-    /// Endpoints of the namespace's Services.
-    pub endpoint_slices: &'a [EndpointSliceView],
-    /// Pods of the namespace.
-    pub pods: &'a [PodView],
+    /// The EndpointSlices of the Service. Others are ignored.
+    pub endpoint_slices: &'a [&'a EndpointSliceView],
+    /// At least the Pods that these slices or the stored endpoints refer to, by name or address.
+    pub pods: &'a [&'a PodView],
     /// The endpoints in the stored MeshService with the name of the Service, unless that is only for gateways.
     pub stored_endpoints: Option<&'a ServiceEndpoints>,
     /// The mesh of that MeshService, if it should outlast the Service's labels and sidecars.
@@ -81,7 +81,7 @@ impl MeshServices {
         if is_excluded || self.names().any(|name| name == meta.name) {
             return;
         }
-        let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), pod)).collect();
+        let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), *pod)).collect();
         let Listed { by_pod, foreign } = Listed::read(service, facts.endpoint_slices, &pods);
         // The route then reports that the Service cannot be used.
         if by_pod.is_empty() && !foreign.is_empty() {
@@ -132,7 +132,7 @@ pub fn mesh_services(service: &ServiceView, facts: &MeshServiceFacts<'_>) -> Mes
         return MeshServices::default();
     }
     let endpoints = endpoints(service, facts.endpoint_slices);
-    let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), pod)).collect();
+    let pods: Pods<'_> = facts.pods.iter().map(|pod| (pod.metadata.name.as_str(), *pod)).collect();
     if meta.labels.contains_key(ZONE_PROXY_TYPE) {
         return MeshServices::default();
     }
@@ -158,7 +158,7 @@ fn select_pods(service: &ServiceView) -> Value {
     json!({"dataplaneLabels": {"matchLabels": labels}})
 }
 
-fn endpoints<'a>(service: &ServiceView, slices: &'a [EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
+fn endpoints<'a>(service: &ServiceView, slices: &'a [&'a EndpointSliceView]) -> Vec<&'a SliceEndpoint> {
     slices.iter().filter(|slice| slice.is_of(&service.metadata.name)).flat_map(|slice| &slice.endpoints).collect()
 }
 

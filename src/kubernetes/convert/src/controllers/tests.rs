@@ -40,7 +40,7 @@ fn derived(pod: &Value, services: &[ServiceView], slices: &[EndpointSliceView]) 
         namespace: &ObjectMeta { name: "shop".to_owned(), ..ObjectMeta::default() },
         meshes: &BTreeSet::from(["default".to_owned()]),
         services,
-        endpoint_slices: slices,
+        endpoint_slices: &Vec::from_iter(slices),
         node_labels: Some(&BTreeMap::from([("topology.kubernetes.io/zone".to_owned(), "a".to_owned())])),
     };
     dataplane(&read(pod).unwrap(), &facts, &settings())
@@ -132,16 +132,16 @@ fn endpoints_do_not_give_a_pod_addresses_of_others() {
         stored_endpoints: None,
         namespace: &ObjectMeta::default(),
         meshes: &BTreeSet::from(["default".to_owned()]),
-        endpoint_slices: &[read(&slice).unwrap()],
-        pods: &[read(&pod).unwrap()],
+        endpoint_slices: &[&read(&slice).unwrap()],
+        pods: &[&read(&pod).unwrap()],
     };
     let objects: Vec<_> = mesh_services(&service[0], &facts).collect();
     let vips: Vec<_> = objects.iter().map(|object| object.status.clone().unwrap()["vips"].clone()).collect();
     assert_eq!(vips, [json!([{"ip": "10.0.0.1"}, {"ip": "fd00::1"}])]);
     for phase in ["Succeeded", "Failed"] {
-        let mut ended = facts.pods.to_vec();
-        phase.clone_into(&mut ended[0].status.phase);
-        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &ended, ..facts }).count(), 0);
+        let mut ended = facts.pods[0].clone();
+        phase.clone_into(&mut ended.status.phase);
+        assert_eq!(mesh_services(&service[0], &MeshServiceFacts { pods: &[&ended], ..facts }).count(), 0);
     }
 }
 
@@ -163,13 +163,14 @@ fn a_service_without_a_selector_stands_for_its_pods_with_sidecars_or_is_left_to_
     ] {
         let slice = json!({"metadata": {"labels": {"kubernetes.io/service-name": "db"}}, "endpoints": endpoints,
             "ports": [{"port": 5432}]});
+        let pods = pods.each_ref().map(|pod| read(pod).unwrap());
         let facts = MeshServiceFacts {
             retained_in: None,
             stored_endpoints: None,
             namespace: &read::<MetadataView>(&json!({})).unwrap().metadata,
             meshes: &BTreeSet::from(["default".to_owned()]),
-            endpoint_slices: &[read(&slice).unwrap()],
-            pods: &pods.each_ref().map(|pod| read(pod).unwrap()),
+            endpoint_slices: &[&read(&slice).unwrap()],
+            pods: &pods.each_ref(),
         };
         let objects: Vec<_> = mesh_services(&service[0], &facts).collect();
         assert_eq!(objects.first().map(|object| object.spec["selector"].clone()), expected);
@@ -192,8 +193,8 @@ fn a_service_in_a_namespace_without_injection_follows_its_pods() {
             stored_endpoints: None,
             namespace: &Default::default(),
             meshes: &["default", "blue"].map(str::to_owned).into(),
-            endpoint_slices: &[read(&slice).unwrap()],
-            pods: &[read(&pod).unwrap()],
+            endpoint_slices: &[&read(&slice).unwrap()],
+            pods: &[&read(&pod).unwrap()],
         };
         assert_eq!(mesh_services(&read(&service).unwrap(), &facts).next().map(|it| it.mesh).as_deref(), expected);
     }

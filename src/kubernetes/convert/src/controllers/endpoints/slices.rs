@@ -31,7 +31,7 @@ pub(in crate::controllers) struct Listed<'a> {
 impl<'a> Listed<'a> {
     pub(in crate::controllers) fn read(
         service: &ServiceView,
-        slices: &'a [EndpointSliceView],
+        slices: &[&'a EndpointSliceView],
         pods: &Pods<'a>,
     ) -> Self {
         let by_address = LazyCell::new(|| {

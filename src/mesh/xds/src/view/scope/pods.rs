@@ -17,9 +17,21 @@ use crate::view::{DataplaneEntry, Destination, Details, MeshView, Touched};
 #[derive(Clone, Debug, Default)]
 pub(in crate::view) struct MeshedPods {
     pub(in crate::view) by_dataplane: OrdMap<Arc<str>, PodEntry>,
+    /// The same entries, so that a change leaves the other shards of the table alone.
+    by_shard: Arc<[ShardEntries; SHARDS]>,
     /// Computed on first use.
     table: Arc<OnceLock<Arc<PodTable>>>,
 }
+
+#[derive(Clone, Debug, Default)]
+struct ShardEntries {
+    by_dataplane: OrdMap<Arc<str>, PodEntry>,
+    /// Computed on first use.
+    shard: OnceLock<Shard>,
+}
+
+/// Pods, ordered by their unique addresses, and a hash of them.
+type Shard = (Arc<[Arc<MeshedPod>]>, InputsHash);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::view) struct PodEntry {
@@ -32,27 +44,43 @@ pub(in crate::view) struct PodEntry {
 /// The Pods of one scope.
 #[derive(Debug)]
 pub(crate) struct PodTable {
-    /// The Pods of each shard, ordered by their unique addresses, and a hash of them.
-    pub(crate) shards: [(Vec<Arc<MeshedPod>>, InputsHash); SHARDS],
+    pub(crate) shards: [Shard; SHARDS],
     /// A hash of all shards.
     pub(crate) hash: InputsHash,
 }
 
 impl PodTable {
-    /// Of two Pods with one address, the older one has released it.
-    fn from_entries<'a>(entries: impl Iterator<Item = &'a PodEntry>) -> Arc<Self> {
-        let mut shards: [BTreeMap<IpAddr, &PodEntry>; SHARDS] = Default::default();
-        for entry in entries {
-            let owner = shards[entry.shard].entry(entry.pod.address).or_insert(entry);
-            if entry.creation_time > owner.creation_time {
-                *owner = entry;
-            }
-        }
-        let shards = shards.map(|shard| {
-            let (pods, hashes): (Vec<_>, Vec<_>) = shard.values().map(|it| (Arc::clone(&it.pod), it.hash)).unzip();
-            (pods, digest(hashes))
-        });
+    fn new(shards: [Shard; SHARDS]) -> Arc<Self> {
         Arc::new(Self { hash: digest(shards.each_ref().map(|(_, hash)| *hash)), shards })
+    }
+}
+
+/// Of two Pods with one address, the older one has released it.
+fn build_shard<'a>(entries: impl IntoIterator<Item = &'a PodEntry>) -> Shard {
+    let mut owners = BTreeMap::new();
+    for entry in entries {
+        let owner = owners.entry(entry.pod.address).or_insert(entry);
+        if entry.creation_time > owner.creation_time {
+            *owner = entry;
+        }
+    }
+    let (pods, hashes): (Vec<_>, Vec<_>) = owners.values().map(|it| (Arc::clone(&it.pod), it.hash)).unzip();
+    (pods.into(), digest(hashes))
+}
+
+impl MeshedPods {
+    fn replace(&mut self, dataplane: &Arc<str>, pod: Option<PodEntry>) {
+        let shards = Arc::make_mut(&mut self.by_shard);
+        if let Some(old) = self.by_dataplane.remove(dataplane) {
+            shards[old.shard].shard.take();
+            shards[old.shard].by_dataplane.remove(dataplane);
+        }
+        if let Some(new) = pod {
+            shards[new.shard].shard.take();
+            shards[new.shard].by_dataplane.insert(Arc::clone(dataplane), new.clone());
+            self.by_dataplane.insert(Arc::clone(dataplane), new);
+        }
+        self.table = Arc::default();
     }
 }
 
@@ -65,7 +93,8 @@ impl MeshView {
     }
 
     pub(super) fn table_of_all_pods(&self) -> Arc<PodTable> {
-        Arc::clone(self.pods.table.get_or_init(|| PodTable::from_entries(self.pods.by_dataplane.values())))
+        let shard = |it: &ShardEntries| it.shard.get_or_init(|| build_shard(it.by_dataplane.values())).clone();
+        Arc::clone(self.pods.table.get_or_init(|| PodTable::new(self.pods.by_shard.each_ref().map(shard))))
     }
 
     /// The Pods that these destinations select, ready or not.
@@ -75,7 +104,11 @@ impl MeshView {
             Details::Service { selector, .. } => self.selected_dataplanes(selector),
             Details::External(_) | Details::MultiZone(_) => Vec::new(),
         });
-        PodTable::from_entries(selected.filter_map(|entry| self.pods.by_dataplane.get(entry.name())))
+        let mut shards: [Vec<_>; SHARDS] = Default::default();
+        for entry in selected.filter_map(|entry| self.pods.by_dataplane.get(entry.name())) {
+            shards[entry.shard].push(entry);
+        }
+        PodTable::new(shards.map(build_shard))
     }
 
     fn pod_entry(&self, entry: &DataplaneEntry) -> Option<PodEntry> {
@@ -105,11 +138,10 @@ pub(super) fn update(dataplanes: &BTreeSet<Arc<str>>, before: &MeshView, view: &
         }
         let selecting = labels.into_iter().flatten().flat_map(|labels| view.destinations.candidates(name, labels));
         services.extend(selecting.filter_map(|key| view.destinations.get(key)).map(|service| service.kri.clone()));
-        has_changed |= !is_same;
-        match pod {
-            Some(pod) => view.pods.by_dataplane.insert(Arc::clone(name), pod),
-            None => view.pods.by_dataplane.remove(name),
-        };
+        if !is_same {
+            has_changed = true;
+            view.pods.replace(name, pod);
+        }
     }
     for id in view.groups_calling(&services) {
         if let Some(group) = view.scopes.groups.get_mut(&id).filter(|group| !group.scope.all) {
@@ -118,12 +150,30 @@ pub(super) fn update(dataplanes: &BTreeSet<Arc<str>>, before: &MeshView, view: &
         }
     }
     if has_changed {
-        view.pods.table = Arc::default();
         let groups = &view.scopes.groups;
         if groups.values().all(|group| group.scope.all) {
             *touched = Touched::All;
         } else {
             groups.values().filter(|group| group.scope.all).for_each(|group| group.touch(touched));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_mesh::{World, dataplane, identity, trust};
+    use crate::view::ViewSettings;
+
+    #[test]
+    fn a_pod_that_moves_rebuilds_two_shards() {
+        let pods = (0..60).map(|number| dataplane(&format!("pod-{number}"), &format!("10.0.0.{number}")));
+        let all: Vec<_> = pods.chain([identity(), trust("ca")]).collect();
+        let mut world = World::with_settings(&all, ViewSettings { kubernetes: true, ..Default::default() });
+        let before = world.view.table_of_all_pods();
+        world.put(&dataplane("pod-1", "10.0.1.2"));
+        let after = world.view.table_of_all_pods();
+        let rebuilt = (0..SHARDS).filter(|index| !Arc::ptr_eq(&before.shards[*index].0, &after.shards[*index].0));
+        assert_eq!(Vec::from_iter(rebuilt.map(|index| (index, after.shards[index].0.len()))), [(1, 1), (2, 3)]);
     }
 }
