@@ -50,6 +50,10 @@ use crate::cli::{Cli, Command, Migration};
 use crate::replica::offline_recovery;
 use crate::settings::{Loaded, StoreSettings};
 
+/// It is faster than that of the C library, and returns the memory of a storm to the system.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Exit code for a failed start or a fatal error.
 const FAILED: u8 = 2;
 

@@ -180,7 +180,7 @@ impl DirectAdmin {
     fn socket(&self, dataplane: &Resource) -> Option<PathBuf> {
         let key = Key::new(registry::DATAPLANE_INSIGHT, &dataplane.key.mesh, &dataplane.key.name);
         let state = self.store.snapshot();
-        let metadata = state.get(&key)?.spec::<DataplaneInsight>()?.metadata.as_ref()?;
+        let metadata = state.get(&key)?.spec::<DataplaneInsight>()?.metadata.as_ref()?.parse();
         let path = PathBuf::from(metadata.get("dataplane.admin.socketPath")?.as_str()?);
         (path.is_absolute() && path.file_name()? == SOCKET_NAME).then_some(path)
     }

@@ -57,7 +57,7 @@ impl Cluster {
             "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z",
         });
         let status = json!({"status": {"observedGeneration": 1, "conditions": [ready]}});
-        for kind in model::registry::ALL.iter().copied().filter(|kind| kind.is_policy) {
+        for kind in model::registry::KINDS.iter().copied().filter(|kind| kind.is_policy) {
             let path = model::crd::path(kind, SYSTEM_NAMESPACE);
             let list = test_cluster::send(&self.client, Method::GET, &path, &Value::Null).await?;
             let names = list["items"].as_array().into_iter().flatten().filter_map(|it| it["metadata"]["name"].as_str());
