@@ -1,6 +1,7 @@
 //! The URLs of a control plane, and their IP addresses.
 
 use std::fmt;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
@@ -18,6 +19,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 pub struct AddressList {
     urls: Vec<Url>,
     attempt: usize,
+    shuffle_seed: Option<u64>,
 }
 
 /// Why a text is not an [`AddressList`].
@@ -51,7 +53,7 @@ impl FromStr for AddressList {
         if urls.iter().any(|url| url.scheme() != urls[0].scheme()) {
             return Err(AddressListError::MixedSchemes);
         }
-        Ok(Self { urls, attempt: 0 })
+        Ok(Self { urls, attempt: 0, shuffle_seed: None })
     }
 }
 
@@ -70,6 +72,12 @@ impl AddressList {
     #[must_use]
     pub fn for_attempt(self, attempt: usize) -> Self {
         Self { attempt, ..self }
+    }
+
+    /// Orders the IP addresses by a seed. Clients with different seeds spread over all replicas, also when they lose the same one.
+    #[must_use]
+    pub fn shuffled(self, seed: u64) -> Self {
+        Self { shuffle_seed: Some(seed), ..self }
     }
 
     /// Removes the paths of the URLs.
@@ -95,6 +103,9 @@ impl AddressList {
                 Ok(Ok(sockets)) => targets.extend(sockets.map(|socket| Target { url: url.clone(), socket })),
                 _ => failures.add(host_and_port(url).0, ConnectFailure::Lookup),
             }
+        }
+        if let Some(seed) = self.shuffle_seed {
+            targets.sort_by_key(|target| BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, target.socket)));
         }
         let first = self.attempt.checked_rem(targets.len()).unwrap_or(0);
         targets.rotate_left(first);
@@ -132,6 +143,18 @@ mod tests {
         for text in ["", "a:1", "https://a:1,", "https://a:1,b:1", "grpcs://a", "https://a,http://b"] {
             assert!(text.parse::<AddressList>().is_err(), "{text}");
         }
+    }
+
+    #[tokio::test]
+    async fn the_clients_of_each_replica_move_to_all_others() {
+        let list: AddressList = "grpc://127.0.0.1:1,grpc://127.0.0.1:2,grpc://127.0.0.1:3".parse().unwrap();
+        let mut moves = std::collections::BTreeSet::new();
+        for seed in 0..100 {
+            let first =
+                async |attempt| list.clone().shuffled(seed).for_attempt(attempt).resolve().await.0[0].socket.port();
+            moves.insert((first(0).await, first(1).await));
+        }
+        assert_eq!(Vec::from_iter(moves), [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)]);
     }
 
     #[tokio::test]

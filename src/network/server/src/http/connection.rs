@@ -15,7 +15,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::GracefulConnection;
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, Interest};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -86,8 +86,14 @@ pub(crate) async fn accept(
     let Some(config) = shared.settings.tls.clone() else {
         return Some(serve_http(stream, connection, Handshake::default(), client, &shared));
     };
-    // The state of TLS is large. Without the boxes, this future would have room for it at each place that it is moved to.
-    let handshake = Box::pin(async { TlsAcceptor::from(config).accept(stream).await.map(Box::new) });
+    let handshake = async {
+        // A client that has waited in the backlog may have chosen another replica meanwhile.
+        if stream.tcp().ready(Interest::READABLE).await?.is_read_closed() {
+            return Err(std::io::ErrorKind::UnexpectedEof.into());
+        }
+        // The state of TLS is large. Without the box, there would be room for it at each place that it is moved to.
+        TlsAcceptor::from(config).accept(stream).await.map(Box::new)
+    };
     match tokio::time::timeout(shared.settings.tls_timeout, handshake).await {
         Ok(Ok(stream)) => {
             let tls = stream.get_ref().1;

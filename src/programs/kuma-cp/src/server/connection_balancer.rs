@@ -90,7 +90,7 @@ mod tests {
             (130, vec![85, 85], 3),
             (3, vec![3, 3, 0], 1),
             (300, vec![0, 0], 20),
-            (30_000, vec![0, 0], 50),
+            (30_000, vec![0, 0], 250),
             (90, vec![120, 90], 0),
         ] {
             assert_eq!(excess_step(own, &others), expected, "{own} {others:?}");

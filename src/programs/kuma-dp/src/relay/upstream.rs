@@ -32,14 +32,14 @@ pub(super) struct XdsDialer {
     credentials: CredentialSources,
     server: XdsServer,
     streams: StreamDialer,
+    shuffle_seed: u64,
     attempt: usize,
 }
 
 impl XdsDialer {
     pub(super) fn new(control_plane: ControlPlane, credentials: CredentialSources, server: XdsServer) -> Self {
-        // A random first address spreads the proxies over the replicas.
-        let attempt = uuid::Uuid::new_v4().as_fields().1.into();
-        Self { control_plane, credentials, server, streams: StreamDialer::default(), attempt }
+        let (shuffle_seed, _) = uuid::Uuid::new_v4().as_u64_pair();
+        Self { control_plane, credentials, server, streams: StreamDialer::default(), shuffle_seed, attempt: 0 }
     }
 
     pub(super) async fn connect(&mut self) -> Result<XdsConnection> {
@@ -52,7 +52,8 @@ impl XdsDialer {
         let mut tls = client_config(&Trust::Pem(if own.is_empty() { self.server.ca_cert.clone() } else { own }), None)?;
         tls.alpn_protocols = vec![b"h2".to_vec()];
         self.attempt += 1;
-        let connected = self.streams.connect(&addresses.for_attempt(self.attempt), Some(tls)).boxed().await;
+        let addresses = addresses.shuffled(self.shuffle_seed).for_attempt(self.attempt);
+        let connected = self.streams.connect(&addresses, Some(tls)).boxed().await;
         let stream = connected.map_err(|error| explain(SendError::Unreachable(error)))?;
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).keep_alive_interval(PING).keep_alive_timeout(PING).keep_alive_while_idle(true);

@@ -73,9 +73,7 @@ impl Proxy {
 
     /// Connects, and reconnects whenever the stream ends.
     pub(super) async fn run(mut self, dialer: Arc<Dialer>, token: String) {
-        // This spreads the proxies evenly over the replicas, and also those of each service.
-        let first = self.mesh.service(self.pod) + self.pod / self.mesh.services;
-        for attempt in first.. {
+        for attempt in 0.. {
             self.awaited = vec![Type::Cluster, Type::Listener];
             let Err(error) = self.run_stream(&dialer, attempt, &token).await;
             self.board.progress().served -= usize::from(self.awaited.is_empty());
@@ -93,7 +91,7 @@ impl Proxy {
             let (mut node, requests) = (Some(node(self.mesh, self.pod, self.role)), self.envoy.connect().into_iter());
             encode(requests.map(|request| DeltaDiscoveryRequest { node: node.take(), ..wire::request(request) }))
         };
-        let mut stream = Box::pin(dialer.open(attempt, token, first)).await?;
+        let mut stream = Box::pin(dialer.open(self.pod, attempt, token, first)).await?;
         self.backoff.reset();
         let interval_s = AtomicU32::new(1);
         let report =

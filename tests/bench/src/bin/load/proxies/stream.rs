@@ -64,13 +64,14 @@ impl Dialer {
     /// Connects, sends the first requests, and waits until a response begins.
     pub(super) async fn open(
         &self,
+        pod: usize,
         attempt: usize,
         token: &str,
         first: impl FnOnce() -> Result<Bytes>,
     ) -> Result<Stream> {
         let _permit = self.handshakes.acquire().await?;
         let addresses = self.addresses.borrow().clone().context("no replica is known")?;
-        let tls = connect_stream(&addresses.for_attempt(attempt), Some(self.tls.clone())).await?;
+        let tls = connect_stream(&addresses.shuffled(pod as u64).for_attempt(attempt), Some(self.tls.clone())).await?;
         let (mut client, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .keep_alive_interval(self.pings.then_some(PING))
