@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use model::kinds::dataplane::Presence;
 use model::kinds::mesh_service::ServiceEndpoints;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_SERVICE, WORKLOAD};
 use model::{Change, Key};
@@ -71,7 +72,7 @@ fn is_caused_by_start(change: &Change) -> bool {
     let (kind, Some(after)) = (change.key.kind, &change.after) else { return false };
     kind == DATAPLANE_INSIGHT
         || kind == WORKLOAD
-        || kind == DATAPLANE && (change.before.is_none() || !change.alters_content())
+        || kind == DATAPLANE && (change.before.is_none() || !change.alters_content()) && !matches!(Presence::from_dataplane(after), Presence::Offline(_))
         // On Kubernetes, the status also says which Pods are stopping.
         || kind == MESH_SERVICE && !change.alters_content() && ServiceEndpoints::from_service(after).is_none()
 }

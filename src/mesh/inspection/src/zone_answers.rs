@@ -10,7 +10,7 @@ use model::Key;
 use model::kinds::dataplane_insight::DataplaneInsight;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT};
 use status::{
-    AdminPageQuestion, Dispatcher, FilteredFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
+    AdminPageQuestion, Dispatcher, FilteredZoneFaultsQuestion, GatewayCallsQuestion, GatewayDenialsQuestion,
     ProxyConfigQuestion, ZoneFaultsQuestion, ZonePropagationQuestion, ZoneTrafficQuestion,
 };
 use zones::zone::{LinkQuestion, ZoneAnswerError, ZoneAnswers, ZoneFacts};
@@ -34,7 +34,7 @@ fn add_handlers<'a>(zone: &'a Inspector, dispatcher: Dispatcher<'a>) -> Dispatch
     let (status, state) = (&*zone.status, || zone.status.store.snapshot());
     dispatcher
         .on(|_: ZoneFaultsQuestion| status.report_faults_to_global(None))
-        .on(|FilteredFaultsQuestion(filter)| status.report_faults_to_global(Some(filter)))
+        .on(|FilteredZoneFaultsQuestion(filter)| status.report_faults_to_global(Some(filter)))
         .try_on(|question: ZonePropagationQuestion| async move {
             status.report_propagation_to_global(question).await.map(Some)
         })

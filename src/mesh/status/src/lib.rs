@@ -58,7 +58,7 @@ pub use actors::read_traffic_clock;
 pub use check::versions::describe_outdated;
 pub use components::group::{Group, GroupChange, GroupError};
 pub use components::running::RunningControlPlane;
-pub use faults::collect::{FilteredFaultsQuestion, is_on_proxy};
+pub use faults::collect::{FilteredZoneFaultsQuestion, is_on_proxy};
 pub use faults::credentials::{is_invalid_at, list_gateway_expiries, read_workload_certificate};
 pub use faults::gateway_denials::{GatewayCallsQuestion, GatewayDenialsQuestion};
 pub use mesh_ca::acknowledger::acknowledge_trusts;

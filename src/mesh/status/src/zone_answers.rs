@@ -18,7 +18,7 @@ impl StatusService {
         zones::flow::name_at_global(resource, self.site.zone().unwrap_or_default())
     }
 
-    /// Answers [`crate::ZoneFaultsQuestion`] and [`crate::FilteredFaultsQuestion`].
+    /// Answers [`crate::ZoneFaultsQuestion`] and [`crate::FilteredZoneFaultsQuestion`].
     pub async fn report_faults_to_global(&self, filter: Option<StatusFilter>) -> UnappliedList {
         let mut list = self.collect_replica_faults_for(filter.as_ref()).await;
         let names = GlobalNames { state: &self.store.snapshot(), status: self };

@@ -1,4 +1,4 @@
-//! Finds the backends that deny all requests of a gateway. The zone of the gateway lists its calls, and that of a backend decides.
+//! Finds the backends of which an instance denies all requests of a gateway. The zone of the gateway lists its calls, and that of a backend decides.
 
 use std::collections::{BTreeMap, BTreeSet};
 

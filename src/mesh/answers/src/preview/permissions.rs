@@ -86,14 +86,14 @@ pub fn denies_calls(views: [&MeshView; 2], changes: &[Change], touched: &Touched
 fn candidates(views: [&MeshView; 2], changes: &[Change], touched: &Touched) -> (BTreeSet<Caller>, Vec<Servers>) {
     let has = |kind: model::Kind| changes.iter().any(|change| change.key.kind == kind);
     // Identities and policies select a Dataplane by its labels, and by its inbounds and listeners.
-    let is_selected_alike = |name: &str| {
+    let keeps_access = |name: &str| {
         let [Some(old), Some(new)] = views.map(|view| view.dataplane(name)) else { return true };
         old.labels == new.labels
             && old.spec.inbounds() == new.spec.inbounds()
             && !new.spec.has_listener(ListenerType::ZoneEgress)
     };
     let may_change_ids =
-        has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !is_selected_alike(&it.key.name));
+        has(MESH_IDENTITY) || changes.iter().any(|it| it.key.kind == DATAPLANE && !keeps_access(&it.key.name));
     if !may_change_ids
         && ![MESH_TLS, MESH_TRAFFIC_PERMISSION, MESH_REQUEST_AUTHENTICATION, MESH_EXTERNAL_AUTHORIZATION]
             .into_iter()

@@ -30,6 +30,8 @@ const RETIREMENT_INTERVAL_S: i64 = 30;
 
 /// If so many proxies have reconnected within the deregistration delay, those that disconnected with them may still wait for their turn.
 const RETURNS_MIN: usize = 16;
+/// They stay in their services at most this long.
+const STORM_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What a leader remembers between passes.
 #[derive(Clone, Debug, Default)]
@@ -45,13 +47,13 @@ pub(crate) struct OfflineTimers {
 }
 
 impl OfflineTimers {
-    /// Records the proxies that have reconnected. If they are many, returns about when they began to disconnect.
-    fn track_storm(&mut self, pass: &Pass, delay: Duration) -> Option<Timestamp> {
+    /// Records the proxies that have reconnected. If they are many, returns about when they disconnected.
+    fn track_storm(&mut self, pass: &Pass, delay: Duration) -> Option<(Timestamp, Timestamp)> {
         let returned = pass.work_set().came.iter().filter_map(|insight| self.disconnected.remove(insight));
         self.returns.extend(returned.map(|left| (left, pass.now())));
         self.returns.retain(|(_, at)| after(*at, delay) > pass.now());
         self.returns.sort_unstable();
-        self.returns.get(RETURNS_MIN - 1).map(|(left, _)| *left)
+        Some((self.returns.get(RETURNS_MIN - 1)?.0, self.returns.last()?.0))
     }
 }
 
@@ -68,7 +70,7 @@ pub(crate) fn reconcile(
     let retires = term.next_retirement <= now && !pass.is_forecast();
     term.next_retirement = next_multiple(now, RETIREMENT_INTERVAL_S);
     let delay = settings.deregistration_delay;
-    let storm_start = term.track_storm(pass, delay);
+    let storm = term.track_storm(pass, delay);
     let dataplanes: Vec<_> = if timed || retires {
         term.disconnected.clear();
         state.list_kind(DATAPLANE).collect()
@@ -83,7 +85,8 @@ pub(crate) fn reconcile(
         let left = timers.observe(&insight, stored, now);
         let left = if left == term_start { after(term_start, RECONNECT_TIMEOUT) } else { left };
         // A replica that stops needs a few seconds to record all its disconnects.
-        let is_in_storm = storm_start.is_some_and(|start| start <= after(left, delay / 2));
+        let is_in_storm = now < after(left, STORM_TIMEOUT)
+            && storm.is_some_and(|(first, last)| first <= after(left, delay / 2) && left <= after(last, delay / 2));
         let deadline = after(left, delay).max(if is_in_storm { after(now, delay / 2) } else { left });
         // At a full second, so that many proxies share a pass.
         let offline_at = next_multiple(deadline, 1);

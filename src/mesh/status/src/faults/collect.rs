@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api_types::{UnappliedList, UnappliedStatus};
 use futures::future::join_all;
-use model::labels::ZONE;
+use model::labels::{GATEWAY, ZONE};
 use model::registry::DATAPLANE;
 use model::{Key, UnappliedReason};
 use policy::selection::{Selection, select};
@@ -44,9 +44,9 @@ impl Question for FilteredReplicaFaultsQuestion {
 
 /// Asks a zone for some of its faults.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct FilteredFaultsQuestion(pub StatusFilter);
+pub struct FilteredZoneFaultsQuestion(pub StatusFilter);
 
-impl Question for FilteredFaultsQuestion {
+impl Question for FilteredZoneFaultsQuestion {
     type Answer = UnappliedList;
     const NAME: &'static str = "filteredFaults";
     const TIMEOUT: Duration = ZoneFaultsQuestion::TIMEOUT;
@@ -67,7 +67,9 @@ impl StatusService {
             list.append(other);
         }
         list.items.extend(list_ignored(&self.store.snapshot(), &list.replicas).iter().map(UnappliedStatus::from));
-        list.items.extend(self.list_denied_routes(&self.store.snapshot(), &[]));
+        if filter.is_none_or(|filter| !filter.proxies.is_empty()) {
+            list.items.extend(self.list_denied_routes(&self.store.snapshot(), &[]));
+        }
         // Every replica reports the stored resources.
         for items in [&mut list.items, &mut list.warnings] {
             items.sort();
@@ -102,7 +104,8 @@ impl StatusService {
                 Err(why) => list.unknown.push(why.for_zone(zone)),
             }
         }
-        if dataplane.is_none() {
+        let is_gateway = |key: &Key| state.get(key).is_some_and(|it| it.label(GATEWAY).is_some());
+        if dataplane.map_or(filter.is_none(), is_gateway) {
             let mut denied = self.collect_denied_routes(state, &[], &list.unknown).await;
             // Zones have reported the denials of their own backends, and several zones can serve one backend.
             let mut known = BTreeSet::from_iter(&list.items);
@@ -125,12 +128,24 @@ impl StatusService {
         self.ask_replicas(&ReplicaFaultsQuestion).await
     }
 
+    /// For a question that release 0.1 lacks. Such a zone refuses it at once, without a code that tells why.
+    pub(super) async fn ask_zone_of_any_release<Q: Question>(
+        &self,
+        zone: &str,
+        question: &Q,
+    ) -> Result<Q::Answer, NoAnswer> {
+        let deadline = Instant::now() + time_limit(question);
+        self.ask_zone(zone, question).await.map_err(|why| match why {
+            NoAnswer::Failed(why) if Instant::now() < deadline => NoAnswer::Unsupported(why),
+            other => other,
+        })
+    }
+
     /// Asks for all faults if the zone refuses to filter them. After a timeout it is not asked again.
     async fn ask_zone_for_faults(&self, zone: &str, filter: Option<&StatusFilter>) -> Result<UnappliedList, NoAnswer> {
-        if let Some(question) = filter.cloned().map(FilteredFaultsQuestion) {
-            let deadline = Instant::now() + time_limit(&question);
-            match self.ask_zone(zone, &question).await {
-                Err(NoAnswer::Failed(_) | NoAnswer::Unsupported(_)) if Instant::now() < deadline => {}
+        if let Some(question) = filter.cloned().map(FilteredZoneFaultsQuestion) {
+            match self.ask_zone_of_any_release(zone, &question).await {
+                Err(NoAnswer::Unsupported(_)) => {}
                 result => return result,
             }
         }

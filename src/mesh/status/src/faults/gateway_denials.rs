@@ -16,6 +16,7 @@ use model::{Key, Kind, Unapplied};
 use serde::{Deserialize, Serialize};
 use store::State;
 
+use crate::propagation::impact::undo_later_permissions;
 use crate::propagation::written::undo_last_changes;
 use crate::questions::question::Question;
 use crate::service::StatusService;
@@ -47,12 +48,12 @@ impl DenialFilter {
         self.written.iter().filter_map(NamedResource::key).filter(|key| DECIDING_KINDS.contains(&key.kind)).collect()
     }
 
-    fn names(&self, route: &Key) -> bool {
+    fn includes_route(&self, route: &Key) -> bool {
         self.written.is_empty() || self.written.iter().any(|it| it.is(route))
     }
 
     fn report(&self, route: &Key, denial: Option<&GatewayDenial>) -> Option<UnappliedStatus> {
-        let denial = denial.filter(|it| it.is_new || self.names(route))?;
+        let denial = denial.filter(|it| it.is_new || self.includes_route(route))?;
         Some((&Unapplied::new(route, UnresolvedReference, &denial.message)).into())
     }
 }
@@ -67,7 +68,7 @@ impl Question for GatewayCallsQuestion {
     const TIMEOUT: Duration = Duration::from_secs(4);
 }
 
-/// Asks a zone whether its backends deny calls of gateways. The answer has an item for each call.
+/// Asks a zone whether its backends deny calls of gateways. The answer has an item for each call, or none if the zone lacks the mesh.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct GatewayDenialsQuestion {
     filter: DenialFilter,
@@ -86,9 +87,9 @@ impl StatusService {
         let mut found = Vec::new();
         for filter in DenialFilter::list(state, written) {
             let Some((view, _)) = self.running.as_ref().and_then(|it| it.view(&filter.mesh)) else { continue };
-            let undo = undo_last_changes(state, &filter.list_deciding());
+            let undo = undo_later_permissions(state, &view, &undo_last_changes(state, &filter.list_deciding()));
             let (calls, routes): (Vec<_>, Vec<_>) =
-                list_gateway_calls(&view, |route| !undo.is_empty() || filter.names(route)).into_iter().unzip();
+                list_gateway_calls(&view, |route| !undo.is_empty() || filter.includes_route(route)).into_iter().unzip();
             for (denial, routes) in decide_gateway_calls(&view, &calls, &undo).into_iter().zip(routes) {
                 found.extend(routes.iter().filter_map(|route| filter.report(route, denial.as_ref())));
             }
@@ -128,7 +129,8 @@ impl StatusService {
             }
         }
         let asked = by_called.into_iter().map(|(zone, (calls, origins))| async move {
-            let answer = self.ask_zone(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
+            let answer =
+                self.ask_zone_of_any_release(&zone, &GatewayDenialsQuestion { filter: filter.clone(), calls }).await;
             answer.map(|denials| (denials, origins)).map_err(|why| why.for_zone(&zone))
         });
         let mut list = UnappliedList { unknown: gathered.unreachable, ..UnappliedList::default() };
@@ -150,7 +152,8 @@ impl StatusService {
         let Some((view, _)) = self.running.as_ref().and_then(|it| it.view(&filter.mesh)) else { return Vec::new() };
         let rename = |key: &Key| Some(Key::new(key.kind, &key.mesh, &self.name_at_global(view.resource(key)?)));
         let wants_all = !filter.list_deciding().is_empty();
-        let calls = list_gateway_calls(&view, |route| wants_all || rename(route).is_some_and(|it| filter.names(&it)));
+        let calls =
+            list_gateway_calls(&view, |route| wants_all || rename(route).is_some_and(|it| filter.includes_route(&it)));
         let rename_all = |routes: BTreeSet<Key>| routes.iter().filter_map(rename).map(|key| (&key).into()).collect();
         calls.into_iter().map(|(call, routes)| (call, rename_all(routes))).collect()
     }
@@ -163,6 +166,7 @@ impl StatusService {
         let Some((view, _)) = self.running.as_ref().and_then(|it| it.view(&filter.mesh)) else { return Vec::new() };
         let names = GlobalNames { state: &self.store.snapshot(), status: self };
         let copies = Vec::from_iter(filter.list_deciding().iter().filter_map(|key| names.find_copy(key)));
-        decide_gateway_calls(&view, calls, &undo_last_changes(names.state, &copies))
+        let undo = undo_later_permissions(names.state, &view, &undo_last_changes(names.state, &copies));
+        decide_gateway_calls(&view, calls, &undo)
     }
 }

@@ -81,7 +81,8 @@ async fn add_gateway_faults(status: &StatusService, total: &mut PropagationTotal
     let state = status.store.snapshot();
     let in_zones = status.collect_denied_routes(&state, keys, &total.unknown).await;
     let unattached = status.list_unattached_policies(&state, |key| keys.is_empty() || keys.contains(key));
-    total.unknown.extend(in_zones.unknown);
+    // `check` names the zones that cannot tell. Waiting for them would never end.
+    total.unknown.extend(in_zones.unknown.into_iter().filter(|peer| peer.is_cut_off(peer.zone())));
     total.impact.unapplied.extend(in_zones.items.into_iter().chain(status.list_denied_routes(&state, keys)));
     total.impact.unapplied.extend(unattached.iter().map(Into::into));
 }

@@ -109,8 +109,14 @@ pub(super) fn narrow_to(sum: &mut Impact, keys: &[Key]) {
     }
 }
 
-/// Permissions of the same and later revisions are undone too: of two that deny the same call, neither makes a difference alone.
 fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> bool {
+    let undo = undo_later_permissions(state, view, undo);
+    let (before, touched) = view.fold(&undo);
+    answers::preview::denies_calls([&before, view], &undo, &touched)
+}
+
+/// Adds the permissions of the same and later revisions: of two that deny the same call, neither makes a difference alone.
+pub(crate) fn undo_later_permissions(state: &store::State, view: &MeshView, undo: &[Change]) -> Vec<Change> {
     let is_permission = |it: &&Change| [registry::MESH_TRAFFIC_PERMISSION, registry::MESH_TLS].contains(&it.key.kind);
     let own = undo.iter().filter(is_permission).filter_map(|it| written::last_change(state, &it.key, state.revision()));
     let first = own.map(|(revision, _)| revision).min();
@@ -127,9 +133,7 @@ fn has_denied_calls(state: &store::State, view: &MeshView, undo: &[Change]) -> b
         before: view.resource(key).cloned(),
         after: it.clone(),
     });
-    let undo: Vec<_> = undo.collect();
-    let (before, touched) = view.fold(&undo);
-    answers::preview::denies_calls([&before, view], &undo, &touched)
+    undo.collect()
 }
 
 /// The errors of a view whose resource did not have that reason before.

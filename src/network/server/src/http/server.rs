@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use futures::future::{FutureExt, select_all};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::Handle;
@@ -28,9 +29,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 #[cfg(target_os = "linux")]
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(24);
 
-/// Accepting pauses while so many connections wait for a thread. The others wait in the kernel, where they need little memory, no
+/// Accepting pauses while so many connections wait for each runtime. The others wait in the kernel, where they need little memory, no
 /// timeout runs, and they do not evict those that are in the middle of their handshakes.
-const UNSTARTED_MAX: usize = 16;
+const UNSTARTED_MAX: usize = 8;
 
 /// A server whose port is bound. It does not serve yet.
 #[derive(Debug)]
@@ -107,11 +108,18 @@ impl HttpServer {
         }
         let shared =
             Arc::new(Shared { router, settings, stopping: stopping.clone(), handshakes: HandshakeLog::default() });
-        let unstarted = Arc::new(Semaphore::new(UNSTARTED_MAX));
         let runtimes = if runtimes.is_empty() { vec![Handle::current()] } else { runtimes };
-        for runtime in runtimes.iter().cycle() {
-            let next = async { (Arc::clone(&unstarted).acquire_owned().await, accept_for(&listener, runtime).await) };
-            let Some((permit, (stream, peer))) = stop.run_until_cancelled(next).await else { break };
+        let mut runtimes = Vec::from_iter(runtimes.iter().map(|it| (it, Arc::new(Semaphore::new(UNSTARTED_MAX)))));
+        loop {
+            runtimes.rotate_left(1);
+            let next = async {
+                let (permit, first_free, _) =
+                    select_all(runtimes.iter().map(|(_, unstarted)| Arc::clone(unstarted).acquire_owned().boxed()))
+                        .await;
+                let (runtime, _) = runtimes[first_free];
+                (permit, runtime, accept_for(&listener, runtime).await)
+            };
+            let Some((permit, runtime, (stream, peer))) = stop.run_until_cancelled(next).await else { break };
             // While a request waits for its answer, nobody may read the stream and notice that it is closed.
             let closed = stream.client().clone().closed();
             // The future is large. On the heap, it is freed after the handshake.

@@ -13,6 +13,7 @@ use model::Timestamp;
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 /// At most this many questions are asked at the same time. Anonymous clients can cause them.
@@ -28,6 +29,8 @@ const ANSWERS_MAX: usize = 10_000;
 #[derive(Clone, Debug)]
 pub(super) struct ClusterReviewer {
     api: KubernetesApi,
+    /// A request may open the connection that watches and the lease share. That must not run on a thread of proxies.
+    runtime: Handle,
     questions: Arc<Semaphore>,
     /// What was answered, by the hash of the token.
     answers: Arc<Mutex<BTreeMap<[u8; 32], Reviewed>>>,
@@ -68,7 +71,12 @@ impl ReviewedUser {
 
 impl ClusterReviewer {
     pub(super) fn new(api: KubernetesApi) -> Self {
-        Self { api, questions: Arc::new(Semaphore::new(QUESTIONS_MAX)), answers: Arc::default() }
+        Self {
+            api,
+            runtime: Handle::current(),
+            questions: Arc::new(Semaphore::new(QUESTIONS_MAX)),
+            answers: Arc::default(),
+        }
     }
 
     fn answers(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Reviewed>> {
@@ -133,7 +141,7 @@ impl TokenReviewer for ClusterReviewer {
         let turn = Arc::clone(&self.questions).acquire_owned().await;
         let (reviewer, token) = (self.clone(), token.to_owned());
         // In a task: if the stream times out meanwhile, the answer is there when the proxy connects again.
-        let review = tokio::spawn(async move {
+        let review = self.runtime.spawn(async move {
             let (_turn, at) = (turn, Timestamp::now());
             let account = reviewer.ask(&token).await?;
             let mut answers = reviewer.answers();
