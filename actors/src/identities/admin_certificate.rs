@@ -127,7 +127,8 @@ mod tests {
     fn a_proxy_gets_no_certificate_for_the_name_of_another() {
         let authority = generate_authority(CertificateSubject::INTER_CP, Timestamp::now()).unwrap();
         let hosts = [proxy_host("default", "other"), proxy_host("default", "own")];
-        let (_, made) = make(&AdminCertificateRequest { authority, hosts: hosts.clone() }, None).unwrap();
+        let signer = Authority::load(&authority).unwrap();
+        let made = make(&AdminCertificateRequest { authority, hosts: hosts.clone() }, &signer).unwrap();
         let pem = String::from_utf8_lossy(&made.cert);
         let base64: String = pem.lines().skip(1).take_while(|line| !line.starts_with('-')).collect();
         let der = BASE64_STANDARD.decode(base64).unwrap();

@@ -12,6 +12,7 @@ use xds::session::{Rejection, RevisionRange};
 use xds::{ExcludedPolicies, MeshView, Touched};
 
 use super::addresses::name_of;
+use super::registration_burst::RegistrationBurst;
 use crate::admission::{ConnectionSlot, TokenHash};
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
 use crate::proxy_id::ProxyId;
@@ -87,6 +88,7 @@ pub(crate) struct MeshPublisher {
     /// By the number of their stream. It is locked after `subscribers`.
     standbys: Mutex<BTreeMap<u64, Standby>>,
     pub(crate) left: Notify,
+    pub(crate) registrations: Arc<RegistrationBurst>,
     /// Notified when the propagation of a revision may have changed.
     moved: Arc<Notify>,
     /// Policies that proxies run without, by proxy: one that restarts needs a configuration that works.
@@ -117,6 +119,7 @@ impl MeshPublisher {
             subscribers: Mutex::default(),
             standbys: Mutex::default(),
             left: Notify::new(),
+            registrations: Arc::default(),
             moved,
             exclusions: Mutex::default(),
         }

@@ -187,8 +187,7 @@ impl DataplaneActor {
         }
     }
 
-    /// A proxy continues with the permit of its admission, unless it must wait for something. Then it queues again. So when many
-    /// register at once, all are registered before the first is configured, which need not get the same endpoints again and again.
+    /// A proxy continues with the permit of its admission, unless it must wait for something. Then it queues again.
     fn request_permit(&mut self, ctx: &mut Context<Self>) -> Readiness {
         let (shared, mut offers, name) =
             (Arc::clone(&self.shared), self.slot.offers.clone(), Arc::clone(&self.slot.id.name));
@@ -197,14 +196,19 @@ impl DataplaneActor {
         };
         // After a restore, a running proxy has newer endpoints than the store.
         let keeps_endpoints = self.is_resumed && !shared.endpoints_current.is_cancelled();
+        let burst = Some(&self.slot.publisher().registrations).filter(|it| !self.is_resumed && it.is_active()).cloned();
+        let must_wait = keeps_endpoints || burst.is_some() || !has_dataplane(&self.newest);
         // An ingress replica gets its views from its group, which has already waited.
-        if matches!(self.delivery, super::Delivery::FromReplica(_)) || has_dataplane(&self.newest) && !keeps_endpoints {
+        if matches!(self.delivery, super::Delivery::FromReplica(_)) || !must_wait {
             return Readiness::Uncertified;
         }
         self.counted.start_permit = None;
         let permit = async move {
             if keeps_endpoints {
                 shared.endpoints_current.cancelled().await;
+            }
+            if let Some(burst) = burst {
+                burst.ended().await;
             }
             drop(tokio::time::timeout(VIEW_TIMEOUT, offers.wait_for(has_dataplane)).await);
             shared.start_permits.clone().acquire().await

@@ -50,7 +50,7 @@ use crate::cli::{Cli, Command, Migration};
 use crate::replica::offline_recovery;
 use crate::settings::{Loaded, StoreSettings};
 
-/// It is faster than that of the C library, and returns the memory of a storm to the system.
+/// The allocator of the C library takes a tenth of the CPU time for a new proxy.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

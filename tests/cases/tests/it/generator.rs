@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use cases::{Tally, family_dir};
 use model::Labels;
@@ -149,14 +148,7 @@ fn kri(kind: model::Kind, zone: &str, name: &str, section: &str) -> Kri {
 
 fn endpoint(address: &str, port: u16) -> Endpoint {
     let tags = Labels::from([("kuma.io/service".to_owned(), "backend".to_owned())]);
-    Endpoint {
-        address: address.to_owned(),
-        port,
-        weight: 1,
-        is_last_resort: false,
-        tags: Arc::new(tags),
-        locality: None,
-    }
+    Endpoint { address: address.to_owned(), port, weight: 1, is_last_resort: false, tags, locality: None }
 }
 
 fn ingress_case(case: &str, golden: &Path) -> Result<(), String> {

@@ -136,7 +136,7 @@ proptest! {
         let kind = registry::MESH_TIMEOUT;
         let spec = spec(kind, json!({}));
         let subject = LabelSubject::new(kind, &spec, "m", "n");
-        let once = compute(&given, &subject, &site).expect("no roles");
+        let once = compute(&given.into_iter().collect(), &subject, &site).expect("no roles");
         prop_assert_eq!(compute(&once, &subject, &site).expect("no roles"), once);
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use expect_test::{ExpectFile, expect_file};
+use model::Labels;
 use model::registry::{MESH_EXTERNAL_SERVICE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
 use model::{Kind, Kri};
 use serde_json::{Value, json};
@@ -49,7 +50,7 @@ fn internal() -> InternalAddresses {
     InternalAddresses::parse(&["10.0.0.0/8"])
 }
 
-fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+fn labels(pairs: &[(&str, &str)]) -> Labels {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
 }
 

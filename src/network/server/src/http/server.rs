@@ -30,8 +30,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(3);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(24);
 
 /// Accepting pauses while so many connections wait for each runtime. The others wait in the kernel, where they need little memory, no
-/// timeout runs, and they do not evict those that are in the middle of their handshakes.
-const UNSTARTED_MAX: usize = 8;
+/// timeout runs, and they do not evict those that are in the middle of their handshakes. With fewer, the work for connected
+/// clients would leave so little time for handshakes that clients give up.
+const UNSTARTED_MAX: usize = 64;
 
 /// A server whose port is bound. It does not serve yet.
 #[derive(Debug)]

@@ -20,6 +20,9 @@ const STEP_MAX: usize = 250;
 /// The most rounds to wait after attempts without effect.
 const WAIT_ROUNDS_MAX: u32 = 300;
 
+/// No proxy is moved while the replicas together have at least so many more than in any recent round. That would add to a storm.
+const ARRIVALS_MIN: usize = 16;
+
 /// The state between rounds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Balancer {
@@ -28,18 +31,23 @@ pub(crate) struct Balancer {
     /// Rounds left to wait, and the length of the last wait.
     waits: u32,
     waited: u32,
+    /// The proxies of all replicas in the last rounds. Moves lower the number only briefly.
+    totals: [usize; 3],
 }
 
 impl Balancer {
     /// How many of the `own` proxies to disconnect; `others` are the numbers of the other replicas.
     pub(crate) fn step(&mut self, own: usize, others: &[usize]) -> usize {
+        let total = own + others.iter().sum::<usize>();
+        let is_storm = self.totals.iter().all(|earlier| total >= earlier + ARRIVALS_MIN);
+        self.totals = [total, self.totals[0], self.totals[1]];
         if self.waits > 0 {
             self.waits -= 1;
             return 0;
         }
         let closes = excess_step(own, others);
-        if closes == 0 {
-            *self = Self::default();
+        if closes == 0 || is_storm {
+            (self.last, self.waited) = (None, 0);
             return 0;
         }
         if let Some((before, closed)) = self.last.take() {
@@ -107,6 +115,12 @@ mod tests {
         // It continues as soon as the number falls.
         while balancer.step(300, &[0, 0]) == 0 {}
         assert_eq!((balancer.step(280, &[10, 10]), balancer.step(280, &[10, 10])), (0, 18));
+    }
+
+    #[test]
+    fn no_proxy_is_moved_while_many_connect() {
+        let mut balancer = Balancer::default();
+        assert_eq!([100, 200, 300, 300].map(|own| balancer.step(own, &[0, 0])), [0, 0, 0, 20]);
     }
 
     proptest! {
