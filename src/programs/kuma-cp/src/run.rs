@@ -17,7 +17,7 @@ use zones::zone::GlobalStatus;
 use crate::kubernetes::OtherReplicas;
 use crate::log_levels::LogLevels;
 use crate::metrics::timed_store::TimedStore;
-use crate::replica::store::OpenStore;
+use crate::replica::store::{OpenStore, is_new};
 use crate::replica::{group_settings, replica_admin, restored_state};
 use crate::server::certificates::hostname;
 use crate::server::client_limits::{SharedLimits, raise_descriptors};
@@ -45,8 +45,7 @@ pub(crate) async fn run(loaded: Loaded, log_levels: LogLevels) -> Result<()> {
     let limits = SharedLimits::new(settings.client_limits, raise_descriptors());
     tracing::info!(version = VERSION, "opening the store");
     let recorder = MetricRegistry::install(MetricSource::ControlPlane)?;
-    let is_new = crate::replica::store::is_new(&settings.store);
-    let keys = if is_new { defaults::Keys::ahead() } else { defaults::Keys::default() };
+    let keys = if is_new(&settings.store) { defaults::Keys::ahead() } else { defaults::Keys::default() };
     let (mut signals, startup) = (StopSignals::listen()?, StartupServer::start(&settings, &limits).await);
     let mut open =
         signals.interrupt(Box::pin(crate::replica::store::open(settings, &limits, &startup.cluster))).await?;
