@@ -69,9 +69,11 @@ async fn hosts_paths_and_filters_decide() -> Result<()> {
     ensure!(mesh.control_plane.get("/faults").await?.to_string().contains("shpo"));
 
     let only_client = allow("Exact", "spiffe://default.default.mesh.local/workload/client");
-    mesh.apply("MeshTrafficPermission", "allow", only_client["spec"].clone()).await?;
-    let denied = curl(&mesh.sandbox, &format!("a:{port}/blog")).await?;
-    ensure!(denied.contains(" 403 ") && !denied.contains("x-kuma"), "{denied}");
+    // A write that cuts a gateway off never counts as complete.
+    mesh.control_plane.apply(&resource("MeshTrafficPermission", "allow", only_client["spec"].clone())).await?;
+    let call = async || curl(&mesh.sandbox, &format!("a:{port}/blog")).await;
+    let denied = poll("the backend denies the gateway", SOON, call, |answer| answer.contains(" 403 ")).await?;
+    ensure!(!denied.contains("x-kuma"), "{denied}");
     Ok(())
 }
 
