@@ -17,7 +17,7 @@ pub struct SigningRequest {
 }
 
 impl SigningRequest {
-    /// Generates an RSA key, as for a self-signed CA. That takes tens of milliseconds.
+    /// Generates an RSA key. That takes tens of milliseconds.
     ///
     /// # Errors
     /// If the generator fails.
