@@ -69,12 +69,16 @@ impl MassStart {
 }
 
 fn is_caused_by_start(change: &Change) -> bool {
-    let (kind, Some(after)) = (change.key.kind, &change.after) else { return false };
-    kind == DATAPLANE_INSIGHT
-        || kind == WORKLOAD
-        || kind == DATAPLANE && (change.before.is_none() || !change.alters_content()) && !matches!(Presence::from_dataplane(after), Presence::Offline(_))
+    let Some(after) = &change.after else { return false };
+    match change.key.kind {
+        kind if kind == DATAPLANE => {
+            let is_offline = matches!(Presence::from_dataplane(after), Presence::Offline(_));
+            !is_offline && (change.before.is_none() || !change.alters_content())
+        }
         // On Kubernetes, the status also says which Pods are stopping.
-        || kind == MESH_SERVICE && !change.alters_content() && ServiceEndpoints::from_service(after).is_none()
+        kind if kind == MESH_SERVICE => !change.alters_content() && ServiceEndpoints::from_service(after).is_none(),
+        kind => kind == DATAPLANE_INSIGHT || kind == WORKLOAD,
+    }
 }
 
 #[cfg(test)]
