@@ -151,7 +151,7 @@ impl MeshActor {
         let view = self.view.as_deref().filter(|_| view::concerns(&self.mesh, batch))?;
         let translated = self.addresses.translated(&batch.changes);
         // Applications call a Pod by its address as soon as it exists. Verification needs each view at each proxy.
-        let may_defer = self.collect_timer.is_some() && !self.settings.kubernetes && self.verifier.is_none();
+        let may_defer = self.mass_start.is_active() && !self.settings.kubernetes && self.verifier.is_none();
         let ViewUpdate { view, touched, urgent: added } =
             mass_start::fold(view, translated.as_deref().unwrap_or(&batch.changes), may_defer);
         *urgent = std::mem::take(urgent).or(added);
@@ -298,9 +298,8 @@ impl Actor for MeshActor {
 
 impl StreamHandler<Burst> for MeshActor {
     fn handle(&mut self, Burst(events): Burst, ctx: &mut Self::Context) {
-        let now = Instant::now();
-        let due = self.mass_start.filter(&self.mesh, events, now);
-        if self.mass_start.is_active(now) {
+        let due = self.mass_start.filter(&self.mesh, events, Instant::now());
+        if self.mass_start.is_active() {
             self.collect_timer.get_or_insert_with(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
         }
         self.receive(due, ctx);
@@ -309,10 +308,10 @@ impl StreamHandler<Burst> for MeshActor {
 
 impl MeshActor {
     fn continue_mass_start(&mut self, ctx: &mut Context<Self>) {
-        let is_active = self.mass_start.is_active(Instant::now());
-        self.collect_timer = is_active.then(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
-        let collected = Vec::from_iter(self.mass_start.take());
+        let collected = Vec::from_iter(self.mass_start.end_round());
         self.receive(collected, ctx);
+        let is_active = self.mass_start.is_active();
+        self.collect_timer = is_active.then(|| ctx.run_later(COLLECT_TIME, Self::continue_mass_start));
         self.publisher.wake_deferred(if is_active { DEFER_TIME } else { Duration::ZERO });
     }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use model::kinds::dataplane::{Dataplane, Presence};
 use model::kinds::mesh_service::ServiceEndpoints;
 use model::registry::{DATAPLANE, DATAPLANE_INSIGHT, MESH_SERVICE, WORKLOAD};
-use model::{Change, Key};
+use model::{Change, Key, Resource};
 use store::{ChangeBatch, Event};
 use xds::{MeshView, Touched};
 
@@ -23,20 +23,27 @@ pub(super) const COLLECT_TIME: Duration = Duration::from_millis(500);
 /// How long a caller waits at most for further instances of a service that is available.
 pub(super) const DEFER_TIME: Duration = Duration::from_secs(10);
 
-/// A mass start is so many changes of starting instances within [`WINDOW`].
+/// A mass start begins with so many changes of starting instances within [`WINDOW`].
 const CHANGES_MIN: usize = 64;
 const WINDOW: Duration = Duration::from_secs(2);
+
+/// It ends after so many rounds of [`COLLECT_TIME`] with together fewer changes than this. Rounds are counted instead of seconds,
+/// because they get longer on a replica that lacks CPU time.
+const QUIET_ROUNDS: usize = 4;
+const QUIET_CHANGES: usize = 16;
 
 /// The collected batches of one mesh.
 #[derive(Debug, Default)]
 pub(super) struct MassStart {
     batches: Vec<Arc<ChangeBatch>>,
-    /// When the last [`CHANGES_MIN`] of these changes arrived.
+    /// When the changes of starting instances arrived, within the last [`WINDOW`].
     arrivals: VecDeque<Instant>,
+    /// The number of these changes in the last rounds, newest first. `None` outside a mass start.
+    rounds: Option<[usize; QUIET_ROUNDS]>,
 }
 
 impl MassStart {
-    /// Returns the events that must be applied now, in order. The others wait for [`Self::take`].
+    /// Returns the events that must be applied now, in order. The others wait for [`Self::end_round`].
     pub(super) fn filter(&mut self, mesh: &str, events: Vec<Event>, now: Instant) -> Vec<Event> {
         let mut due = Vec::new();
         for event in events {
@@ -44,9 +51,8 @@ impl MassStart {
                 && batch.changes.iter().all(is_caused_by_start)
             {
                 let own = batch.changes.iter().filter(|it| it.key.kind == DATAPLANE && *it.key.mesh == *mesh);
-                self.arrivals.extend(own.map(|_| now));
-                self.arrivals.drain(..self.arrivals.len().saturating_sub(CHANGES_MIN));
-                if self.is_active(now) {
+                self.count(own.count(), now);
+                if self.is_active() {
                     self.batches.push(Arc::clone(batch));
                     continue;
                 }
@@ -56,12 +62,34 @@ impl MassStart {
         due
     }
 
-    pub(super) fn is_active(&self, now: Instant) -> bool {
-        self.arrivals.len() == CHANGES_MIN && self.arrivals.front().is_some_and(|oldest| now - *oldest < WINDOW)
+    fn count(&mut self, changes: usize, now: Instant) {
+        if let Some([current, ..]) = &mut self.rounds {
+            *current += changes;
+            return;
+        }
+        self.arrivals.retain(|at| now - *at < WINDOW);
+        self.arrivals.extend(std::iter::repeat_n(now, changes));
+        if self.arrivals.len() >= CHANGES_MIN {
+            self.rounds = Some([std::mem::take(&mut self.arrivals).len(); QUIET_ROUNDS]);
+        }
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.rounds.is_some()
+    }
+
+    /// Returns what was collected. The mass start may end with this.
+    pub(super) fn end_round(&mut self) -> Option<Event> {
+        self.rounds.take_if(|rounds| rounds.iter().sum::<usize>() < QUIET_CHANGES);
+        if let Some(rounds) = &mut self.rounds {
+            rounds.rotate_right(1);
+            rounds[0] = 0;
+        }
+        self.take()
     }
 
     /// The collected batches as one, with the time of the first and the revision of the last.
-    pub(super) fn take(&mut self) -> Option<Event> {
+    fn take(&mut self) -> Option<Event> {
         let batches = std::mem::take(&mut self.batches);
         let mut changes = BTreeMap::<&Key, Change>::new();
         for change in batches.iter().flat_map(|batch| &batch.changes) {
@@ -83,22 +111,28 @@ pub(super) struct ViewUpdate {
 /// Updates the view. With `may_defer`, the proxies that are only affected by some starting instances of a service are not urgent.
 pub(super) fn fold(before: &MeshView, changes: &[Change], may_defer: bool) -> ViewUpdate {
     let is_start = |change: &Change| change.key.kind == DATAPLANE && is_caused_by_start(change);
-    if !may_defer {
+    if !may_defer || !changes.iter().any(is_start) {
         let (view, touched) = view::fold(before, changes);
-        return ViewUpdate { view, touched, urgent: Touched::All };
+        return ViewUpdate { view, urgent: if may_defer { touched.clone() } else { Touched::All }, touched };
     }
     let (starts, others): (Vec<_>, Vec<_>) = changes.iter().cloned().partition(is_start);
     let (with_starts, by_starts) = view::fold(before, &starts);
-    let (view, by_others) = view::fold(&with_starts, &others);
     let own = starts.iter().filter(|it| !ends_startup(it)).map(|it| Arc::clone(&it.key.name));
-    let urgent = with_starts.find_urgent_callers(before).or(Touched::Some(own.collect())).or(by_others.clone());
-    ViewUpdate { view, urgent, touched: by_starts.or(by_others) }
+    let urgent = with_starts.find_urgent_callers(before).or(Touched::Some(own.collect()));
+    let (view, by_others) =
+        if others.is_empty() { (with_starts, Touched::None) } else { view::fold(&with_starts, &others) };
+    ViewUpdate { view, urgent: urgent.or(by_others.clone()), touched: by_starts.or(by_others) }
 }
 
 /// The actor of the proxy has asked for this change. It must see all other changes of its Dataplane.
 fn ends_startup(change: &Change) -> bool {
     let presences = [&change.before, &change.after].map(|it| it.as_deref().map(Presence::from_dataplane));
-    presences == [Some(Presence::Pending), Some(Presence::Serving)]
+    presences == [Some(Presence::Pending), Some(Presence::Serving)] && !change.alters_content()
+}
+
+fn passes_probe(before: &Resource, after: &Resource) -> bool {
+    let specs = before.spec::<Dataplane>().zip(after.spec::<Dataplane>());
+    before.meta.labels == after.meta.labels && specs.is_some_and(|(old, new)| xds::health::only_becomes_ready(old, new))
 }
 
 fn is_caused_by_start(change: &Change) -> bool {
@@ -107,7 +141,9 @@ fn is_caused_by_start(change: &Change) -> bool {
         kind if kind == DATAPLANE => {
             let is_offline = matches!(Presence::from_dataplane(after), Presence::Offline(_));
             let is_zone_proxy = after.spec().is_some_and(Dataplane::is_zone_proxy);
-            !is_offline && !is_zone_proxy && (change.before.is_none() || !change.alters_content())
+            let is_starting =
+                change.before.as_ref().is_none_or(|before| !change.alters_content() || passes_probe(before, after));
+            !is_offline && !is_zone_proxy && is_starting
         }
         // On Kubernetes, the status also says which Pods are stopping.
         kind if kind == MESH_SERVICE => !change.alters_content() && ServiceEndpoints::from_service(after).is_none(),
@@ -118,7 +154,7 @@ fn is_caused_by_start(change: &Change) -> bool {
 #[cfg(test)]
 mod tests {
     use model::kinds::dataplane::Registration;
-    use model::{Kind, Labels, Meta, Resource, Spec, Timestamp};
+    use model::{Kind, Labels, Meta, Spec, Timestamp};
     use serde_json::{Value, json};
     use store::{State, Txn};
 
@@ -149,7 +185,12 @@ mod tests {
         assert_eq!(passed, CHANGES_MIN - 2);
         assert_eq!(write(register(199), Duration::ZERO), []);
         assert_eq!(write(Txn::new().delete(key(0)), Duration::ZERO), [(201, 100 - passed), (202, 1)]);
-        assert_eq!(write(register(0), WINDOW), [(203, 1)]);
+        assert_eq!(write(register(0), 9 * WINDOW), [], "a slow round does not end it");
+        for _ in 0..=QUIET_ROUNDS {
+            assert!(start.is_active());
+            start.end_round();
+        }
+        assert!(!start.is_active());
     }
 
     fn build_resource(kind: Kind, name: &str, spec: Value, status: Option<Spec>) -> Arc<Resource> {

@@ -185,7 +185,7 @@ impl MeshPublisher {
             }
             let is_affected = |it: &&Standby| published.rebuilt.is_some() || published.touched.contains(&it.proxy);
             self.standbys().values().filter(is_affected).for_each(|standby| offer(&standby.offers, true));
-            subscribers.publish(changes, Instant::now(), offer)
+            subscribers.publish(changes, &published.touched, Instant::now(), offer)
         };
         self.moved.notify_waiters();
         count

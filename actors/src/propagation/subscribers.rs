@@ -161,9 +161,14 @@ impl<T> Subscribers<T> {
         self.by_name.get_key_value(name)
     }
 
-    /// Records a new view. Calls `tell` for each proxy that it affects, with whether to wake it, and returns their number.
-    pub(crate) fn publish(&mut self, changes: &ViewChanges, now: Instant, mut tell: impl FnMut(&T, bool)) -> usize {
-        let touched = changes.touched();
+    /// Records a new view. Calls `tell` for each proxy of [`ViewChanges::touched`], with whether to wake it, and returns their number.
+    pub(crate) fn publish(
+        &mut self,
+        changes: &ViewChanges,
+        touched: &Touched,
+        now: Instant,
+        mut tell: impl FnMut(&T, bool),
+    ) -> usize {
         if let Some(revision) = changes.anew {
             self.history.restart(revision);
         }
@@ -184,7 +189,7 @@ impl<T> Subscribers<T> {
         match touched {
             Touched::None => {}
             Touched::Some(names) => {
-                for name in &names {
+                for name in names {
                     self.by_name.get_mut(name).into_iter().for_each(|subscriber| notify(name, subscriber));
                 }
             }

@@ -33,7 +33,7 @@ fn changes(steps: Vec<RevisionEffect>) -> ViewChanges {
 fn subscribers(names: &[&str]) -> Subscribers<()> {
     let mut subscribers = Subscribers::default();
     let anew = ViewChanges { anew: Some(Revision(1)), ..ViewChanges::new(Revision(1)) };
-    subscribers.publish(&anew, Instant::now(), |(), _| {});
+    subscribers.publish(&anew, &anew.touched(), Instant::now(), |(), _| {});
     for name in names {
         assert!(subscribers.join((*name).into(), 1, (), Instant::now()));
         subscribers.answered(name, 1, Some(Revision(1)), None);
@@ -42,7 +42,7 @@ fn subscribers(names: &[&str]) -> Subscribers<()> {
 }
 
 fn touch(subscribers: &mut Subscribers<()>, revision: u64, names: &[&str]) {
-    subscribers.publish(&changes(vec![step(revision, some(names))]), Instant::now(), |(), _| {});
+    subscribers.publish(&changes(vec![step(revision, some(names))]), &some(names), Instant::now(), |(), _| {});
 }
 
 fn refusal(name: &str, spans: &[(u64, u64)]) -> RejectedResource {
@@ -102,7 +102,7 @@ fn revision_that_is_not_taken_in_is_not_everywhere() {
 fn revisions_of_one_burst_concern_those_that_each_touches() {
     let mut subscribers = subscribers(&["a", "b"]);
     let burst = changes(vec![step(5, some(&["a"])), step(7, some(&["b"]))]);
-    subscribers.publish(&burst, Instant::now(), |(), _| {});
+    subscribers.publish(&burst, &burst.touched(), Instant::now(), |(), _| {});
     assert_eq!(counts(&subscribers, 5), is(0, "a", ""));
     assert_eq!(counts(&subscribers, 6), is(0, "", ""));
     assert_eq!(counts(&subscribers, 7), is(0, "b", ""));
@@ -194,7 +194,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
     touch(&mut subscribers, 5, &["a"]);
     subscribers.answered("a", 1, Some(Revision(5)), None);
     let moved = ViewChanges { beside: some(&["a"]), ..ViewChanges::new(Revision(5)) };
-    assert_eq!(subscribers.publish(&moved, Instant::now(), |(), _| {}), 1);
+    assert_eq!(subscribers.publish(&moved, &moved.touched(), Instant::now(), |(), _| {}), 1);
     assert_eq!(counts(&subscribers, 5), is(1, "", ""));
 }
 
@@ -202,7 +202,7 @@ fn what_is_no_revision_is_told_and_makes_nothing_pending() {
 fn mesh_that_is_read_anew_concerns_everybody() {
     let mut subscribers = subscribers(&["a"]);
     let anew = ViewChanges { anew: Some(Revision(9)), ..ViewChanges::new(Revision(9)) };
-    assert_eq!(subscribers.publish(&anew, Instant::now(), |(), _| {}), 1);
+    assert_eq!(subscribers.publish(&anew, &anew.touched(), Instant::now(), |(), _| {}), 1);
     assert_eq!(counts(&subscribers, 9), is(0, "a", ""));
     subscribers.answered("a", 1, Some(Revision(9)), None);
     assert_eq!(counts(&subscribers, 4), is(1, "", ""));
@@ -257,7 +257,7 @@ fn a_deferred_proxy_is_pending_and_further_views_do_not_prolong_its_wait() {
     for (revision, urgent, at) in [(2, "a", start), (3, "b", start + delay / 2)] {
         let (update, mut woken) =
             (ViewChanges { urgent: some(&[urgent]), ..changes(vec![step(revision, Touched::All)]) }, 0);
-        subscribers.publish(&update, at, |(), wakes| woken += usize::from(wakes));
+        subscribers.publish(&update, &update.touched(), at, |(), wakes| woken += usize::from(wakes));
         assert_eq!(woken, 1);
     }
     assert_eq!(ask(&subscribers, RevisionQuery::Exactly(Revision(3))).pending.len(), 3);

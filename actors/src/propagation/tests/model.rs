@@ -81,7 +81,7 @@ impl Net {
         }
         let update = super::changes(steps);
         let touched = update.touched();
-        self.subscribers.publish(&update, Instant::now(), |(), _| {});
+        self.subscribers.publish(&update, &touched, Instant::now(), |(), _| {});
         for (name, proxy) in &mut self.proxies {
             if touched.contains(name) {
                 proxy.told = self.revision;

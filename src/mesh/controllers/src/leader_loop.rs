@@ -58,7 +58,7 @@ fn pause_after(computed: Duration, indexed: &IndexedState) -> Option<Duration> {
     /// While so many proxies come or go for each pass, the controllers take a tenth of a core.
     const STORM_LEN: usize = 64;
     const STORM_PAUSE_MAX: Duration = Duration::from_secs(2);
-    if !indexed.is_new && indexed.work_set.came.len() + indexed.work_set.presences.len() >= STORM_LEN {
+    if !indexed.work_set.is_everything && indexed.work_set.came.len() + indexed.work_set.presences.len() >= STORM_LEN {
         return Some((9 * computed).min(STORM_PAUSE_MAX));
     }
     (computed > SHORT_PASS).then(|| (3 * computed).min(PAUSE_MAX))
@@ -89,16 +89,14 @@ pub(crate) struct IndexedState {
     pub(crate) revision: Revision,
     pub(crate) index: Index,
     pub(crate) work_set: WorkSet,
-    /// Whether everything was indexed again, so that the work says nothing about the rate of changes.
-    pub(crate) is_new: bool,
 }
 
 impl IndexedState {
     /// Indexes a whole state.
     pub(crate) fn anew(state: &State, settings: &ControllerSettings) -> Self {
-        let mut work_set = WorkSet::default();
+        let mut work_set = WorkSet { is_everything: true, ..WorkSet::default() };
         let index = Index::from_state(state, settings, &mut work_set);
-        Self { revision: state.revision(), index, work_set, is_new: true }
+        Self { revision: state.revision(), index, work_set }
     }
 
     /// Applies the changes up to `state`. Everything is indexed again when a Mesh or a HostnameGenerator
@@ -112,7 +110,7 @@ impl IndexedState {
             }
             index.follow(change, state, &mut work_set);
         }
-        Self { revision: state.revision(), index, work_set, is_new: false }
+        Self { revision: state.revision(), index, work_set }
     }
 
     /// Adds the work for a resource, as if it had been deleted and created again.

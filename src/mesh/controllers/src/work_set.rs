@@ -35,6 +35,8 @@ pub struct WorkSet {
     pub presences: BTreeSet<Key>,
     /// Whether a proxy has disconnected.
     pub left: bool,
+    /// Whether everything was indexed again, so that the work says nothing about the rate of changes.
+    pub is_everything: bool,
 }
 
 impl WorkSet {

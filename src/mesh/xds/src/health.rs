@@ -164,6 +164,17 @@ pub fn stopping(dataplane: &Dataplane) -> Option<Dataplane> {
     (changed != *dataplane).then_some(changed)
 }
 
+/// Whether the only difference is that inbounds have passed their health checks.
+pub fn only_becomes_ready(before: &Dataplane, after: &Dataplane) -> bool {
+    let mut expected = before.clone();
+    let inbounds = expected.networking.iter_mut().flat_map(|networking| &mut networking.inbound);
+    for (inbound, _) in inbounds.zip(after.inbounds()).filter(|(_, new)| new.service_probe.is_some() && new.is_ready())
+    {
+        set_ready(inbound, true);
+    }
+    expected == *after
+}
+
 fn set_ready(inbound: &mut Inbound, ready: bool) {
     if inbound.state == InboundState::Ignored {
         return;
@@ -264,6 +275,7 @@ mod tests {
         let good = report(&[("system_envoy_admin", HealthStatus::Healthy), ("localhost:80", HealthStatus::Healthy)]);
         let ready = after_report(&started, &good).unwrap();
         assert_eq!(states(&ready), [(InboundState::Ready, true)]);
+        assert!(only_becomes_ready(&started, &ready) && !only_becomes_ready(&ready, &started));
         assert_eq!(after_report(&ready, &good), None, "nothing new");
         assert_eq!(after_report(&ready, &[]), None, "a report that says nothing changes nothing");
 

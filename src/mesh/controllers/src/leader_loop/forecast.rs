@@ -21,12 +21,7 @@ pub struct IndexCache(Arc<Mutex<Option<(IndexedState, Fingerprint)>>>);
 impl IndexCache {
     /// Keeps the index of this state.
     pub(super) fn store(&self, state: &State, index: &Index) {
-        let indexed = IndexedState {
-            revision: state.revision(),
-            index: index.clone(),
-            work_set: WorkSet::default(),
-            is_new: false,
-        };
+        let indexed = IndexedState { revision: state.revision(), index: index.clone(), work_set: WorkSet::default() };
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((indexed, state.fingerprint()));
     }
 

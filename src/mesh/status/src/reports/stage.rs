@@ -13,6 +13,7 @@ use store::{Revision, State};
 use traffic::{StageQuery, StageTraffic};
 
 use crate::components::running::RunningControlPlane;
+use crate::questions::filter::StatusFilter;
 use crate::questions::question::Question;
 use crate::service::{StatusError, StatusService, run_blocking};
 
@@ -89,9 +90,8 @@ fn read_stage(
     let traffic = running.traffic().compare_stage(actors::read_traffic_clock(), query);
     let (mut report, view) = (StageReport { traffic, ..StageReport::default() }, running.view(&query.mesh));
     let start = Timestamp::now() - Duration::from_secs(u64::from(query.stage_age_s) + 1);
-    for proxy in
-        running.proxies(None).iter().filter(|it| *it.id.mesh == query.mesh && query.proxies.contains_key(&it.id.name))
-    {
+    let filter = query.proxies.keys().fold(StatusFilter::new(&query.mesh, []), |filter, name| filter.with_proxy(name));
+    for proxy in &running.proxies(Some(&filter)) {
         let name = &proxy.id.name;
         let staged = view.as_ref().and_then(|(view, _)| view.staged_for(name));
         let staged = staged.filter(|it| Some(&*it.rollout.key.name) == rollout.as_deref());

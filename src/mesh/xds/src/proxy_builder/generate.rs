@@ -25,9 +25,12 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
     let mut proxy = ProxyContext::derive(view, inputs, entry, last.as_deref_mut());
     let extent = match &cache.extent {
         _ if proxy.depends_on_others() || proxy.patches.is_some() => &Extent::Whole,
-        Extent::CallsTo(ports) if !proxy.narrow_outbounds(ports) => &Extent::SharedParts,
+        Extent::CallsTo(_) if proxy.needs_all_outbounds() => &Extent::SharedParts,
         wanted => wanted,
     };
+    if let Extent::CallsTo(ports) = extent {
+        proxy.narrow_outbounds(ports);
+    }
     let parts = proxy.parts(last.as_deref(), extent);
     let config = parts.assemble(&proxy, cache.last.as_ref().map(|last| &last.config));
     cache.last = Some(Last::new(proxy, parts, Arc::clone(&config)));
@@ -35,17 +38,16 @@ pub fn generate(view: &MeshView, inputs: &ProxyInputs, cache: &mut ProxyCache) -
 }
 
 impl ProxyContext<'_> {
-    /// Keeps only the outbounds for these ports, unless they can depend on the rest of the proxy. Returns whether it did.
-    fn narrow_outbounds(&mut self, ports: &BTreeSet<Kri>) -> bool {
-        if self.outbound_traits.bind_to_port
+    /// Whether an outbound can depend on the rest of the proxy.
+    fn needs_all_outbounds(&self) -> bool {
+        self.outbound_traits.bind_to_port
             || !self.authorization_checks.is_empty()
             || self.labels().contains_key(GATEWAY)
-        {
-            return false;
-        }
+    }
+
+    fn narrow_outbounds(&mut self, ports: &BTreeSet<Kri>) {
         let kept = self.outbounds.list.iter().filter(|it| ports.contains(&it.destination)).cloned().collect();
         self.outbounds = Outbounds::new(kept, Vec::new(), std::mem::take(&mut self.outbounds.unapplied));
-        true
     }
 
     /// `last` is for the same Dataplane and metadata.

@@ -50,7 +50,7 @@ impl MeshView {
         if changed.is_empty() {
             return known;
         }
-        let faulty = Subjects::for_resources(self, &Vec::from_iter(known.into_iter().map(|item| item.key)));
+        let faulty = || Subjects::for_resources(self, &Vec::from_iter(known.into_iter().map(|item| item.key)));
         self.check(&Subjects::for_changes([previous, self], &changed).unite(faulty))
     }
 

@@ -76,11 +76,10 @@ impl Subjects {
         self
     }
 
-    pub(super) fn unite(self, other: Self) -> Self {
-        match (self, other) {
-            (Self::Only(own), Self::Only(others)) => Self::Only(&own | &others),
-            _ => Self::All,
-        }
+    pub(super) fn unite(self, other: impl FnOnce() -> Self) -> Self {
+        let Self::Only(own) = self else { return Self::All };
+        let Self::Only(others) = other() else { return Self::All };
+        Self::Only(&own | &others)
     }
 
     pub(super) fn contains(&self, key: &Key) -> bool {
