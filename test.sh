@@ -32,7 +32,7 @@ export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
 first_targets=(--all-targets)
 if [ -n "${CI:-}" ]; then
     # Clippy compiles our crates, because `cargo clippy` would analyze them and all dependencies a second time.
-    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
+    export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/compiler
     # The step `lints` builds the tests. With the examples, dependencies already get the features that tests need.
     first_targets=(--bins --examples)
 fi
@@ -120,7 +120,7 @@ lint_crates() {
 }
 
 lint_scripts() {
-    shellcheck --severity warning --external-sources ./*.sh .ci/run tests/{,packages/}*.sh deploy/packages/{*.sh,deb/p*} &&
+    shellcheck --severity warning --external-sources ./*.sh .ci/* tests/{,packages/}*.sh deploy/packages/{*.sh,deb/p*} &&
         actionlint .github/workflows/*
 }
 

@@ -31,8 +31,8 @@ def repeat(argument):
     connection = http.client.HTTPConnection(address, timeout=20)
     call = {
         "get": lambda: request(connection, "GET", "/" + path, {"connection": "close"}),
-        "new": lambda: request(connection, "POST", "/", {"connection": "close"}),
-        "kept": lambda: request(connection, "POST", "/", {}),
+        "new": lambda: request(connection, "POST", "/" + path, {"connection": "close"}),
+        "kept": lambda: request(connection, "POST", "/" + path, {}),
         "udp": lambda: resolve(connection.host, connection.port, socket.SOCK_DGRAM),
         "tcp": lambda: resolve(connection.host, connection.port, socket.SOCK_STREAM),
     }[kind]

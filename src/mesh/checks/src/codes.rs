@@ -195,7 +195,7 @@ codes! {
         "read the logs of `kuma-dp`, or delete the Dataplane if it is no longer used";
     NO_MTLS = Warning "NoMtls":
         "proxies have no identity, so their traffic is plaintext",
-        "create a MeshIdentity that selects them",
+        "run `kumactl install mtls`, or let your MeshIdentity select them",
         "tasks/mtls.md";
     AUDIT_MODE = Warning "AuditMode":
         "a permission is in audit mode, so it still allows its callers",

@@ -29,8 +29,8 @@ pub(crate) use history::{HistoryFlags, RollbackFlags};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
-    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,
-    WaitFlags,
+    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, MtlsFlags,
+    Subdirectories, WaitFlags,
 };
 pub(crate) use rollout::{RolloutCommand, RolloutName};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
@@ -146,7 +146,7 @@ pub(crate) enum Command {
     /// Show the details of a proxy, service or policy, or the state of all
     #[command(arg_required_else_help = true)]
     Inspect(InspectFlags),
-    /// Install parts of Kuma on this machine, or print manifests for Kubernetes
+    /// Turn on mTLS, redirect this machine, or print manifests for Kubernetes
     Install {
         #[command(subcommand)]
         command: InstallCommand,

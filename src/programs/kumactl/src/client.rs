@@ -3,6 +3,7 @@
 mod encoding;
 mod events;
 mod json;
+mod settings;
 mod token_source;
 mod tunnel;
 
@@ -22,6 +23,7 @@ use tokio::sync::OnceCell;
 
 pub(crate) use self::encoding::{escaped, query_string};
 pub(crate) use self::json::{DecodeError, Json, is_unknown_path};
+pub(crate) use self::settings::{KdsSettings, ServerSettings};
 pub(crate) use self::token_source::TokenSource;
 pub(crate) use self::tunnel::ClusterAddress;
 use self::tunnel::Tunnel;

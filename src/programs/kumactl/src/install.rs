@@ -1,9 +1,12 @@
-//! `install` and `uninstall`: they need no control plane.
+//! `install` and `uninstall`. Only `install mtls` needs a control plane.
 
 use anyhow::{Result, bail};
 use clap::Subcommand;
 
 use crate::chart::{self, ControlPlaneFlags, CrdFlags};
+use crate::cli::MtlsFlags;
+use crate::client::Client;
+use crate::commands::write::mtls;
 use crate::demo::{self, DemoFlags};
 use crate::transparent_proxy::{self, InstallFlags, UninstallFlags, ValidatorFlags};
 
@@ -19,6 +22,11 @@ pub(crate) enum InstallCommand {
     Crds(CrdFlags),
     /// Print the manifests of two applications that call each other, to try a mesh on Kubernetes
     Demo(DemoFlags),
+    /// Turn on mutual TLS in a mesh, with a generated CA
+    ///
+    /// The command refuses if calls would break. On a global control plane, it also makes the zones trust each other.
+    /// On Kubernetes, it prints manifests for kubectl.
+    Mtls(MtlsFlags),
     /// Redirect the traffic of this machine to its proxy
     TransparentProxy(Box<InstallFlags>),
     /// Check that traffic is redirected to the proxy
@@ -36,7 +44,11 @@ pub(crate) enum UninstallCommand {
 ///
 /// # Errors
 /// If a flag or value cannot be used, or this machine cannot be changed.
-pub(crate) async fn install(command: &InstallCommand, config_file: &str) -> Result<()> {
+pub(crate) async fn install(
+    command: &InstallCommand,
+    config_file: &str,
+    connect: impl FnOnce() -> Result<Client>,
+) -> Result<()> {
     match command {
         InstallCommand::ControlPlane(flags) => chart::print_control_plane(flags),
         InstallCommand::Crds(flags) => chart::install_crds(flags).await,
@@ -44,6 +56,7 @@ pub(crate) async fn install(command: &InstallCommand, config_file: &str) -> Resu
             demo::print(flags);
             Ok(())
         }
+        InstallCommand::Mtls(flags) => mtls::run(flags, &connect()?).await,
         InstallCommand::TransparentProxy(_) if !config_file.is_empty() => {
             bail!("--config-file does not name transparent proxy settings since Kuma 3.0: use --config {config_file}")
         }
@@ -78,7 +91,7 @@ mod tests {
         let line = "kumactl install transparent-proxy-validator --config-file=/tmp/.kumactl --transparent-proxy-config=/missing";
         let cli = Cli::parse_from(line.split(' '));
         let Command::Install { command } = cli.command else { panic!("not install") };
-        let error = super::install(&command, &cli.global.config_file).await.unwrap_err();
+        let error = super::install(&command, &cli.global.config_file, || unreachable!()).await.unwrap_err();
         assert!(format!("{error:#}").contains("/missing"), "{error:#}");
     }
 
@@ -96,7 +109,7 @@ mod tests {
                 file.path().to_str().unwrap(),
             ]);
             let Command::Install { command } = cli.command else { panic!("not install") };
-            let error = super::install(&command, &cli.global.config_file).await.unwrap_err();
+            let error = super::install(&command, &cli.global.config_file, || unreachable!()).await.unwrap_err();
             assert!(format!("{error:#}").contains(expected), "{error:#}");
         }
     }

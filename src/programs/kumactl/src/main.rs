@@ -89,7 +89,10 @@ async fn execute(cli: Cli) -> Result<()> {
     match &command {
         Command::Docs(command) => return Ok(command.run::<Cli>()?),
         Command::Convert(flags) => return commands::convert::run(flags).await,
-        Command::Install { command } => return install::install(command, &global.config_file).await,
+        Command::Install { command } => {
+            return install::install(command, &global.config_file, || connect(&ConfigFile::load(&global)?, &global))
+                .await;
+        }
         Command::Pause => {
             signal(SignalKind::terminate())?.recv().await;
             return Ok(());

@@ -2,6 +2,7 @@
 
 mod cache;
 mod gateway;
+mod mtls;
 mod readiness;
 mod redirection;
 mod reload;

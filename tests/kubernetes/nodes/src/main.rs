@@ -56,12 +56,16 @@ async fn run(Cli { names, list, keep, init }: Cli) -> Result<()> {
         ensure!(CASES.iter().any(|case| matches(case, name)), "no case starts with {name:?}; --list shows all");
     }
     let is_selected = |case: &&Case| names.is_empty() || names.iter().any(|name| matches(case, name));
-    let cases: Vec<_> = CASES.iter().filter(is_selected).collect();
+    let mut cases: Vec<_> = CASES.iter().filter(is_selected).collect();
     if list {
         for case in cases {
             println!("{}", case.name);
         }
         return Ok(());
+    }
+    if names.is_empty() && std::env::var_os("PREVIOUS_BIN").is_none() {
+        test_support::skip_optional("the case `upgrade` needs PREVIOUS_BIN");
+        cases.retain(|case| case.name != "upgrade");
     }
     match std::env::var_os(CLUSTER_VARIABLE).map(PathBuf::from) {
         None => {

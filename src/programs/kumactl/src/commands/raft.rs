@@ -11,43 +11,11 @@ use api_types::{
     ServerNamesChange,
 };
 use model::names::{is_unspecified, split_host_port};
-use serde::Deserialize;
 
 use crate::cli::{Format, RaftCommand};
-use crate::client::Client;
+use crate::client::{Client, KdsSettings, ServerSettings};
 use crate::output::optional;
 use crate::output::table::{Fit, table};
-
-/// The part of `GET /config` that a new replica needs, because the group does not store it.
-#[derive(Deserialize)]
-struct Settings {
-    multizone: MultizoneSettings,
-}
-
-#[derive(Deserialize)]
-struct MultizoneSettings {
-    zone: ZoneSettings,
-}
-
-#[derive(Deserialize)]
-struct ZoneSettings {
-    kds: KdsSettings,
-}
-
-/// The credentials for the global control plane. Each is empty if it is not set.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct KdsSettings {
-    auth: KdsAuthSettings,
-    root_ca_file: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct KdsAuthSettings {
-    token_path: String,
-    token_inline: String,
-}
 
 /// Runs a command on the Raft group.
 ///
@@ -133,8 +101,8 @@ async fn add(client: &Client, address: &str, token_file: &Path, non_voting: bool
     let token = join_token(client).await?;
     let failed = || format!("could not write {}", token_file.display());
     private_files::write(token_file, token.as_bytes()).with_context(failed)?;
-    let (raft, settings): (RaftStatus, Settings) = (client.fetch("/raft").await?, client.fetch("/config").await?);
-    println!("{}", join_instructions(&raft.group, address, token_file, non_voting, &settings.multizone.zone.kds)?);
+    let (raft, settings) = (client.fetch::<RaftStatus>("/raft").await?, ServerSettings::fetch(client).await?);
+    println!("{}", join_instructions(&raft.group, address, token_file, non_voting, &settings.zone().kds)?);
     Ok(())
 }
 

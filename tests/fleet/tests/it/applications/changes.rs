@@ -1,6 +1,6 @@
 //! A change or a reload closes only the connections that it forbids, and applies to those that stay open.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use fleet::resources::{orders_in, resource};
@@ -9,28 +9,11 @@ use model::Kind;
 use model::registry::{KINDS, MESH_HTTP_ROUTE, MESH_TRAFFIC_PERMISSION};
 use serde_json::{Value, json};
 
+use super::connections::{HeldConnection, LONG_LIVED, list_inbounds, start_holder, start_servers};
 use super::policy_samples::{permission, rewrite_to, specs};
-use super::servers::{POSTGRES, SERVER, create_fleet};
+use super::servers::create_fleet;
 use crate::machines::{join, share_programs, token};
 
-const HOLDER: &str = include_str!("../../../applications/holder.py");
-
-/// The name and protocol of each port of `orders`, with its number at the proxy and at the application.
-const PORTS: [(&str, &str, u16, u16); 5] = [
-    ("db", "tcp", 8001, 7001),
-    ("web", "http", 8002, 7002),
-    ("rpc", "grpc", 8003, 7003),
-    ("spare", "tcp", 8004, 7001),
-    ("unused", "tcp", 8005, 7001),
-];
-
-/// The connections of the client. The last one takes the passthrough.
-const LONG_LIVED: [&str; 4] = [
-    "transaction/orders.svc.west.mesh.local:8001",
-    "websocket/orders.svc.west.mesh.local:8002",
-    "grpc_stream/orders.svc.west.mesh.local:8003",
-    "transaction/server.example:7001",
-];
 const ON_THE_PATH: [&str; 3] = ["client", "ingress", "server"];
 const NEIGHBOR_TCP: &str = "transaction/127.0.0.1:20001";
 const NEIGHBOR_HTTP: &str = "keep_alive/127.0.0.1:20002";
@@ -81,31 +64,6 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     assert_eq!(*mesh.faults.borrow(), known);
 }
 
-/// A connection of `holder.py`.
-struct HeldConnection {
-    machine: Rc<FleetMachine>,
-    path: String,
-}
-
-impl HeldConnection {
-    /// Opens connections until one gives the expected answer.
-    fn open(machine: &Rc<FleetMachine>, target: &str, expected: &str) -> Self {
-        thread_local!(static OPENED: Cell<u32> = const { Cell::new(0) });
-        let mut connection = Self { machine: Rc::clone(machine), path: String::new() };
-        let attempt = || {
-            connection.path = format!("/{target}/{}", OPENED.replace(OPENED.get() + 1));
-            machine.get(7000, &connection.path)
-        };
-        test_support::poll_blocking(target, test_support::WAIT_TIMEOUT, attempt, |it| it.as_deref() == Some(expected))
-            .expect("the connection opens");
-        connection
-    }
-
-    fn send(&self) -> String {
-        self.machine.sh(&format!("curl -sSf -m 60 127.0.0.1:7000{}", self.path))
-    }
-}
-
 /// `client` in the zone `east` has connections to `server` in `west`. `neighbor` is in `west`, and has no permission at first.
 struct BusyMesh {
     fleet: Fleet,
@@ -122,25 +80,16 @@ impl BusyMesh {
         let fleet = create_fleet()?;
         let [client, ingress, server, neighbor] =
             ["client", "ingress", "server", "neighbor"].map(|name| fleet.machine(name));
-        server.write("server.py", SERVER);
-        server.write("db.sh", POSTGRES);
-        server.start("db", "bash -e db.sh");
-        server.start("web", "python3 server.py http 7002");
-        server.start("rpc", "python3 server.py grpc 7003");
-        for caller in [&client, &neighbor] {
-            caller.write("holder.py", HOLDER);
-            caller.start("holder", "python3 holder.py");
-        }
+        start_servers(&server);
+        start_holder(&client);
+        start_holder(&neighbor);
         let only_east = permission("allow", "spiffe://default.east.mesh.local/workload");
         fleet.zones(&["east", "west"]).apply(&[resource("MeshTrafficPermission", "allow", only_east)]);
 
         for proxy in [&client, &ingress, &server] {
             proxy.export("KUMA_DATAPLANE_DRAIN_TIME", "1s");
         }
-        let inbounds = PORTS.map(
-            |(name, protocol, port, own)| json!({"name": name, "protocol": protocol, "port": port, "servicePort": own}),
-        );
-        fleet.server_with("west", "server", &inbounds);
+        fleet.server_with("west", "server", &list_inbounds());
         fleet.ingress("west", "ingress");
         let mut backends = [orders_in("west"), orders_in("west")];
         (backends[0]["port"], backends[1]["port"]) = (json!(8001), json!(8002));

@@ -2,6 +2,8 @@
 
 mod calls;
 mod changes;
+pub(crate) mod connections;
 mod failures;
 mod policy_samples;
 mod servers;
+mod upgrade;

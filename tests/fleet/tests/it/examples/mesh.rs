@@ -5,22 +5,31 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use axum::Router;
-use axum::body::Bytes;
-use axum::http::{StatusCode, Uri};
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use fleet::{Fleet, seconds};
+use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use crate::machines;
 
-const SERVERS: [(&str, &str); 5] =
-    [("orders-1", "http"), ("orders-2", "http"), ("canary-1", "http"), ("db-1", "tcp"), ("newdb-1", "tcp")];
+const SERVERS: [(&str, &str); 6] = [
+    ("orders-1", "http"),
+    ("orders-2", "http"),
+    ("canary-1", "http"),
+    ("authz-1", "http"),
+    ("db-1", "tcp"),
+    ("newdb-1", "tcp"),
+];
 
 /// Starts all but the egress, which needs mTLS.
 pub(super) fn start(fleet: &Fleet) {
     fleet.control_plane("cp", 1, "");
     for (name, protocol) in SERVERS {
         fleet.machine(name).serve_routes("127.0.0.1:8081", application(name));
+        fleet.machine(name).serve_routes("127.0.0.1:9191", Router::new().fallback(authorize));
         let (workload, _) = name.split_once('-').unwrap();
         join(fleet, name, &format!("--workload {workload}"), &format!("--service-port 8081 --protocol {protocol}"));
     }
@@ -46,6 +55,7 @@ fn application(name: &'static str) -> Router {
             "/health" | "/stock" if name == "orders-2" => return error,
             "/flaky" if fails.fetch_not(Ordering::Relaxed) => return error,
             "/flaky" => "ok",
+            "/check/orders/7" => return (StatusCode::FORBIDDEN, "denied by authz\n".to_owned()),
             "/slow" => {
                 tokio::time::sleep(seconds(1)).await;
                 name
@@ -55,6 +65,14 @@ fn application(name: &'static str) -> Router {
         };
         (StatusCode::OK, format!("{body}\n"))
     })
+}
+
+/// Envoy's `Authorization.Check`. The response has only `status.code`, where 7 denies.
+async fn authorize(request: Bytes) -> impl IntoResponse {
+    let code = if String::from_utf8_lossy(&request).contains("DELETE") { 7 } else { 0 };
+    let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), 0.into())]);
+    let message = Body::from(vec![0, 0, 0, 0, 4, 0x0a, 2, 0x08, code]).with_trailers(async { Some(Ok(trailers)) });
+    ([("content-type", "application/grpc")], Body::new(message))
 }
 
 /// Two paths of Zipkin's API.

@@ -5,24 +5,10 @@ use fleet::{Fleet, FleetMachine, until};
 use serde_json::json;
 
 use super::{SERVER, assert_refused, join, share_programs, standalone, token};
+use crate::applications::connections::{assert_lossless, start_load};
 
 /// A kept connection to a `tcp` port is one TCP connection from end to end.
 const CALLS: &str = "new=127.0.0.1:20001 kept=127.0.0.1:20001 new=127.0.0.1:20002 kept=127.0.0.1:20002";
-
-fn start_load(machine: &FleetMachine, calls: &str) {
-    machine.write("load.py", include_str!("../../../applications/load.py"));
-    machine.sh("rm -f stop load.log");
-    machine.start("load", &format!("python3 load.py {calls}"));
-    until("all calls work", || machine.log("load").matches("started").count() == calls.split(' ').count());
-}
-
-#[track_caller]
-fn assert_lossless(machine: &FleetMachine) {
-    machine.write("stop", "");
-    until("the load has ended", || !machine.is_running("load"));
-    println!("{}", machine.log("load"));
-    assert!(!machine.log("load").contains("failed"));
-}
 
 fn reload(machine: &FleetMachine) -> String {
     format!("kuma-dp reload --pid {}", machine.pid("dp"))

@@ -3,6 +3,7 @@
 mod changes;
 mod helm;
 mod job;
+pub(super) mod releases;
 mod shop;
 mod traffic;
 

@@ -40,6 +40,7 @@ pub(crate) const CASES: &[Case] = &[
     Case::new("cni", OwnCluster(|cluster| Box::pin(super::cni::all(cluster)))),
     Case::new("lifecycle", OwnCluster(|cluster| Box::pin(super::lifecycle::all(cluster)))),
     Case::new("manual", OwnCluster(|cluster| Box::pin(super::manual::get_started(cluster)))),
+    Case::new("upgrade", OwnCluster(|cluster| Box::pin(super::lifecycle::releases::upgrade_and_roll_back(cluster)))),
     Case::new("zones", OwnCluster(|cluster| Box::pin(super::zones::cluster_and_machines(cluster)))),
     // Last, because the deletion of its namespaces slows the cluster down.
     Case::new("large-sidecar", Meshed(|ns| Box::pin(super::probes::sidecar::large(ns)))),

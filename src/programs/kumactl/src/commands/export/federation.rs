@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use model::kinds::mesh_trust::rollout::{TRUSTED_ZONE, is_rollout_label};
 use model::kinds::references::identity_of_authority_secret;
 use model::kinds::secret::ADMIN_USER_TOKEN;
@@ -11,24 +11,16 @@ use model::{KdsFlags, Key, Kind, registry};
 use serde_json::{Map, Value};
 
 use super::resource_name;
-use crate::client::Client;
-
-/// The part of `GET /config` that an export needs.
-#[derive(serde::Deserialize)]
-struct Settings {
-    mode: Option<String>,
-}
+use crate::client::{Client, ServerSettings};
 
 /// Leaves out what other zones have sent, and unless `with_keys` is set, the keys that the control plane has generated.
 ///
 /// # Errors
 /// If the control plane does not tell its mode.
 pub(super) async fn leave_out(resources: &mut Vec<(Kind, Value)>, with_keys: bool, client: &Client) -> Result<()> {
-    let settings: Settings =
-        client.fetch("/config").await.context("could not ask whether the control plane is global")?;
+    let settings = ServerSettings::fetch(client).await?;
     let count = resources.len();
-    resources
-        .retain(|(kind, document)| !is_from_other_zone(*kind, document, settings.mode.as_deref() == Some("global")));
+    resources.retain(|(kind, document)| !is_from_other_zone(*kind, document, settings.is_global()));
     if let left_out @ 1.. = count - resources.len() {
         eprintln!("WARNING: {left_out} resources are not exported, because other zones have sent them.");
     }

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::query::{ListQuery, next_page_note};
 use crate::cli::Format;
-use crate::client::{ApiError, Client, DecodeError, Json, is_unknown_path, query_string};
+use crate::client::{ApiError, Client, DecodeError, Json, ServerSettings, is_unknown_path, query_string};
 use crate::output::faults::format_resource;
 use crate::output::table::{self, Fit};
 use crate::output::{ago, optional};
@@ -36,25 +36,6 @@ struct ZoneSettings {
 #[derive(Deserialize)]
 struct StoreSettings {
     r#type: String,
-}
-
-/// The part of `GET /config` that names the zone of a control plane.
-#[derive(Deserialize)]
-struct OwnSettings {
-    mode: String,
-    multizone: MultizoneSettings,
-}
-
-#[derive(Deserialize)]
-struct MultizoneSettings {
-    zone: OwnZoneSettings,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct OwnZoneSettings {
-    name: String,
-    global_address: String,
 }
 
 const OVERVIEW_HEADERS: [&str; 6] =
@@ -110,8 +91,8 @@ pub(crate) async fn table(query: &ListQuery<'_>, client: &Client) -> Result<Stri
 ///
 /// `None` also if the user may not read the settings. The status of the zone is then `Unknown`.
 async fn fetch_standalone_zone(client: &Client) -> Option<String> {
-    let OwnSettings { mode, multizone: MultizoneSettings { zone } } = client.fetch("/config").await.ok()?;
-    (mode != "global" && zone.global_address.is_empty()).then_some(zone.name)
+    let settings = ServerSettings::fetch(client).await.ok()?;
+    (!settings.is_global() && settings.zone().global_address.is_empty()).then(|| settings.zone().name.clone())
 }
 
 /// The same table from the states alone, for `kumactl status`.

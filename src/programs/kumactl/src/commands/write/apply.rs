@@ -19,7 +19,7 @@ use crate::key_values;
 use crate::manifests::{self, Manifest, SourceFile};
 use crate::output::resource_yaml;
 
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates or replaces the resources in a file: all of them, or none.
 ///

@@ -18,6 +18,8 @@ use crate::{key_values, manifests, output};
 /// How long a write waits for its preview. It may be urgent.
 const WARNING_TIMEOUT: Duration = Duration::from_secs(5);
 
+const UNKNOWN: &str = "Warning: it is not known whether this breaks calls or closes open connections";
+
 /// The writes would change something. As in `kubectl diff`, that is exit code 1, and errors have code 2.
 #[derive(Debug, thiserror::Error)]
 #[error("there are differences")]
@@ -76,18 +78,19 @@ pub(super) async fn dry_run(request: &WriteRequest, client: &Client) -> Result<(
 
 /// Says which calls the writes break, and which open connections they close. It never prevents them.
 pub(super) async fn warn_of_disruption(request: &WriteRequest, client: &Client) {
-    const UNKNOWN: &str = "Warning: it is not known whether this breaks calls or closes open connections";
     let report = async { preview(request, client).await?.decode::<PreviewReport>() };
     match tokio::time::timeout(WARNING_TIMEOUT, report).await {
-        Ok(Ok(PreviewReport { effects, unknown, .. })) => {
-            effects.meshes.iter().flat_map(preview_text::warning_lines).for_each(|line| eprintln!("{line}"));
-            for peer in &unknown {
-                eprintln!("{UNKNOWN}{}, which does not answer", in_zone(peer.zone()));
-            }
-        }
+        Ok(Ok(report)) => print_warnings(&report),
         // Kuma has no previews, and the write itself reports other errors.
         Ok(Err(_)) => {}
         Err(_) => eprintln!("{UNKNOWN}: the preview takes more than {WARNING_TIMEOUT:?}; `kumactl diff` waits for it"),
+    }
+}
+
+pub(super) fn print_warnings(PreviewReport { effects, unknown, .. }: &PreviewReport) {
+    effects.meshes.iter().flat_map(preview_text::warning_lines).for_each(|line| eprintln!("{line}"));
+    for peer in unknown {
+        eprintln!("{UNKNOWN}{}, which does not answer", in_zone(peer.zone()));
     }
 }
 

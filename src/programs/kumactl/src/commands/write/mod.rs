@@ -4,6 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod delete;
 pub(crate) mod diff;
 pub(crate) mod history;
+pub(crate) mod mtls;
 mod preview_text;
 pub(crate) mod rollback;
 mod send;

@@ -1,18 +1,17 @@
 //! Helm takes the installation over, and upgrades it.
 
-use std::path::Path;
-
 use anyhow::Result;
 
 use super::shop::Shop;
 
+pub(super) const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../deploy/charts/kuma");
+
 /// The control plane is upgraded under traffic; before that, a Job of the chart updates the definitions. Then the
 /// injector has Pods of its own, and the mesh an egress.
 pub(super) async fn upgrade(shop: &Shop<'_>) -> Result<()> {
-    let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../deploy/charts/kuma").display().to_string();
     let before = shop.tally().await?;
     // What kubectl has written belongs to it as well.
-    let common = ["kuma", &chart, "--namespace=kuma-system", "--force-conflicts", "--wait", "--timeout=180s"];
+    let common = ["kuma", CHART, "--namespace=kuma-system", "--force-conflicts", "--wait", "--timeout=180s"];
     let adopt = ["upgrade", "--install", "--take-ownership"];
     shop.cluster.helm(&[&adopt[..], &common[..]].concat()).await?;
     shop.cluster.say("Helm has taken the installation over");

@@ -1,0 +1,31 @@
+//! `kumactl install mtls` in a mesh that has traffic.
+
+use fleet::resources::{identity, orders_in};
+use fleet::{Fleet, until};
+
+use super::assert_refused;
+use crate::applications::connections::{assert_lossless, start_load};
+
+#[test]
+fn one_command_turns_on_mtls_and_breaks_no_call() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, "");
+    fleet.server("cp", "server");
+    let client = fleet.client("cp", "client", &[orders_in("default")]);
+    start_load(&client, "new=127.0.0.1:20001 kept=127.0.0.1:20001");
+    assert_refused(&cp, "kumactl install mtls --mesh defualt", "did you mean");
+    assert_refused(&cp, "kumactl install mtls", "add --allow-all");
+    assert!(cp.sh("kumactl install mtls --dry-run").contains("MeshIdentity"));
+    assert_eq!(cp.api("/meshes/default/meshidentities")["total"], 0);
+
+    println!("{}", cp.sh("kumactl install mtls --allow-all 2>&1"));
+    assert_ne!(cp.run("curl -f server.example:8080").code, 0, "plaintext is refused");
+    until("calls are encrypted", || {
+        client.admin("/stats?filter=orders.*ssl.handshake").lines().any(|it| !it.ends_with(": 0"))
+    });
+    assert_lossless(&client);
+    assert!(cp.sh("kumactl install mtls --allow-all").contains("Unchanged"));
+
+    cp.apply(&[identity("identity")]);
+    assert_refused(&cp, "kumactl install mtls", "already has the MeshIdentity");
+}
