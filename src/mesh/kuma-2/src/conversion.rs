@@ -6,6 +6,7 @@ use model::input::{kind_hint, kind_successor};
 use model::registry;
 use serde_json::Value;
 
+use crate::difference::ConversionDifference;
 use crate::input::cluster::ClusterObjects;
 use crate::input::inventory::Inventory;
 use crate::input::source::{OldResource, is_foreign};
@@ -14,15 +15,15 @@ use crate::kinds::{
 };
 use crate::output::draft::unchanged_object;
 use crate::output::job::ResourceJob;
-use crate::output::precedence;
+use crate::output::{precedence, withholding};
 use crate::permissions;
-use crate::report::{Conversion, ConversionNotice, Result, refuse};
+use crate::report::{Conversion, ConversionNotice, Result, WithheldPart, refuse};
 
 /// Converts resources in the universal or the Kubernetes form; each result has the form of its source.
 ///
 /// `documents` should have all resources of their meshes, and on Kubernetes also the Services and workloads.
 /// `system_namespace` is that of the control plane.
-pub fn convert_resources(documents: &[Value], system_namespace: &str) -> Conversion {
+pub fn convert_resources(documents: &[Value], system_namespace: &str, accepted: &[ConversionDifference]) -> Conversion {
     let (foreign, own): (Vec<_>, Vec<_>) = documents.iter().partition(|document| is_foreign(document));
     let cluster = ClusterObjects::read(&foreign);
     let resources: Vec<_> = own.iter().map(|document| OldResource::read(document, system_namespace)).collect();
@@ -37,20 +38,27 @@ pub fn convert_resources(documents: &[Value], system_namespace: &str) -> Convers
     for mesh in resources.iter().map(|old| old.mesh.as_str()).collect::<BTreeSet<_>>() {
         let inventory = Inventory::new(mesh, &resources, &cluster);
         let written = resources.iter().filter(|old| old.mesh == mesh && !old.is_generated());
-        let mut jobs: Vec<_> = written.map(|old| ResourceJob::new(old, &inventory)).collect();
+        let mut jobs: Vec<_> = written.map(|old| ResourceJob::new(old, &inventory, accepted)).collect();
         convert_mesh(&inventory, &mut jobs);
-        let refused = jobs.iter().filter(|job| job.refusal.is_some() && job.old.may_restrict_access());
-        let causes: BTreeSet<_> = refused.map(|job| job.old.to_string()).chain(global_causes.clone()).collect();
+        let mut withheld = withholding::decide(&jobs);
+        let whole = WithheldPart::Mesh(mesh.to_owned());
+        let mut causes = withheld.remove(&whole).unwrap_or_default();
+        causes.extend(global_causes.clone());
         if causes.is_empty() {
-            conversion.documents.extend(documents_of(&jobs));
+            let kept = jobs.iter().filter(|job| !withheld.contains_key(&WithheldPart::Resource(job.old.to_string())));
+            conversion.documents.extend(documents_of(kept));
+            conversion.withheld.append(&mut withheld);
         } else if mesh.is_empty() {
             global_causes = causes;
         } else {
-            conversion.withheld.insert(mesh.to_owned(), causes);
+            conversion.withheld.insert(whole, causes);
         }
-        for ResourceJob { old, warnings, omitted, refusal, .. } in jobs {
+        for ResourceJob { old, warnings, omitted, refusal, acceptance, .. } in jobs {
             let notice = |violation| ConversionNotice::new(old, violation);
             conversion.warnings.extend(warnings.into_iter().filter(|_| refusal.is_none()).map(notice));
+            for (difference, place) in acceptance.used.into_iter().filter(|_| refusal.is_none()) {
+                conversion.accepted.entry(difference).or_default().push(notice(place));
+            }
             conversion.refusals.extend(refusal.into_iter().chain(omitted).map(notice));
         }
     }
@@ -86,7 +94,6 @@ fn convert_mesh(inventory: &Inventory<'_>, jobs: &mut [ResourceJob<'_>]) {
         });
     }
     precedence::check(jobs);
-    gateway::withhold_incomplete(jobs);
 }
 
 fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
@@ -112,6 +119,10 @@ fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
         "HealthCheck" => resilience::health_check(job),
         "RateLimit" => resilience::rate_limit(job),
         "FaultInjection" => resilience::fault_injection(job),
+        "MeshOPA" | "OPAPolicy" => refuse(
+            "",
+            "proxies do not include OPA: run it as a service, and replace this policy with a MeshExternalAuthorization",
+        ),
         "Secret" | "GlobalSecret" | "ContainerPatch" if old.is_object => {
             unchanged_object(old).map(|object| job.unchanged = Some(object))
         }
@@ -134,9 +145,9 @@ fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
 }
 
 /// Several resources can need the same new one, such as the MeshService of a subset. It is returned once.
-fn documents_of(jobs: &[ResourceJob<'_>]) -> Vec<Value> {
+fn documents_of<'a>(jobs: impl Iterator<Item = &'a ResourceJob<'a>>) -> Vec<Value> {
     let (mut seen, mut documents) = (BTreeSet::new(), Vec::new());
-    for job in jobs.iter().filter(|job| job.refusal.is_none()) {
+    for job in jobs.filter(|job| job.refusal.is_none()) {
         let drafts = job.drafts.iter().filter(|draft| seen.insert((draft.kind, &draft.name, &draft.namespace)));
         documents.extend(drafts.map(|draft| draft.document(job.old)).chain(job.unchanged.clone()));
     }

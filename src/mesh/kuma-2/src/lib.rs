@@ -3,10 +3,11 @@
 //! A mesh is converted as a whole, because policies refer to ports, protocols and service accounts in other resources.
 //! `input` reads the documents and lists the proxies, `kinds` and `permissions` write drafts, and `output` validates them.
 //!
-//! The result never allows a call that the input denied. What cannot be expressed is refused, and if a refused resource
-//! restricts access, nothing of its mesh is in the result.
+//! The result allows no call that the input denied, unless the user accepts a `difference`. What cannot be expressed is
+//! refused, and what could allow more calls without a refused resource is withheld.
 
 mod conversion;
+mod difference;
 mod helm_values;
 mod input;
 mod kinds;
@@ -15,5 +16,6 @@ mod permissions;
 mod report;
 
 pub use conversion::convert_resources;
+pub use difference::{ConversionDifference, ParseDifferenceError};
 pub use helm_values::convert_values;
-pub use report::{Conversion, ConversionNotice};
+pub use report::{Conversion, ConversionNotice, WithheldPart};

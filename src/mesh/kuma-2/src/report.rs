@@ -6,6 +6,8 @@ use std::fmt;
 use model::Violation;
 use serde_json::Value;
 
+use crate::difference::ConversionDifference;
+
 /// Converted documents, and all that the user must know about them.
 #[derive(Debug, Default)]
 pub struct Conversion {
@@ -15,13 +17,33 @@ pub struct Conversion {
     pub refusals: Vec<ConversionNotice>,
     /// What was converted, but behaves differently or needs another step.
     pub warnings: Vec<ConversionNotice>,
-    /// Meshes that are left out of `documents`, with the refused resources that restrict access in them.
-    pub withheld: BTreeMap<String, BTreeSet<String>>,
+    /// Where the result has the differences that the user has accepted.
+    pub accepted: BTreeMap<ConversionDifference, Vec<ConversionNotice>>,
+    /// What is left out of `documents`, with the refused resources without which it could allow more calls.
+    pub withheld: BTreeMap<WithheldPart, BTreeSet<String>>,
     /// How many documents of each kind need no conversion: generated resources, and objects that are not Kuma's.
     pub skipped: BTreeMap<String, usize>,
 }
 
-/// A refusal or a warning.
+/// A part of the input that depends on a refused resource.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WithheldPart {
+    /// All resources of the mesh with this name.
+    Mesh(String),
+    /// One resource, named as in a [`ConversionNotice`].
+    Resource(String),
+}
+
+impl fmt::Display for WithheldPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mesh(name) => write!(f, "the mesh {name}"),
+            Self::Resource(resource) => f.write_str(resource),
+        }
+    }
+}
+
+/// A refusal, a warning or an accepted difference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversionNotice {
     /// The kind and the name, such as `TrafficRoute default/canary`.

@@ -64,9 +64,12 @@ async fn a_converted_mesh_keeps_its_identities_permissions_and_canary() -> Resul
     }
     let (code, _, errors) = kumactl.run(&["apply", "-f", "-"], &input).await?;
     assert!(code == Some(1) && errors.contains("kumactl convert"), "{errors}");
-    let with_unknown_kind = format!("{input}---\n{{type: MeshOPA, mesh: old, name: a}}");
+    let with_unknown_kind = format!("{input}---\n{{type: MeshFirewall, mesh: old, name: a}}");
     let (code, output, errors) = kumactl.run(&["convert", "--partial", "-f", "-"], &with_unknown_kind).await?;
-    assert!(code == Some(1) && output.is_empty() && errors.contains("Refused: MeshOPA old/a"), "{output}{errors}");
+    assert!(code == Some(1) && output.is_empty() && errors.contains("Refused: MeshFirewall old/a"), "{output}{errors}");
+    let constrained = "{type: Mesh, name: a, constraints: {dataplaneProxy: {requirements: [{tags: {a: b}}]}}}";
+    let (code, _, errors) = kumactl.run(&["convert", "--accept", "no-constraints", "-f", "-"], constrained).await?;
+    assert!(code == Some(0) && errors.contains("Accepted no-constraints"), "{errors}");
 
     let (code, output, errors) = kumactl.run(&["convert", "-f", "-"], &input).await?;
     assert_eq!(code, Some(0), "{errors}");

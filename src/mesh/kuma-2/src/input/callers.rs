@@ -10,6 +10,7 @@ use super::inventory::Inventory;
 use super::selectors::OldRef;
 use super::source::OldResource;
 use super::tags::{ANY, KnownProxy, PROTOCOL, SERVICE, without_any_service};
+use crate::difference::{Acceptance, ConversionDifference};
 use crate::report::{Result, refuse};
 
 /// Clients by their SPIFFE ID. Two sets are disjoint, or one covers the other.
@@ -20,6 +21,13 @@ pub(crate) enum CallerSet {
     Exact(String),
 }
 
+/// What a rule does to its clients. Leaving clients out is safe only for an allow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RuleEffect {
+    Allow,
+    Other,
+}
+
 impl CallerSet {
     pub(crate) fn all(inventory: &Inventory<'_>) -> Self {
         Self::Prefix(format!("spiffe://{}/", inventory.mesh))
@@ -28,28 +36,37 @@ impl CallerSet {
     /// The clients of an item of `from`.
     pub(crate) fn from_reference(
         inventory: &Inventory<'_>,
+        acceptance: &mut Acceptance<'_>,
         old: &OldResource,
         field: &str,
         reference: &Value,
+        effect: RuleEffect,
     ) -> Result<Vec<Self>> {
         let reference = OldRef::read(old, field, reference)?;
         let tags = reference.selected_tags(field)?;
         if !reference.proxy_types.is_empty() || tags.values().any(|value| value == ANY) {
             return refuse(field, "proxyTypes and \"*\" did not select clients: use kind Mesh, or name the services");
         }
-        Self::from_tags(inventory, field, &tags)
+        Self::from_tags(inventory, acceptance, field, &tags, effect)
     }
 
-    pub(crate) fn from_tags(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
-        let tags = without_any_service(tags);
+    pub(crate) fn from_tags(
+        inventory: &Inventory<'_>,
+        acceptance: &mut Acceptance<'_>,
+        field: &str,
+        tags: &Labels,
+        effect: RuleEffect,
+    ) -> Result<Vec<Self>> {
+        let mut tags = without_any_service(tags);
         let is_known = |key: &str| key == SERVICE || inventory.has_kubernetes && key != ZONE && key != PROTOCOL;
-        if let Some((key, _)) = tags.iter().find(|(key, value)| *value == ANY || !is_known(key)) {
-            return refuse(
-                field,
-                format!(
-                    "a SPIFFE ID does not have the tag {key}: select the clients only by their service, and give them one of their own if needed"
-                ),
-            );
+        for (key, _) in tags.clone().iter().filter(|(key, value)| *value == ANY || !is_known(key)) {
+            let reason = format!("a SPIFFE ID does not have the tag {key}");
+            let remedy = "select the clients only by their service, and give them one of their own if needed";
+            if !tags.contains_key(SERVICE) {
+                return refuse(field, format!("{reason}: {remedy}"));
+            }
+            acceptance.require(ConversionDifference::SharedIdentity, field, reason, remedy)?;
+            tags.remove(key);
         }
         let only = |key: &str| tags.get(key).filter(|_| tags.len() == 1);
         if tags.is_empty() {
@@ -60,34 +77,38 @@ impl CallerSet {
             inventory.check_workload(field, service)?;
             Ok(vec![Self::Exact(inventory.workload_id(service))])
         } else {
-            Self::from_pods(inventory, field, &tags)
+            Self::from_pods(inventory, acceptance, field, &tags, effect)
         }
     }
 
-    /// The service accounts of the Pods with these tags, if no other Pod uses them.
-    fn from_pods(inventory: &Inventory<'_>, field: &str, tags: &Labels) -> Result<Vec<Self>> {
+    /// The service accounts of the Pods with these tags.
+    fn from_pods(
+        inventory: &Inventory<'_>,
+        acceptance: &mut Acceptance<'_>,
+        field: &str,
+        tags: &Labels,
+        effect: RuleEffect,
+    ) -> Result<Vec<Self>> {
         let has_tags = |proxy: &&KnownProxy| {
             tags.iter().all(|(key, value)| proxy.inbounds.iter().any(|(_, own)| own.get(key) == Some(value)))
         };
         let (selected, others): (Vec<_>, Vec<_>) = inventory.proxies.iter().partition(has_tags);
         let ids: BTreeSet<_> = selected.iter().map(|proxy| inventory.spiffe_id(proxy)).collect();
         if ids.is_empty() {
-            return refuse(
-                field,
-                format!(
-                    "no Pod of the input has the tags {tags:?}, so their service account is unknown: {}",
-                    inventory.advice()
-                ),
-            );
+            let reason = format!("no Pod of the input has the tags {tags:?}, so their service account is unknown");
+            if effect != RuleEffect::Allow {
+                return refuse(field, format!("{reason}: {}", inventory.advice()));
+            }
+            acceptance.require(ConversionDifference::UnknownClients, field, reason, inventory.advice())?;
         }
-        if let Some(other) = others.iter().find(|proxy| ids.contains(&inventory.spiffe_id(proxy))) {
-            let (id, name) = (inventory.spiffe_id(other), &other.workload);
-            return refuse(
-                field,
-                format!(
-                    "these clients would share the identity {id} with {name}: give them a service account of their own"
-                ),
-            );
+        for id in &ids {
+            let sharing = others.iter().filter(|proxy| inventory.spiffe_id(proxy) == *id);
+            let names = Vec::from_iter(BTreeSet::from_iter(sharing.map(|proxy| proxy.workload.as_str())));
+            if !names.is_empty() {
+                let reason = format!("these clients share the identity {id} with {}", names.join(", "));
+                let remedy = "give them a service account of their own";
+                acceptance.require(ConversionDifference::SharedIdentity, field, reason, remedy)?;
+            }
         }
         Ok(ids.into_iter().map(Self::Exact).collect())
     }

@@ -33,6 +33,12 @@ pub(crate) fn items(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Whether an object at any depth has a field with this name.
+pub(crate) fn has_field(value: &Value, name: &str) -> bool {
+    let mut inner = value.as_object().into_iter().flat_map(|fields| fields.values()).chain(items(value));
+    value.get(name).is_some() || inner.any(|inner| has_field(inner, name))
+}
+
 /// Removes the value at a path, and the objects on that path that are then empty.
 pub(crate) fn take(value: &mut Value, path: &str) -> Option<Value> {
     let fields = value.as_object_mut()?;

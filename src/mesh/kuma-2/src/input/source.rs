@@ -7,7 +7,7 @@ use model::{Form, Labels, Scope, Timestamp, Violation, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::fields::{decode, move_all, take, take_as, with_camel_case, without_nulls};
+use super::fields::{decode, has_field, move_all, take, take_as, with_camel_case, without_nulls};
 use crate::report::{Result, refuse};
 
 /// A resource of Kuma 2.x.
@@ -151,7 +151,9 @@ impl OldResource {
             // Clients apply routes, and the permissions of a destination hold with or without them.
             "HTTPRoute", "TCPRoute", "TrafficRoute",
         ];
-        !self.is_for_builtin_gateway() && !OTHERS.contains(&self.kind.trim_start_matches("Mesh"))
+        let kind = self.kind.trim_start_matches("Mesh");
+        let only_slows_calls = kind == "FaultInjection" && self.malformed.is_none() && !has_field(&self.spec, "abort");
+        !self.is_for_builtin_gateway() && !OTHERS.contains(&kind) && !only_slows_calls
     }
 
     pub(crate) fn is_for_builtin_gateway(&self) -> bool {

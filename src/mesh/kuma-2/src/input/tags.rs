@@ -5,6 +5,8 @@ use serde_json::Value;
 
 pub(crate) const SERVICE: &str = "kuma.io/service";
 pub(crate) const PROTOCOL: &str = "kuma.io/protocol";
+/// The default service tag of the metrics port.
+pub(crate) const METRICS_SERVICE: &str = "dataplane-metrics";
 /// The value in a selector that matches every value.
 pub(crate) const ANY: &str = "*";
 

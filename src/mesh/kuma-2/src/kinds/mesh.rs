@@ -6,7 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::services::data_source;
-use super::telemetry;
+use super::{telemetry, vault};
+use crate::difference::ConversionDifference;
 use crate::input::fields::{decode, items, move_all, take, take_as};
 use crate::output::job::ResourceJob;
 use crate::report::{Result, refuse};
@@ -63,16 +64,20 @@ struct Routing {
 pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
     let mut mesh: Mesh = decode("", &job.old.spec)?;
     if move_all("", mesh.constraints, &[]).is_err() {
-        return refuse(
+        job.acceptance.require(
+            ConversionDifference::NoConstraints,
             "constraints",
-            "only tokens now decide which proxies join a mesh: issue them with --workload, then remove this field",
-        );
+            "only tokens now decide which proxies join a mesh",
+            "issue them with --workload, then remove this field",
+        )?;
     }
     if mesh.routing.default_forbid_mesh_external_service_access {
-        return refuse(
+        job.acceptance.require(
+            ConversionDifference::ExternalServiceAccess,
             "routing.defaultForbidMeshExternalServiceAccess",
-            "permissions for the whole mesh now also apply to external services: write a deny for the zone egress, then remove this field",
-        );
+            "permissions for the whole mesh now also apply to external services",
+            "write a deny for the zone egress, then remove this field",
+        )?;
     }
     if let Some(skipped) =
         mesh.skip_creating_initial_policies.as_mut().filter(|kinds| kinds.iter().any(|kind| kind == "*"))
@@ -158,17 +163,23 @@ fn mtls(job: &mut ResourceJob<'_>, mtls: Mtls) -> Result<()> {
     }
     let expiration: Option<String> = take_as("mtls.backends.dpCert", &mut backend.dp_cert, "rotation.expiration")?;
     move_all("mtls.backends.dpCert", backend.dp_cert.take(), &[])?;
-    let ca = ca(job, &mut backend)?;
-    let bundled = json!({
-        "autogenerate": ca.is_none().then(|| json!({"enabled": true})),
-        "ca": ca,
-        "insecureAllowSelfSigned": true,
-        "certificateParameters": expiration.map(|text| json!({"expiry": go_duration(&text).unwrap_or(text)})),
-    });
+    let parameters = json!(expiration.map(|text| json!({"expiry": go_duration(&text).unwrap_or(text)})));
+    let provider = if backend.r#type == "vault" {
+        vault::build_provider(job, backend.conf.take(), parameters)?
+    } else {
+        let ca = ca(job, &mut backend)?;
+        let bundled = json!({
+            "autogenerate": ca.is_none().then(|| json!({"enabled": true})),
+            "ca": ca,
+            "insecureAllowSelfSigned": true,
+            "certificateParameters": parameters,
+        });
+        json!({"type": "Bundled", "bundled": bundled})
+    };
     let spec = json!({
         "selector": {"dataplane": {"matchLabels": {}}},
         "spiffeID": {"trustDomain": inventory.mesh, "path": inventory.path_template()},
-        "provider": {"type": "Bundled", "bundled": bundled},
+        "provider": provider,
     });
     add_policy(job, registry::MESH_IDENTITY, &backend.name, spec);
     if backend.mode == Mode::Permissive {
@@ -198,16 +209,10 @@ fn ca(job: &mut ResourceJob<'_>, backend: &mut CaBackend) -> Result<Option<Value
             }
             json!({"cert": {"secret": cert}, "key": {"secret": key}})
         }
-        "vault" => {
-            return refuse(
-                "mtls.backends.type",
-                "\"vault\" is not converted: use builtin, and then give the MeshIdentity the extension vault",
-            );
-        }
         other => {
             return refuse(
                 "mtls.backends.type",
-                format!("{other:?} is not supported: use builtin, or provided with an intermediate CA"),
+                format!("{other:?} is not supported: use builtin, vault, or provided with an intermediate CA"),
             );
         }
     };

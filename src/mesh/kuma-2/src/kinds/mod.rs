@@ -11,3 +11,4 @@ pub(crate) mod services;
 pub(crate) mod target_ref_policy;
 pub(crate) mod telemetry;
 pub(crate) mod traffic_route;
+mod vault;

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::selector_policy::{add_for_clients, add_for_inbounds};
+use crate::difference::ConversionDifference;
 use crate::input::fields::{Moves, decode, get_mut, move_all, pascal_case, put, take, take_as};
 use crate::output::job::ResourceJob;
 use crate::report::Result;
@@ -132,10 +133,22 @@ pub(crate) fn health_check(job: &mut ResourceJob<'_>) -> Result<()> {
             decode::<Vec<Value>>(field, list)?.into_iter().map(|item| decode(field, &move_all(field, item, &moves)?));
         *list = header_changes(&headers.collect::<Result<Vec<_>>>()?, true);
     }
+    remove_panic_threshold(job, "conf", &mut conf)?;
     if conf["http"].is_null() && conf["tcp"].is_null() {
         put(&mut conf, "tcp", json!({}));
     }
     add_for_clients(job, registry::MESH_HEALTH_CHECK, &conf)
+}
+
+/// Its successor is a part of outlier detection, which would also eject endpoints.
+pub(super) fn remove_panic_threshold(job: &mut ResourceJob<'_>, field: &str, conf: &mut Value) -> Result<()> {
+    let Some(threshold) = take(conf, "healthyPanicThreshold") else { return Ok(()) };
+    job.acceptance.require(
+        ConversionDifference::NoPanicThreshold,
+        &format!("{field}.healthyPanicThreshold"),
+        format!("a MeshHealthCheck cannot set the threshold {threshold}"),
+        "move it to outlierDetection of a MeshCircuitBreaker",
+    )
 }
 
 pub(crate) fn rate_limit(job: &mut ResourceJob<'_>) -> Result<()> {

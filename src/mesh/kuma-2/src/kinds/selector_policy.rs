@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::destinations;
-use crate::input::callers::CallerSet;
+use crate::input::callers::{CallerSet, RuleEffect};
 use crate::input::fields::decode;
 use crate::input::selectors::{Configured, ConnectionPolicy, OldRank, ProxyTarget, TagSelector};
 use crate::input::tags::PROTOCOL;
@@ -65,7 +65,14 @@ pub(super) fn add_for_destination(
 pub(super) fn add_for_inbounds(job: &mut ResourceJob<'_>, kind: Kind, conf: &Value) -> Result<()> {
     let (policy, mut callers) = (ConnectionPolicy::read(job.old)?, Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
-        callers.extend(CallerSet::from_tags(job.inventory, &format!("sources[{i}]"), &source.tags)?);
+        let field = format!("sources[{i}]");
+        callers.extend(CallerSet::from_tags(
+            job.inventory,
+            &mut job.acceptance,
+            &field,
+            &source.tags,
+            RuleEffect::Other,
+        )?);
     }
     let rule = json!({"matches": matches(job, "sources", &callers)?, "default": conf});
     for (i, destination) in policy.destinations.iter().enumerate() {

@@ -6,6 +6,7 @@ use model::{Labels, registry};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::difference::ConversionDifference;
 use crate::input::fields::{decode, get_mut, items, put, take, take_as};
 use crate::input::inventory::Inventory;
 use crate::input::selectors::{Configured, OldRef, ProxyTarget};
@@ -75,12 +76,12 @@ pub(super) fn data_source(field: &str, source: &Value) -> Result<Value> {
 pub(crate) fn external_service(job: &mut ResourceJob<'_>) -> Result<()> {
     let ExternalService { networking, mut tags } = decode("", &job.old.spec)?;
     if let Some(permission) = restricting_permission(job.inventory, &tags) {
-        return refuse(
+        job.acceptance.require(
+            ConversionDifference::ExternalServiceAccess,
             "",
-            format!(
-                "{permission} decides who may call it, and would not apply: write a MeshExternalService, and a permission for the zone egress that matches its sni"
-            ),
-        );
+            format!("{permission} no longer decides who may call it"),
+            "write a MeshExternalService, and a permission for the zone egress that matches its sni",
+        )?;
     }
     let protocol = tags.remove(PROTOCOL).unwrap_or("tcp".into());
     let Some(name) = tags.remove(SERVICE) else { return refuse("tags", format!("{SERVICE} is missing")) };

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::traffic_route::any_request;
-use super::{destinations, proxy_patch, selector_policy, telemetry};
-use crate::input::callers::CallerSet;
+use super::{destinations, proxy_patch, resilience, selector_policy, telemetry};
+use crate::input::callers::{CallerSet, RuleEffect};
 use crate::input::fields::{get_mut, items, items_mut, pascal_case, put, take, take_as};
 use crate::input::selectors::{Configured, OldRank, OldRef, OldRefKind, ProxyTarget};
 use crate::input::tags::ClusterTag;
@@ -80,7 +80,14 @@ fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<V
     let (mut rules, mut earlier) = (Vec::new(), Vec::<CallerSet>::new());
     for (i, item) in from.into_iter().enumerate() {
         let field = format!("spec.from[{i}]");
-        let callers = CallerSet::from_reference(job.inventory, job.old, &field, &item.target_ref)?;
+        let callers = CallerSet::from_reference(
+            job.inventory,
+            &mut job.acceptance,
+            job.old,
+            &field,
+            &item.target_ref,
+            RuleEffect::Other,
+        )?;
         if callers.iter().any(|set| earlier.iter().any(|other| set != other && set.covers(other))) {
             return refuse(
                 &field,
@@ -172,6 +179,9 @@ fn conf(job: &mut ResourceJob<'_>, field: &str, item: &mut Value) -> Result<()> 
             put(backend, "type", pascal_case(&name));
         }
         telemetry::open_telemetry(job, &format!("{field}.default.backends[{i}]"), backend)?;
+    }
+    if job.old.kind == "MeshHealthCheck" {
+        resilience::remove_panic_threshold(job, &format!("{field}.default"), conf)?;
     }
     for path in ["loadBalancer.ringHash", "loadBalancer.maglev"] {
         if conf["hashPolicies"].is_null()

@@ -6,8 +6,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::selector_policy::{add_for_clients, add_for_proxies};
+use crate::difference::ConversionDifference;
 use crate::input::fields::{decode, move_all, put, take, take_as};
+use crate::input::tags::{METRICS_SERVICE, SERVICE};
 use crate::output::job::ResourceJob;
+use crate::permissions::{MetricsReaders, find_metrics_readers};
 use crate::report::{Result, refuse};
 
 /// `metrics`, `tracing` or `logging` of a Mesh.
@@ -78,12 +81,13 @@ pub(super) fn metrics(job: &mut ResourceJob<'_>, section: &Value) -> Result<Opti
         Some("disabled") => Value::Null,
         None if conf.skip_mtls => Value::Null,
         _ if job.inventory.has_mtls() == Some(false) => Value::Null,
-        _ => {
-            return refuse(
-                field,
-                "permissions no longer decide who may read metrics: set tls.mode to disabled, or write a MeshMetric with tls.mode ActiveMTLSBackend, which admits every proxy of the mesh",
-            );
+        None | Some("activeMTLSBackend") => {
+            if !check_readers(job, field, &conf.tags)? {
+                return Ok(None);
+            }
+            json!({"mode": "ActiveMTLSBackend"})
         }
+        Some(_) => return refuse(&format!("{field}.tls.mode"), "expected activeMTLSBackend, providedTLS or disabled"),
     };
     if !conf.tags.is_empty() {
         job.warn(field, "tags are left out: policies no longer select the metrics port");
@@ -105,6 +109,27 @@ pub(super) fn metrics(job: &mut ResourceJob<'_>, section: &Value) -> Result<Opti
         "backends": [{"type": "Prometheus", "prometheus": {"port": conf.port, "path": conf.path, "tls": tls}}],
     });
     Ok(Some((name, conf)))
+}
+
+/// Returns whether to serve metrics over mTLS, which now admits every proxy of the mesh.
+fn check_readers(job: &mut ResourceJob<'_>, field: &str, tags: &Labels) -> Result<bool> {
+    let mut require =
+        |reason, remedy| job.acceptance.require(ConversionDifference::MeshWideMetrics, field, reason, remedy);
+    match find_metrics_readers(job.inventory, tags.get(SERVICE).map_or(METRICS_SERVICE, String::as_str)) {
+        MetricsReaders::AllProxies => {}
+        MetricsReaders::Restricted => {
+            require("permissions no longer decide who may read metrics", "replace this backend with a MeshMetric")?
+        }
+        MetricsReaders::Nobody => {
+            if let Err(why) = require("no permission of the input lets a proxy read metrics", "the backend is left out")
+            {
+                job.warnings.push(why);
+                return Ok(false);
+            }
+        }
+    }
+    job.warn(field, "a scraper on another address needs https and a certificate that the mesh trusts");
+    Ok(true)
 }
 
 /// A backend had an effect only where a policy of `kind` used it.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::destinations;
 use super::resilience::{AddedHeader, header_changes};
 use super::selector_policy::{add_for_clients, add_for_destination};
+use crate::difference::ConversionDifference;
 use crate::input::fields::{decode, move_all, pascal_case, put, take_as};
 use crate::input::selectors::ConnectionPolicy;
 use crate::input::tags::{ANY, SERVICE, one_label};
@@ -79,7 +80,7 @@ struct RemovedHeader {
 pub(crate) fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
     let policy = ConnectionPolicy::read(job.old)?;
     let conf: Conf = decode("conf", &policy.conf)?;
-    check_order(&conf.http)?;
+    check_order(job, &conf.http)?;
     let unchanged = one_label(SERVICE, ANY);
     let mut backends = conf.destination.iter().chain(conf.split.iter().map(|split| &split.destination));
     let is_default = conf.http.is_empty() && backends.all(|tags| *tags == unchanged);
@@ -201,18 +202,18 @@ fn filters(field: &str, mut modify: Value) -> Result<Vec<Value>> {
 }
 
 /// The first matching item won. Now the most specific one wins, and the first only among equals.
-fn check_order(items: &[HttpItem]) -> Result<()> {
+fn check_order(job: &mut ResourceJob<'_>, items: &[HttpItem]) -> Result<()> {
     for (i, HttpItem { r#match: later, .. }) in items.iter().enumerate() {
         let loses = |earlier: &Match| {
             !earlier.excludes(later) && (later.rank() < earlier.rank() || later.converted() == earlier.converted())
         };
         if let Some(earlier) = items[..i].iter().position(|earlier| loses(&earlier.r#match)) {
-            return refuse(
+            job.acceptance.require(
+                ConversionDifference::RouteOrder,
                 &format!("conf.http[{i}]"),
-                format!(
-                    "would now win over item {earlier}: order the items by exact path, longer prefix, regular expression, then by method and number of headers"
-                ),
-            );
+                format!("now wins over item {earlier}"),
+                "order the items by exact path, longer prefix, regular expression, then by method and number of headers",
+            )?;
         }
     }
     Ok(())

@@ -6,6 +6,7 @@ use model::{Kind, Violation};
 use serde_json::Value;
 
 use super::draft::Draft;
+use crate::difference::{Acceptance, ConversionDifference};
 use crate::input::fields::without_nulls;
 use crate::input::inventory::Inventory;
 use crate::input::selectors::{OldProxyType, OldRank, OldRef};
@@ -19,6 +20,7 @@ pub(crate) struct ResourceJob<'a> {
     /// A document that needs no draft.
     pub(crate) unchanged: Option<Value>,
     pub(crate) warnings: Vec<Violation>,
+    pub(crate) acceptance: Acceptance<'a>,
     /// Refused parts without which the drafts allow no more than the resource did.
     pub(crate) omitted: Vec<Violation>,
     /// Why the whole resource is refused.
@@ -26,9 +28,14 @@ pub(crate) struct ResourceJob<'a> {
 }
 
 impl<'a> ResourceJob<'a> {
-    pub(crate) fn new(old: &'a OldResource, inventory: &'a Inventory<'a>) -> Self {
+    pub(crate) fn new(
+        old: &'a OldResource,
+        inventory: &'a Inventory<'a>,
+        accepted: &'a [ConversionDifference],
+    ) -> Self {
         let (drafts, warnings, omitted) = Default::default();
-        Self { old, inventory, drafts, unchanged: None, warnings, omitted, refusal: old.malformed.clone() }
+        let acceptance = Acceptance::new(accepted);
+        Self { old, inventory, drafts, unchanged: None, warnings, acceptance, omitted, refusal: old.malformed.clone() }
     }
 
     /// Runs a step, unless an earlier one has refused the resource.
@@ -74,11 +81,17 @@ impl<'a> ResourceJob<'a> {
             return Ok(Some(top));
         }
         let (field, proxies) = ("spec.targetRef.proxyTypes", &self.inventory.proxies);
-        if proxies.iter().any(|proxy| proxy.is_gateway) || proxies.is_empty() && self.old.may_restrict_access() {
-            return refuse(
-                field,
-                "a gateway is now a proxy like any other: label the proxies, and use kind Dataplane with labels",
-            );
+        let (reason, remedy) =
+            ("a gateway is now a proxy like any other", "label the proxies, and use kind Dataplane with labels");
+        let has_gateway = proxies.iter().any(|proxy| proxy.is_gateway);
+        // Leaving the policy out would also take it from built-in gateways.
+        let is_needed = gateways && has_gateway && !self.inventory.gateways.is_empty();
+        if is_needed || (has_gateway || proxies.is_empty()) && self.old.may_restrict_access() {
+            return refuse(field, format!("{reason}: {remedy}"));
+        }
+        if has_gateway {
+            self.acceptance.require(ConversionDifference::GatewaysAsSidecars, field, reason, remedy)?;
+            return Ok(sidecars.then_some(top));
         }
         let effect = if sidecars { "now applies to all proxies" } else { "is left out" };
         self.warn(field, format!("the input has no delegated gateway, so the policy {effect}"));

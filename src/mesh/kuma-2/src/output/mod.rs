@@ -3,3 +3,4 @@
 pub(crate) mod draft;
 pub(crate) mod job;
 pub(crate) mod precedence;
+pub(crate) mod withholding;

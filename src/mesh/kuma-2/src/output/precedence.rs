@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::draft::Draft;
 use super::job::ResourceJob;
+use crate::difference::ConversionDifference;
 use crate::input::fields::{decode, items, leaves};
 use crate::input::selectors::{OldRank, OldRef, OldRefKind, ProxyTarget};
 use crate::input::source::OldResource;
-use crate::report::refuse;
 
 /// One configuration in a new policy.
 struct Entry<'a> {
@@ -43,11 +43,20 @@ pub(crate) fn check(jobs: &mut [ResourceJob<'_>]) {
         }
     }
     for (job, other, difference) in found {
-        match difference {
-            Difference::Reversed => jobs[job].step(|_| refuse("", format!("it took precedence over {other}, which would now win: select proxies as narrowly as that policy, and give this one a name that sorts first"))),
-            Difference::Added => jobs[job].step(|_| refuse("", format!("it replaced {other}, but now both would apply: change the selectors so that they do not overlap"))),
-            Difference::Inherited => jobs[job].warn("", format!("now inherits the fields that it does not set from {other}")),
-        }
+        let (reason, remedy) = match difference {
+            Difference::Reversed => (
+                format!("it took precedence over {other}, which now wins"),
+                "select proxies as narrowly as that policy, and give this one a name that sorts first",
+            ),
+            Difference::Added => {
+                (format!("it replaced {other}, but now both apply"), "change the selectors so that they do not overlap")
+            }
+            Difference::Inherited => {
+                jobs[job].warn("", format!("now inherits the fields that it does not set from {other}"));
+                continue;
+            }
+        };
+        jobs[job].step(|job| job.acceptance.require(ConversionDifference::PolicyPrecedence, "", reason, remedy));
     }
 }
 

@@ -3,17 +3,19 @@
 //! Only the most specific TrafficPermission counted for an inbound, and none if a MeshTrafficPermission selected it. Both
 //! rules become a [`Decided::Reset`] before the items that replace others.
 
+use model::Labels;
 use model::labels::{EFFECT, NAMESPACE, ORIGIN, ZONE};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::input::callers::CallerSet;
+use crate::difference::ConversionDifference;
+use crate::input::callers::{CallerSet, RuleEffect};
 use crate::input::fields::{decode, move_all};
 use crate::input::selectors::{Configured, ConnectionPolicy, OldRank, ProxyTarget};
 use crate::input::source::OldResource;
-use crate::input::tags::one_label;
+use crate::input::tags::{METRICS_SERVICE, SERVICE, one_label};
 use crate::output::job::ResourceJob;
-use crate::report::{Result, refuse, violation};
+use crate::report::{Result, refuse};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 pub(super) enum Decided {
@@ -125,18 +127,47 @@ fn check_mesh(job: &mut ResourceJob<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Reports a destination that is not an inbound of a proxy, and returns whether it is one of those.
+fn skip_destination(job: &mut ResourceJob<'_>, field: &str, tags: &Labels) -> Result<bool> {
+    let Some(tag) = tags.get(SERVICE).filter(|tag| !job.inventory.services.contains_key(*tag)) else {
+        return Ok(false);
+    };
+    if job.inventory.is_external(tag) {
+        job.acceptance.require(
+            ConversionDifference::ExternalServiceAccess,
+            field,
+            format!("no longer applies to the external service {tag}"),
+            "write a permission for the zone egress that matches its sni",
+        )?;
+    } else if tag == METRICS_SERVICE {
+        job.warn(field, "is left out, because permissions no longer select the metrics port");
+    } else {
+        return Ok(false);
+    }
+    Ok(true)
+}
+
 fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     let (inventory, policy) = (job.inventory, ConnectionPolicy::read(job.old)?);
     move_all("conf", policy.conf, &[])?;
     let (mut items, mut blocks) = (Vec::new(), Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
-        match CallerSet::from_tags(inventory, &format!("sources[{i}]"), &source.tags) {
+        match CallerSet::from_tags(
+            inventory,
+            &mut job.acceptance,
+            &format!("sources[{i}]"),
+            &source.tags,
+            RuleEffect::Allow,
+        ) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, Decided::Allow))),
             Err(why) => job.omitted.push(why),
         }
     }
     for (i, destination) in policy.destinations.iter().enumerate() {
         let field = format!("destinations[{i}]");
+        if skip_destination(job, &field, &destination.tags)? {
+            continue;
+        }
         let target = ProxyTarget::from_tags(inventory, &field, &destination.tags, Configured::Inbounds)?;
         let is_shared = inventory
             .proxies
@@ -157,14 +188,16 @@ fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     let (old, inventory) = (job.old, job.inventory);
     let permission: Permission = decode("spec", &old.spec)?;
     if old.label(EFFECT) == Some("shadow") {
-        job.omitted
-            .push(violation("labels", "a shadow permission has no effect: remove it, or its label kuma.io/effect"));
+        job.warn("labels", "is left out, because a shadow permission has no effect");
         return Ok(Vec::new());
     }
     if old.is_object && old.namespace.is_none() {
         return refuse("metadata.namespace", "must be set, because it decides which proxies the permission selects");
     }
     let Some(top) = job.top_reference()? else { return Ok(Vec::new()) };
+    if skip_destination(job, "spec.targetRef", &top.selected_tags("").unwrap_or_default())? {
+        return Ok(Vec::new());
+    }
     let target = ProxyTarget::from_reference(inventory, old, &top, Configured::Inbounds)?;
     let scope = old.namespace.as_ref().filter(|_| old.is_namespaced).map(|name| one_label(NAMESPACE, name));
     let Some(target) = target.intersection(&ProxyTarget { labels: scope.unwrap_or_default(), section: None }) else {
@@ -175,7 +208,9 @@ fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     };
     let mut items = Vec::new();
     for (i, item) in permission.from.iter().enumerate() {
-        match CallerSet::from_reference(inventory, old, &format!("spec.from[{i}]"), &item.target_ref) {
+        let field = format!("spec.from[{i}]");
+        let effect = if item.default.action == Decided::Deny { RuleEffect::Other } else { RuleEffect::Allow };
+        match CallerSet::from_reference(inventory, &mut job.acceptance, old, &field, &item.target_ref, effect) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, item.default.action))),
             Err(why) if item.default.action == Decided::Deny => return Err(why),
             Err(why) => job.omitted.push(why),

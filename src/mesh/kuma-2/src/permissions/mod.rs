@@ -4,7 +4,9 @@
 //! deny always wins, so most denials must be subtracted from the allows before them (`rules`).
 
 mod decisions;
+mod metrics;
 mod rules;
 
 pub(crate) use decisions::is_old;
+pub(crate) use metrics::{MetricsReaders, find_metrics_readers};
 pub(crate) use rules::convert;

@@ -67,7 +67,9 @@ pub(crate) fn convert(inventory: &Inventory<'_>, jobs: &mut [ResourceJob<'_>]) {
         let spec = json!({"targetRef": target.reference(), "rules": [{"default": conf}]});
         job.add(registry::MESH_TRAFFIC_PERMISSION, &format!("{}{suffix}", job.old.name), spec);
     }
-    for job in jobs.iter_mut().filter(|job| is_old(job.old) && job.drafts.is_empty() && job.omitted.is_empty()) {
+    // A permission with an accepted difference can be without drafts although it had an effect.
+    let is_exact = |job: &ResourceJob<'_>| job.omitted.is_empty() && job.acceptance.used.is_empty();
+    for job in jobs.iter_mut().filter(|job| is_old(job.old) && job.drafts.is_empty() && is_exact(job)) {
         job.warn(
             "",
             "needs no resource: the other permissions include its effect, and calls without an allow are denied",

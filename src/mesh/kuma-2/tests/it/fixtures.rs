@@ -1,6 +1,6 @@
 //! Runs conversions, and checks what must hold for all of them.
 
-use kuma_2::{Conversion, convert_resources};
+use kuma_2::{Conversion, ConversionDifference, convert_resources};
 use serde_json::Value;
 
 pub(crate) const MESH: &str =
@@ -8,6 +8,18 @@ pub(crate) const MESH: &str =
 
 pub(crate) fn yaml(text: &str) -> Vec<Value> {
     model::yaml::read_all(text).expect("YAML")
+}
+
+pub(crate) const ALLOW_ALL: &str = "type: TrafficPermission, name: all, sources: ALL, destinations: ALL";
+
+/// Resources separated by `;`, with [`dataplanes`], and with [`MESH`] unless the first is a Mesh.
+pub(crate) fn build_input(resources: &str) -> Vec<Value> {
+    let text = resources
+        .replace("ALL", "[{match: {kuma.io/service: '*'}}]")
+        .replace("CART", "[{match: {kuma.io/service: cart}}]")
+        .replace("MTLS", "mtls: {enabledBackend: a, backends: [{name: a, type: builtin}]}");
+    let mesh = if resources.starts_with("type: Mesh,") { Vec::new() } else { yaml(MESH) };
+    text.split(';').flat_map(|fields| yaml(&format!("{{{fields}}}"))).chain(mesh).chain(dataplanes()).collect()
 }
 
 /// Dataplanes of the HTTP services shop, cart and ledger.
@@ -23,8 +35,12 @@ pub(crate) fn dataplanes() -> Vec<Value> {
 
 /// Converts, and checks that the result is valid and that a second conversion does not change it.
 pub(crate) fn convert(documents: &[Value]) -> Conversion {
-    let first = convert_resources(documents, "kuma-system");
-    let second = convert_resources(&first.documents, "kuma-system");
+    convert_accepting(documents, &[])
+}
+
+pub(crate) fn convert_accepting(documents: &[Value], accepted: &[ConversionDifference]) -> Conversion {
+    let first = convert_resources(documents, "kuma-system", accepted);
+    let second = convert_resources(&first.documents, "kuma-system", &[]);
     assert_eq!(second.refusals, []);
     assert_eq!(second.documents, first.documents);
     first

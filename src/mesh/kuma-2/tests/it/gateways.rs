@@ -23,7 +23,7 @@ fn tags_become_the_names_of_gateways_and_listeners() {
 
 #[test]
 fn an_instance_becomes_a_gateway_that_keeps_its_permissions() {
-    let conversion = convert_resources(&yaml(KUBERNETES), "kuma-system");
+    let conversion = convert_resources(&yaml(KUBERNETES), "kuma-system", &[]);
     expect_file!["golden/gateway-kubernetes.out.yaml"].assert_eq(&render(conversion));
 }
 
@@ -38,4 +38,13 @@ fn a_gateway_is_withheld_if_it_could_accept_more_than_before() {
         assert!(refusals.iter().any(|it| it.message.contains(reason)), "{new}: {refusals:?}");
         assert!(documents.iter().all(|it| it["type"] != "MeshGateway" && it["kind"] != "Gateway"), "{new}");
     }
+}
+
+#[test]
+fn a_refused_route_leaves_other_gateways() {
+    let other = "{type: MeshGateway, name: other, selectors: [{match: {kuma.io/service: other}}],
+        conf: {listeners: [{port: 80, protocol: HTTP}]}}";
+    let input = [dataplanes(), yaml(other), yaml(&UNIVERSAL.replace("method: GET", "verb: GET"))].concat();
+    let gateways = convert(&input).documents.into_iter().filter(|it| it["type"] == "MeshGateway");
+    assert_eq!(Vec::from_iter(gateways.map(|it| it["name"].clone())), ["other"]);
 }

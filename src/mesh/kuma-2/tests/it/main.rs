@@ -1,6 +1,7 @@
 //! Tests of the conversion from Kuma 2.x.
 
 mod access;
+mod differences;
 mod fixtures;
 mod gateways;
 mod published;

@@ -64,7 +64,7 @@ fn no_unknown_field_or_wrong_type_is_dropped_in_silence() {
             let context: Vec<_> =
                 documents.iter().filter(is_context).filter(|other| *other != document).cloned().collect();
             let result = |document: Value| {
-                format!("{:?}", convert_resources(&[&context[..], &[document]].concat(), "kuma-system"))
+                format!("{:?}", convert_resources(&[&context[..], &[document]].concat(), "kuma-system", &[]))
             };
             let original = result(document.clone());
             for pointer in pointers(String::new(), document) {

@@ -38,7 +38,7 @@ async fn resources(flags: &ConvertFlags) -> Result<Conversion> {
     }
     let has_resource = documents.iter().any(|document| document.get("kind").or(document.get("type")).is_some());
     ensure!(has_resource, "the input has no resources; for Helm values, use --values");
-    Ok(kuma_2::convert_resources(&documents, &flags.system_namespace))
+    Ok(kuma_2::convert_resources(&documents, &flags.system_namespace, &flags.accept))
 }
 
 async fn values(source: &str) -> Result<Conversion> {
@@ -68,11 +68,17 @@ fn report(conversion: &Conversion) {
         };
         eprintln!("Warning: {}", ConversionNotice { resource, field, message });
     }
+    for (difference, places) in &conversion.accepted {
+        eprintln!("Accepted {}: {}", difference.name(), difference.effect());
+        for place in places {
+            eprintln!("  {place}");
+        }
+    }
     for refusal in &conversion.refusals {
         eprintln!("Refused: {refusal}");
     }
-    for (mesh, causes) in &conversion.withheld {
+    for (part, causes) in &conversion.withheld {
         let causes = causes.iter().cloned().collect::<Vec<_>>().join(", ");
-        eprintln!("Withheld: the mesh {mesh}, which could allow more calls without {causes}");
+        eprintln!("Withheld: {part}, which could allow more calls without {causes}");
     }
 }

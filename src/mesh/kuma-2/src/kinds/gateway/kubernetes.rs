@@ -6,6 +6,7 @@ use model::names::dns_1035_label;
 use model::{Labels, registry};
 use serde_json::{Value, json};
 
+use crate::difference::ConversionDifference;
 use crate::input::fields::{items, move_all, take, take_as, without_nulls};
 use crate::input::gateways::{KnownGateway, name_service_account};
 use crate::input::tags::ANY;
@@ -58,10 +59,12 @@ pub(super) fn build_gateway(job: &mut ResourceJob<'_>, gateway: &KnownGateway<'_
     let mut converted = Vec::new();
     for (i, it) in items(listeners).iter().enumerate() {
         if it.get("resources").is_some() {
-            return refuse(
+            job.acceptance.require(
+                ConversionDifference::NoConnectionLimit,
                 &format!("conf.listeners[{i}].resources"),
-                "a Gateway has no limit of connections: remove it, and write a MeshRateLimit",
-            );
+                "a Gateway has no limit of connections",
+                "remove it, and write a MeshRateLimit",
+            )?;
         }
         let secrets = items(&it["tls"]["certificates"]).iter().map(|certificate| {
             let name = &certificate["secret"];

@@ -72,12 +72,3 @@ fn convert_listener(job: &mut ResourceJob<'_>, field: &str, name: &str, mut old:
     }
     Ok(listener)
 }
-
-/// Without one of its routes or policies, a gateway could pass requests that it refused before.
-pub(crate) fn withhold_incomplete(jobs: &mut [ResourceJob<'_>]) {
-    let mut refused = jobs.iter().filter(|job| job.refusal.is_some()).map(|job| job.old);
-    let Some(cause) = refused.find(|old| old.is_for_builtin_gateway() && old.kind != "MeshGateway") else { return };
-    for job in jobs.iter_mut().filter(|job| job.old.kind == "MeshGateway") {
-        job.step(|_| refuse("", format!("it could accept more requests without {cause}: fix that first")));
-    }
-}
