@@ -91,7 +91,7 @@ install_tools() {
     elif ! command -v cargo-nextest >/dev/null; then
         cargo install --quiet --locked --debug --root "$target/tools" cargo-nextest@0.9.132 || return
     fi
-    install_packages chromium curl faketime fonts-inter iproute2 iptables openssl pebble python3-aiohttp python3-grpcio strace &&
+    install_packages chromium curl faketime fonts-inter iproute2 iptables openssl pebble procps python3-aiohttp python3-grpcio strace &&
         unpack_promtool
 }
 
@@ -131,7 +131,7 @@ test_pods() {
 
 test_packages() {
     rm -rf "$target/test-release"
-    install_packages binutils mmdebstrap procps psmisc rpm unzip &&
+    install_packages binutils mmdebstrap psmisc rpm unzip &&
         ./release.sh --fast --programs "$target/debug" --output "$target/test-release" &&
         tests/packages/machine.sh "$target/test-release"
 }

@@ -87,5 +87,6 @@ pub(crate) fn stop_load(machine: &FleetMachine) -> String {
 #[track_caller]
 pub(crate) fn assert_lossless(machine: &FleetMachine) {
     let output = stop_load(machine);
-    assert!(!output.contains("failed"), "{output}");
+    println!("{output}");
+    assert!(!output.contains("failed"));
 }

@@ -6,4 +6,5 @@ pub(crate) mod connections;
 mod failures;
 mod policy_samples;
 mod servers;
+mod soak;
 mod upgrade;

@@ -1,0 +1,109 @@
+//! Repeats the daily work of an operator in a mesh that uses many features at once. It takes `SOAK_MINUTES`, or one round.
+
+use std::time::Instant;
+
+use fleet::resources::{resource, to_mesh};
+use fleet::{Fleet, FleetMachine, seconds, until};
+use serde_json::{Value, json};
+
+use super::connections::{HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, start_holder, start_load, start_servers};
+use super::policy_samples::specs;
+use super::servers::create_fleet;
+use crate::machines::{join, share_programs, token};
+
+const RESTARTED: [&str; 6] = ["global", "west", "global2", "west2", "global3", "west3"];
+const RELOADED: [&str; 4] = ["server", "edge", "ingress", "client"];
+/// These processes run for the whole test.
+const WATCHED: [(&str, &str); 2] = [("east", "cp"), ("server2", "dp")];
+
+#[test]
+fn no_call_fails_and_no_connection_closes_during_daily_work() {
+    let Some(fleet) = create_fleet() else { return };
+    let minutes: u64 = std::env::var("SOAK_MINUTES").map_or(0, |text| text.parse().expect("SOAK_MINUTES is a number"));
+    start_mesh(&fleet);
+    let [global, client, visitor] = ["global", "client", "visitor"].map(|name| fleet.machine(name));
+    for (caller, address) in [(&client, "orders.svc.west.mesh.local:8002"), (&visitor, "edge.example:8080")] {
+        start_holder(caller);
+        start_load(caller, &format!("new={address}/sleep/0.3 kept={address}/sleep/0.3"));
+    }
+    let targets = LONG_LIVED.map(|it| (&client, it)).into_iter().chain([(&visitor, "websocket/edge.example:8080")]);
+    let connections = Vec::from_iter(targets.map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))));
+    let check = |step: &str| {
+        for (target, connection) in &connections {
+            assert_eq!(connection.send(), "open", "{target} after {step}");
+        }
+        let calls = client.log("load") + &visitor.log("load");
+        assert!(!calls.contains("failed"), "after {step}: {calls}");
+        until(&format!("kumactl check passes after {step}"), || global.run("kumactl check").code == 0);
+    };
+    let operate = |script: &str| {
+        global.sh(script);
+        check(script);
+    };
+    until("all callers were seen", || global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4);
+    operate("kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow");
+
+    let (started, mut first_sizes) = (Instant::now(), None);
+    for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {
+        let timeout = to_mesh("MeshTimeout", "a-staged", json!({"http": {"requestHeadersTimeout": format!("{}s", 60 + round)}}));
+        global.write("staged.json", &timeout.to_string());
+        operate("kumactl apply -f staged.json --stages 50%,all --pause 30s --timeout 5m");
+        operate("kumactl rotate mesh-ca --mesh default");
+        operate("kumactl top services; kumactl history; kumactl backup create backup.bin; rm backup.bin");
+        let proxy = fleet.machine(RELOADED[round % RELOADED.len()]);
+        proxy.sh(&format!("kuma-dp reload --pid {}", proxy.pid("dp")));
+        check(&format!("the reload of {}", proxy.name()));
+        let replica = fleet.machine(RESTARTED[round % RESTARTED.len()]);
+        replica.kill("cp");
+        replica.start_again("cp");
+        replica.wait_for_control_plane();
+        check(&format!("the crash of {}", replica.name()));
+
+        let sizes = WATCHED.map(|(name, daemon)| measure_memory(&fleet.machine(name), daemon));
+        println!("round {round} after {:.0?}: {sizes:?} KiB in {WATCHED:?}", started.elapsed());
+        assert!(first_sizes.get_or_insert(sizes).iter().zip(sizes).all(|(first, now)| now < 2 * first), "memory has doubled");
+    }
+    assert_lossless(&client);
+    assert_lossless(&visitor);
+}
+
+/// `client` and the gateway `edge` are in `east`, and call the two instances of `orders` in `west`.
+fn start_mesh(fleet: &Fleet) {
+    let (global, east, west) = (fleet.global(3, ""), fleet.zone("east", 1, ""), fleet.zone("west", 3, ""));
+    global.apply(&build_policies());
+    RELOADED.iter().for_each(|name| fleet.machine(name).export("KUMA_DATAPLANE_RELOAD_DRAIN_TIME", "240h"));
+    for name in ["server", "server2"] {
+        start_servers(&fleet.machine(name));
+        fleet.server_with("west", name, &list_inbounds());
+    }
+    share_programs(&fleet.machine("client"));
+    join(&fleet.machine("ingress"), &token(&west, "--zone-ingress --replica"), "");
+    join(&fleet.machine("client"), &token(&east, "--workload client"), "--transparent-proxy --binary-path /run/envoy");
+    join(&fleet.machine("edge"), &token(&east, "--gateway edge"), "");
+}
+
+fn build_policies() -> Vec<Value> {
+    let orders = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}, "sectionName": "web"});
+    let at_orders = |default: Value| json!({"targetRef": orders, "rules": [{"default": default}]});
+    let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders", "kuma.io/zone": "west"}, "port": 8002});
+    let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
+    let gateway = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
+    let auditor = json!({"type": "Exact", "value": "spiffe://default.west.mesh.local/workload/orders"});
+    let mut policies = vec![
+        resource("MeshGateway", "edge", json!({"conf": {"listeners": [{"name": "http", "port": 8080, "protocol": "HTTP"}]}})),
+        resource("MeshHTTPRoute", "edge", json!({"targetRef": gateway, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]})),
+        resource("MeshExternalAuthorization", "agent", at_orders(json!({"protocol": "HTTP", "localPort": 8081}))),
+        resource("MeshTrafficPermission", "reads", at_orders(json!({"allow": [{"spiffeID": auditor, "method": "GET"}]}))),
+    ];
+    for kind in ["MeshRequestAuthentication", "MeshMetric"] {
+        policies.extend(specs(kind, 1, [127, 0, 0, 1].into()).into_iter().map(|spec| resource(kind, "all", spec)));
+    }
+    policies
+}
+
+/// The anonymous memory of a daemon and all its children, in KiB.
+fn measure_memory(machine: &FleetMachine, daemon: &str) -> u64 {
+    let script = "show() { grep RssAnon /proc/$1/status; for child in $(pgrep -P $1); do show $child; done; }";
+    let lines = machine.sh(&format!("{script}; show {}", machine.pid(daemon)));
+    lines.split_whitespace().filter_map(|word| word.parse::<u64>().ok()).sum()
+}
