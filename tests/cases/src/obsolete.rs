@@ -22,6 +22,22 @@ const OBSOLETE: &[(&str, &[&str], &str)] = &[
         ],
         "a permission that is labelled as a producer policy must not open the services of other namespaces and zones",
     ),
+    (
+        "matchers",
+        &["meshexternalservice/01", "meshexternalservice/delegated"],
+        "kuma.io/display-name also selects a service that is stored without this label, where Kuma selects nothing",
+    ),
+    (
+        "kumactl-get",
+        &[
+            "get-dataplane.golden.txt",
+            "get-dataplanes.golden.txt",
+            "get-dataplanes.pagination.golden.txt",
+            "get-zones.golden.txt",
+            "get-zones.pagination.golden.txt",
+        ],
+        "the tables of dataplanes and zones have other columns, which show the state in a running control plane",
+    ),
 ];
 
 const NO_GATEWAYS: &str = "Kuma 3.0 removed the annotation kuma.io/gateway";

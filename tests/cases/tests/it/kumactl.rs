@@ -268,12 +268,15 @@ async fn canned(body: Value) -> Result<SocketAddr> {
 #[test]
 fn inspect_prints_what_kuma_prints() {
     run("kumactl-inspect", async |dir, tally| {
-        let dataplane = async {
-            let body = serde_json::from_str(&documents::text(&dir.join("inspect-dataplane.server-response.json")))?;
-            let golden = dir.join("inspect-dataplane.golden.txt");
-            compared(canned(body).await?, &["inspect", "dataplane", "backend-1"], &golden).await
-        };
-        record(tally, "inspect-dataplane", dataplane.await);
+        for (stem, response) in documents::stems(dir, "-dataplane.server-response.json") {
+            let case = format!("{stem}-dataplane");
+            let dataplane = async {
+                let body = serde_json::from_str(&documents::text(&response))?;
+                let golden = dir.join(format!("{case}.golden.txt"));
+                compared(canned(body).await?, &["inspect", "dataplane", "backend-1"], &golden).await
+            };
+            record(tally, &case, dataplane.await);
+        }
         let policy = async {
             let item = |name: &str| serde_json::json!({"type": "Dataplane", "mesh": "default", "name": name});
             let items = [item("foo"), item("bar"), item("baz")];

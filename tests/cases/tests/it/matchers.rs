@@ -16,9 +16,12 @@ use crate::variants::{Plane, labelled, synced};
 fn matchers() {
     let Some(root) = family_dir("matchers/matchedpolicies") else { return };
     let mut tally = Tally::default();
-    for (directory, dump) in
-        [("dataplanepolicies", policies_value as Dump), ("fromrules", from_rules), ("torules", to_rules)]
-    {
+    for (directory, dump) in [
+        ("dataplanepolicies", policies_value as Dump),
+        ("fromrules", from_rules),
+        ("torules", to_rules),
+        ("meshexternalservice", to_rules),
+    ] {
         let dir = root.join(directory);
         for (case, path) in stems(&dir, ".dataplane.yaml") {
             let dataplane = resources(&path).remove(0);

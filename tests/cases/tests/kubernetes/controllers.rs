@@ -89,11 +89,27 @@ fn dataplane_of(dir: &Path, case: &str) -> Result<DerivedObject, String> {
     dataplane_object(&pod, "default", &services, &facts, &settings).map_err(|error| error.to_string())
 }
 
+/// Applies the deliberate differences to the inbounds of a golden Dataplane.
+fn edit_inbounds(case: &str, mut golden: Value) -> Value {
+    for inbound in golden["spec"]["networking"]["inbound"].as_array_mut().into_iter().flatten() {
+        // Inbounds are ready when their Pod is. In this case, one of two containers is not ready.
+        if case == "11" {
+            inbound["health"] = json!({});
+            inbound["state"] = json!("NotReady");
+        }
+        // Unknown protocols become `tcp`. Kuma keeps those that come from an annotation.
+        if inbound["protocol"] == "mongo" {
+            inbound["protocol"] = json!("tcp");
+        }
+    }
+    golden
+}
+
 #[test]
 fn pods_are_dataplanes() {
     run("", ".pod.yaml", |dir, case| {
         let golden = documents(&dir.join(format!("{case}.dataplane.yaml")));
-        match (dataplane_of(dir, case), golden.into_iter().next()) {
+        match (dataplane_of(dir, case), golden.into_iter().next().map(|golden| edit_inbounds(case, golden))) {
             (Ok(object), Some(golden)) => same(normalize_dataplane(object.document()), normalize_dataplane(golden)),
             (Err(error), None) if error.contains("conflicting listener types on port 10001") => Ok(()),
             (other, _) => Err(format!("{other:?}")),

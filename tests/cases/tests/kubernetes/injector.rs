@@ -15,6 +15,7 @@ use crate::objects::{document, same, with_ending};
 
 const TOKEN_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TRANSPARENT_PROXY: &str = "{kumaDPUser: '5678', ipFamilyMode: dualstack}";
+const CNI_CASES: [&str; 2] = ["34", "41"];
 
 /// Kuma's settings for these cases; what they do not name is off.
 fn settings(case: &str) -> InjectorSettings {
@@ -48,7 +49,7 @@ fn settings(case: &str) -> InjectorSettings {
         "25" => json!({"builtinDNS": {"enabled": true, "port": 25053},
             "sidecarContainer": {"resources": {"limits": {"cpu": "8500m"}}}}),
         "33" => sidecar(json!({"ipFamilyMode": "ipv4"})),
-        "34" | "41" => json!({"cniEnabled": true,
+        _ if CNI_CASES.contains(&case) => json!({"cniEnabled": true,
             "sidecarContainer": {"ipFamilyMode": "ipv4", "redirectPortInbound": 15055}}),
         _ => {
             let startup = json!({"initialDelaySeconds": 261, "timeoutSeconds": 24, "periodSeconds": 26,
@@ -168,8 +169,9 @@ fn with_readiness_port(mut golden: Value) -> Value {
 }
 
 /// The differences that let hardened Pods start, and `kumactl check` say why others do not.
-fn with_hardened_pods(mut golden: Value) -> Value {
+fn with_hardened_pods(case: &str, mut golden: Value) -> Value {
     let is_token = |mount: &Value| mount["mountPath"] == TOKEN_DIR;
+    let has_token_volume = golden["metadata"]["annotations"]["kuma.io/service-account-token-volume"].is_string();
     let has_pod_resources = golden["spec"]["resources"].is_object();
     let containers = golden["spec"]["initContainers"].as_array_mut().into_iter().flatten();
     let mut token = None;
@@ -178,9 +180,14 @@ fn with_hardened_pods(mut golden: Value) -> Value {
         if has_pod_resources {
             container["resources"] = json!({});
         }
+        // With the CNI plugin, injected containers meet the Pod Security level `restricted`.
+        if CNI_CASES.contains(&case) {
+            container["securityContext"]["runAsNonRoot"] = json!(true);
+            container["securityContext"]["seccompProfile"] = json!({"type": "RuntimeDefault"});
+        }
         if container["name"] == "kuma-init" {
             container["securityContext"]["runAsNonRoot"] = json!(false);
-        } else if container["name"] == "kuma-sidecar" {
+        } else if container["name"] == "kuma-sidecar" && !has_token_volume {
             // Kuma's sidecar borrows the token of the application, if that has one.
             let mounts = container["volumeMounts"].as_array_mut().expect("mounts");
             mounts.retain(|mount| !is_token(mount));
@@ -192,6 +199,23 @@ fn with_hardened_pods(mut golden: Value) -> Value {
         }
     }
     golden["spec"]["volumes"].as_array_mut().expect("volumes").extend(token);
+    golden
+}
+
+/// Adds the warning about a field that can break the sidecar or bypass it. Kuma has no such warnings.
+fn add_field_warning(case: &str, mut golden: Value) -> Value {
+    let warning = match case {
+        "03" => {
+            "spec.dnsPolicy: the sidecar starts only if the name servers of this Pod resolve \
+             kuma-control-plane.kuma-system: add it to hostAliases"
+        }
+        "31" => {
+            "securityContext.runAsUser: the init container init runs as the sidecar's user 5678, so its calls \
+             bypass the mesh: choose another user, since init containers can call services"
+        }
+        _ => return golden,
+    };
+    golden["metadata"]["annotations"]["kuma.io/field-warnings"] = json!(warning);
     golden
 }
 
@@ -215,11 +239,11 @@ fn pods_are_injected_as_by_kuma() {
                 other => Err(format!("not skipped: {other:?}")),
             },
             (family, number) => {
-                let golden = golden(&dir, family, number);
+                let golden = add_field_warning(number, golden(&dir, family, number));
                 match injected(&pod, number, ca_cert(&golden), true) {
                     Ok(Injection::Injected(pod)) => same(
                         without_variables(pod, &ADDED_VARIABLES),
-                        without_variables(with_hardened_pods(with_readiness_port(golden)), &REMOVED_VARIABLES),
+                        without_variables(with_hardened_pods(number, with_readiness_port(golden)), &REMOVED_VARIABLES),
                     ),
                     other => Err(format!("not injected: {other:?}")),
                 }
