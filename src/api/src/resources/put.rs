@@ -10,7 +10,7 @@ use model::kinds::mesh_trust::rollout::{TRUST_ZONES, keep_rollout_labels, trusts
 use model::kinds::references::{authority_secrets, explain_foreign_origin, has_own_authority, takes_stored_authority};
 use model::labels::{self, LabelSubject, Site};
 use model::{Document, Key, Kind, Labels, Resource, Spec, registry};
-use store::{Put, Revision, Snapshot, State, StatusChange, Txn};
+use store::{Op, Put, Revision, Snapshot, State, StatusChange, Txn};
 
 use super::write::{self, Checked};
 use super::{admission, mesh_defaults, rules, sources};
@@ -33,7 +33,14 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let key = Key::new(kind, call.param("mesh"), call.param("name"));
     // The client can make this take long, so it comes before all that is decided by the state.
     let body = admission::admit(&call, kind).await?;
-    let (written, revision) = write::commit(&call, &key, |state| checked(&call, &key, &body, state)).await?;
+    let check = async |state: Snapshot| {
+        let mut checked = checked(&call, &key, &body, state.clone()).await?;
+        if let Some(Op::Put(put)) = checked.txn.ops.iter().find(|op| *op.key() == key) {
+            checked.warnings.extend(policy_warnings(&call, &state, &key, &put.labels, &put.spec));
+        }
+        Ok(checked)
+    };
+    let (written, revision) = write::commit(&call, &key, check).await?;
     let mut response = write_result::done(&written.warnings);
     *response.status_mut() = if written.existed { StatusCode::OK } else { StatusCode::CREATED };
     Ok(with_revision(response, revision))
@@ -55,7 +62,6 @@ pub(crate) async fn checked(call: &Call, key: &Key, body: &Submission, state: Sn
     let document = Document { mesh: &key.mesh, name: &key.name, labels: &labels, spec: &spec };
     warnings.extend((key.kind.codec.warn)(&document));
     warnings.extend(body.mesh_warning(key.kind));
-    warnings.extend(policy_warnings(call, &state, key, &labels, &spec));
     warnings.extend(access::warn_of_unknown_names(&state, site, &spec));
     warnings.extend(check_authority(&state, key, &spec, site)?);
     sources::check(call, key, &labels, &spec, &state)?;

@@ -88,6 +88,7 @@ impl<'a> DraftWrites<'a> {
             writes.prune(set).await;
         }
         writes.check_roles();
+        writes.warn_of_policies().await;
         // With stages, asking for the stored version again is how a pipeline takes a change back.
         let rollouts = call.rollouts(writes.draft.base());
         for outcome in writes.outcomes.iter_mut().filter(|it| {
@@ -131,6 +132,24 @@ impl<'a> DraftWrites<'a> {
                 self.refused.push((outcome.resource.clone(), problem.clone()));
                 *outcome = refused_outcome(outcome.resource.clone(), problem);
             }
+        }
+    }
+
+    /// A policy may rely on what comes later in the request.
+    async fn warn_of_policies(&mut self) {
+        let state = self.draft.state();
+        for outcome in
+            self.outcomes.iter_mut().take(self.request.apply.len()).filter(|it| it.action != WriteAction::Refused)
+        {
+            let Some(policy) = outcome.resource.key().and_then(|key| state.get(&key)) else { continue };
+            outcome.warnings.extend(put::policy_warnings(
+                self.call,
+                state,
+                &policy.key,
+                &policy.meta.labels,
+                &policy.spec,
+            ));
+            tokio::task::yield_now().await;
         }
     }
 
@@ -229,12 +248,10 @@ impl<'a> DraftWrites<'a> {
             objects.delete(state, key).map_err(|why| refused(&why))?;
             return Ok(Checked { txn: Txn::new().delete(key.clone()), title, warnings, existed });
         }
-        let (Resource { meta, spec, .. }, mut warnings) =
-            objects.put(state, key, object).map_err(|why| refused(&why))?;
+        let (Resource { meta, spec, .. }, warnings) = objects.put(state, key, object).map_err(|why| refused(&why))?;
         // Kubernetes has not authorized the user, so the rules of this API decide which secrets the preview may read.
         self.call.check_write(state, key, Some(&spec))?;
         sources::check(self.call, key, &meta.labels, &spec, state)?;
-        warnings.extend(put::policy_warnings(self.call, state, key, &meta.labels, &spec));
         let is_of_tenant = meta.labels.get(NAMESPACE).is_some_and(|own| *own != self.call.settings().system_namespace);
         let put =
             Put { key: key.clone(), labels: meta.labels, spec, status: StatusChange::Keep, owner: None, times: None };

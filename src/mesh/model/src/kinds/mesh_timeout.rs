@@ -156,11 +156,14 @@ impl TimeoutConf {
 impl HttpTimeouts {
     fn violations(&self) -> Violations {
         let mut violations = Violations::new();
-        // The reference does not count requestHeadersTimeout.
+        // Kuma does not count requestHeadersTimeout, so its zones would refuse such a policy.
         let counted =
             [self.request_timeout, self.stream_idle_timeout, self.max_stream_duration, self.max_connection_duration];
         if counted.iter().all(Option::is_none) {
-            violations.add("", "at least one timeout in this section should be configured");
+            let remedy = self
+                .request_headers_timeout
+                .map_or("", |_| " besides requestHeadersTimeout, such as `maxStreamDuration: 0s`");
+            violations.add("", format!("at least one timeout in this section should be configured{remedy}"));
         }
         for (path, span) in [
             ("requestTimeout", self.request_timeout),

@@ -6,7 +6,9 @@ use fleet::resources::{resource, to_mesh};
 use fleet::{Fleet, FleetMachine, seconds, until};
 use serde_json::{Value, json};
 
-use super::connections::{HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, start_holder, start_load, start_servers};
+use super::connections::{
+    HeldConnection, LONG_LIVED, assert_lossless, list_inbounds, start_holder, start_load, start_servers,
+};
 use super::policy_samples::specs;
 use super::servers::create_fleet;
 use crate::machines::{join, share_programs, token};
@@ -40,12 +42,14 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         global.sh(script);
         check(script);
     };
-    until("all callers were seen", || global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4);
+    until("all callers were seen", || {
+        global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
+    });
     operate("kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow");
 
     let (started, mut first_sizes) = (Instant::now(), None);
     for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {
-        let timeout = to_mesh("MeshTimeout", "a-staged", json!({"http": {"requestHeadersTimeout": format!("{}s", 60 + round)}}));
+        let timeout = to_mesh("MeshTimeout", "a-staged", json!({"connectionTimeout": format!("{}ms", 5001 + round)}));
         global.write("staged.json", &timeout.to_string());
         operate("kumactl apply -f staged.json --stages 50%,all --pause 30s --timeout 5m");
         operate("kumactl rotate mesh-ca --mesh default");
@@ -61,7 +65,10 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
 
         let sizes = WATCHED.map(|(name, daemon)| measure_memory(&fleet.machine(name), daemon));
         println!("round {round} after {:.0?}: {sizes:?} KiB in {WATCHED:?}", started.elapsed());
-        assert!(first_sizes.get_or_insert(sizes).iter().zip(sizes).all(|(first, now)| now < 2 * first), "memory has doubled");
+        assert!(
+            first_sizes.get_or_insert(sizes).iter().zip(sizes).all(|(first, now)| now < 2 * first),
+            "memory has doubled"
+        );
     }
     assert_lossless(&client);
     assert_lossless(&visitor);
@@ -86,14 +93,27 @@ fn build_policies() -> Vec<Value> {
     let orders = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}, "sectionName": "web"});
     let at_orders = |default: Value| json!({"targetRef": orders, "rules": [{"default": default}]});
     let backend = json!({"kind": "MeshService", "labels": {"kuma.io/display-name": "orders", "kuma.io/zone": "west"}, "port": 8002});
-    let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
+    let rule =
+        json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "default": {"backendRefs": [backend]}});
     let gateway = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
     let auditor = json!({"type": "Exact", "value": "spiffe://default.west.mesh.local/workload/orders"});
     let mut policies = vec![
-        resource("MeshGateway", "edge", json!({"conf": {"listeners": [{"name": "http", "port": 8080, "protocol": "HTTP"}]}})),
-        resource("MeshHTTPRoute", "edge", json!({"targetRef": gateway, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]})),
+        resource(
+            "MeshGateway",
+            "edge",
+            json!({"conf": {"listeners": [{"name": "http", "port": 8080, "protocol": "HTTP"}]}}),
+        ),
+        resource(
+            "MeshHTTPRoute",
+            "edge",
+            json!({"targetRef": gateway, "to": [{"targetRef": {"kind": "Mesh"}, "rules": [rule]}]}),
+        ),
         resource("MeshExternalAuthorization", "agent", at_orders(json!({"protocol": "HTTP", "localPort": 8081}))),
-        resource("MeshTrafficPermission", "reads", at_orders(json!({"allow": [{"spiffeID": auditor, "method": "GET"}]}))),
+        resource(
+            "MeshTrafficPermission",
+            "reads",
+            at_orders(json!({"allow": [{"spiffeID": auditor, "method": "GET"}]})),
+        ),
     ];
     for kind in ["MeshRequestAuthentication", "MeshMetric"] {
         policies.extend(specs(kind, 1, [127, 0, 0, 1].into()).into_iter().map(|spec| resource(kind, "all", spec)));

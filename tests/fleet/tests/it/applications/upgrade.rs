@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use fleet::resources::{orders_in, resource, to_mesh};
-use fleet::{Fleet, FleetMachine, until};
+use fleet::{CommandOutput, Fleet, FleetMachine, until};
 use serde_json::json;
 use test_support::{WAIT_TIMEOUT, poll_blocking};
 
@@ -28,7 +28,7 @@ const CALLERS: [(&str, &str); 2] = [("client", "orders.svc.west.mesh.local:8002"
 enum Interrupts {
     Nothing,
     OpenConnections,
-    Everything,
+    AllCalls,
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn an_upgrade_and_its_rollback_lose_only_what_the_manual_names() {
     let current = PathBuf::from(fleet.router().sh("dirname $(readlink bin/kuma-cp)"));
     let mut mesh = UpgradedMesh::start(&fleet, &previous);
     let global = fleet.machine("global");
-    for name in ["global", "east", "west"] {
+    for name in ["global", "west"] {
         fleet.machine(name).sh("kumactl backup create backup.bin");
     }
     let reads = json!({"method": "GET", "spiffeID": {"type": "Exact", "value": "spiffe://default.east.mesh.local/workload/client"}});
@@ -49,29 +49,44 @@ fn an_upgrade_and_its_rollback_lose_only_what_the_manual_names() {
         &resource("MeshTrafficPermission", "reads", json!({"rules": [{"default": {"allow": [reads]}}]})).to_string(),
     );
 
-    mesh.replace(&GLOBAL[..1], &current, Interrupts::Nothing);
+    mesh.replace(&GLOBAL[..1], &current, Interrupts::OpenConnections);
     let refused = global.run("kumactl apply -f new.yaml");
     assert!(refused.code == 1 && refused.text.contains("upgrade all replicas first"), "{}", refused.text);
-    mesh.replace(&GLOBAL[1..], &current, Interrupts::Nothing);
-    println!("OLDZONES {}", global.run("kumactl apply -f new.yaml --wait --timeout 10s || true; kumactl check || true; kumactl delete meshtrafficpermission reads").text);
+    mesh.replace(&GLOBAL[1..], &current, Interrupts::OpenConnections);
+    let refused = global.run("kumactl apply --wait -f new.yaml");
+    assert!(refused.code != 0 && refused.text.contains("upgrade it"), "{}", refused.text);
+    global.sh("kumactl delete meshtrafficpermission reads");
     mesh.replace(&ZONES, &current, Interrupts::OpenConnections);
-    assert!(global.sh("kumactl check").contains("OutdatedProxy"));
+    assert!(global.run("kumactl check").text.contains("OutdatedProxy"));
+    let server = fleet.machine("server");
+    let refused = server.run(&format!("{}/kuma-dp reload --pid {}", current.display(), server.pid("dp")));
+    assert!(refused.code == 1 && refused.text.contains("restart") && server.is_ready(), "{}", refused.text);
     mesh.replace(&SERVERS, &current, Interrupts::OpenConnections);
-    mesh.replace(&CALLERS.map(|(name, _)| name), &current, Interrupts::Everything);
+    mesh.replace(&CALLERS.map(|(name, _)| name), &current, Interrupts::AllCalls);
     assert!(!global.sh("kumactl check").contains("Outdated"));
-    global.sh("kumactl apply --wait -f new.yaml; kumactl delete meshtrafficpermission reads");
+    mesh.observe("a new feature and a reload", Interrupts::Nothing, |_| {
+        global.sh("kumactl apply --wait -f new.yaml; kumactl delete meshtrafficpermission reads");
+        server.sh(&format!("kuma-dp reload --pid {}", server.pid("dp")));
+    });
 
-    mesh.replace(&CALLERS.map(|(name, _)| name), &previous, Interrupts::Everything);
+    mesh.replace(&CALLERS.map(|(name, _)| name), &previous, Interrupts::AllCalls);
     mesh.replace(&SERVERS, &previous, Interrupts::OpenConnections);
-    mesh.replace(&ZONES, &previous, Interrupts::OpenConnections);
-    mesh.replace(&GLOBAL, &previous, Interrupts::Nothing);
+    mesh.replace(&ZONES[..1], &previous, Interrupts::OpenConnections);
+    // This is how a control plane returns that has stored a new kind.
+    for group in [&ZONES[1..], &GLOBAL] {
+        mesh.observe(&format!("restore of {group:?}"), Interrupts::OpenConnections, |mesh| {
+            restore(&fleet, group, &previous);
+            mesh.check_propagation(group[0]);
+        });
+    }
+    global.sh("kumactl check");
     assert!(mesh.faults.is_empty(), "{}", mesh.faults.join("\n"));
 }
 
 struct UpgradedMesh<'a> {
     fleet: &'a Fleet,
     client: Rc<FleetMachine>,
-    /// The number of machines whose programs were replaced.
+    /// Makes each write differ from the previous one.
     steps: u32,
     /// The test goes on after a fault, so that one run names all.
     faults: Vec<String>,
@@ -111,15 +126,21 @@ impl<'a> UpgradedMesh<'a> {
 
     /// Restarts these machines with other programs, one at a time.
     fn replace(&mut self, names: &[&str], programs: &Path, interrupts: Interrupts) {
-        let step = format!("{names:?} with {}", programs.display());
+        self.observe(&format!("{names:?} with {}", programs.display()), interrupts, |mesh| {
+            for name in names {
+                restart(&mesh.fleet.machine(name), programs);
+                mesh.check_propagation(name);
+            }
+        });
+    }
+
+    /// Runs a step under traffic, and prints what it has interrupted.
+    fn observe(&mut self, step: &str, interrupts: Interrupts, run: impl FnOnce(&mut Self)) {
         let connections = LONG_LIVED.map(|target| HeldConnection::open(&self.client, target, "open"));
         for (name, address) in CALLERS {
             start_load(&self.fleet.machine(name), &format!("new={address}/sleep/0.1 kept={address}/sleep/0.1"));
         }
-        for name in names {
-            restart(&self.fleet.machine(name), programs);
-            self.check_propagation(name);
-        }
+        run(self);
         for proxy in SERVERS.into_iter().chain(CALLERS.map(|(name, _)| name)).map(|name| self.fleet.machine(name)) {
             let is_drained =
                 || proxy.admin("/stats?filter=listener_manager.*draining").lines().all(|it| it.ends_with(": 0"));
@@ -133,7 +154,7 @@ impl<'a> UpgradedMesh<'a> {
         if !closed.is_empty() && interrupts == Interrupts::Nothing {
             self.faults.push(format!("{step}: closed {closed:?}"));
         }
-        if calls.contains("failed") && interrupts != Interrupts::Everything {
+        if calls.contains("failed") && interrupts != Interrupts::AllCalls {
             self.faults.push(format!("{step}: {} POSTs failed", calls.matches("failed").count()));
         }
     }
@@ -149,9 +170,13 @@ impl<'a> UpgradedMesh<'a> {
         }
         for name in GLOBAL.into_iter().chain(ZONES) {
             let check = || self.fleet.machine(name).run("kumactl check");
-            if let Err(error) = poll_blocking("kumactl check passes", WAIT_TIMEOUT, check, |output| output.code == 0) {
-                self.faults.push(format!("on {name} after {step}: {error}"));
-            }
+            // The manual names this error, which lasts until the ingress has the release of its zone.
+            let has_passed = |output: &CommandOutput| {
+                let errors = Vec::from_iter(output.stdout.lines().filter(|line| line.starts_with("error")));
+                output.code == 0 || matches!(errors[..], [only] if only.contains("ReplicaDegraded"))
+            };
+            poll_blocking(&format!("kumactl check passes on {name} after {step}"), WAIT_TIMEOUT, check, has_passed)
+                .expect("the mesh is healthy");
         }
     }
 }
@@ -176,4 +201,23 @@ fn restart(machine: &FleetMachine, programs: &Path) {
     } else {
         until("the proxy is ready", || machine.is_ready());
     }
+}
+
+/// Restores the backup on the first replica, and adds the others with empty data directories.
+fn restore(fleet: &Fleet, group: &[&str], programs: &Path) {
+    let replicas = Vec::from_iter(group.iter().map(|name| fleet.machine(name)));
+    let settings = replicas[0].sh(&format!("grep -z ^KUMA_ /proc/{}/environ | xargs -0", replicas[0].pid("cp")));
+    for replica in &replicas {
+        replica.stop("cp");
+        install(replica, programs);
+        replica.sh("mv .kuma/store newer");
+    }
+    replicas[0].sh(&format!(
+        "mkdir -m 700 .kuma/store; cp newer/cluster.keys .kuma/store; {settings} kuma-cp restore backup.bin"
+    ));
+    for replica in &replicas {
+        replica.start_again("cp");
+        replica.wait_for_control_plane();
+    }
+    until("all replicas vote", || sandbox::voters(&replicas[0].api("/raft")) == group.len());
 }

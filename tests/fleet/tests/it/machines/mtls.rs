@@ -18,7 +18,8 @@ fn one_command_turns_on_mtls_and_breaks_no_call() {
     assert!(cp.sh("kumactl install mtls --dry-run").contains("MeshIdentity"));
     assert_eq!(cp.api("/meshes/default/meshidentities")["total"], 0);
 
-    println!("{}", cp.sh("kumactl install mtls --allow-all 2>&1"));
+    let output = cp.sh("kumactl install mtls --allow-all 2>&1");
+    assert!(output.contains("mTLS is on") && !output.contains("no effect"), "{output}");
     assert_ne!(cp.run("curl -f server.example:8080").code, 0, "plaintext is refused");
     until("calls are encrypted", || {
         client.admin("/stats?filter=orders.*ssl.handshake").lines().any(|it| !it.ends_with(": 0"))

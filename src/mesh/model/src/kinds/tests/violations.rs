@@ -328,7 +328,8 @@ fn timeouts() {
                 to(json!({"connectionTimeout": "0s", "idleTimeout": "-1s", "http": {"requestHeadersTimeout": "1s"}})),
                 "spec.to[0].default.connectionTimeout: must be greater than zero when defined; \
                  spec.to[0].default.idleTimeout: must not be negative when defined; \
-                 spec.to[0].default.http: at least one timeout in this section should be configured",
+                 spec.to[0].default.http: at least one timeout in this section should be configured \
+                 besides requestHeadersTimeout, such as `maxStreamDuration: 0s`",
             ),
             (
                 json!({"to": [{"targetRef": {"kind": "MeshService"}, "default": {"idleTimeout": "1s"}}], "rules": [{"default": {"idleTimeout": "1s"}}]}),
