@@ -99,7 +99,7 @@ fn convert_mesh(inventory: &Inventory<'_>, jobs: &mut [ResourceJob<'_>]) {
 fn convert(job: &mut ResourceJob<'_>) -> Result<()> {
     let old = job.old;
     match old.kind.as_str() {
-        _ if permissions::is_old(old) => Ok(()),
+        _ if old.is_permission_by_tags() => Ok(()),
         "Mesh" => mesh::convert(job),
         "TrafficTrace" => telemetry::traffic_trace(job),
         "TrafficLog" => telemetry::traffic_log(job),

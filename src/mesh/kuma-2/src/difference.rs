@@ -1,11 +1,6 @@
 //! Changes of behavior that are refused unless the user accepts them by name.
 
-use std::fmt::Display;
 use std::str::FromStr;
-
-use model::Violation;
-
-use crate::report::{Result, refuse, violation};
 
 /// A change of behavior that the user can accept. [`Self::effect`] describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,38 +84,7 @@ impl ConversionDifference {
 impl FromStr for ConversionDifference {
     type Err = ParseDifferenceError;
 
-    fn from_str(name: &str) -> std::result::Result<Self, Self::Err> {
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
         Self::ALL.into_iter().find(|it| it.name() == name).ok_or(ParseDifferenceError::UnknownName)
-    }
-}
-
-/// The differences that the user accepts, and where one resource has them.
-pub(crate) struct Acceptance<'a> {
-    accepted: &'a [ConversionDifference],
-    pub(crate) used: Vec<(ConversionDifference, Violation)>,
-}
-
-impl<'a> Acceptance<'a> {
-    pub(crate) fn new(accepted: &'a [ConversionDifference]) -> Self {
-        Self { accepted, used: Vec::new() }
-    }
-
-    /// Records a difference if it is accepted. Otherwise refuses it with the remedy and the flag.
-    pub(crate) fn require(
-        &mut self,
-        difference: ConversionDifference,
-        field: &str,
-        reason: impl Display,
-        remedy: &str,
-    ) -> Result<()> {
-        if !self.accepted.contains(&difference) {
-            let (name, effect) = (difference.name(), difference.effect());
-            return refuse(field, format!("{reason}: {remedy}. With --accept {name}, {effect}"));
-        }
-        let used = (difference, violation(field, reason));
-        if !self.used.contains(&used) {
-            self.used.push(used);
-        }
-        Ok(())
     }
 }

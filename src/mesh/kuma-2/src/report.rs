@@ -77,3 +77,34 @@ pub(crate) fn violation(field: &str, message: impl fmt::Display) -> Violation {
 pub(crate) fn refuse<T>(field: &str, message: impl fmt::Display) -> Result<T> {
     Err(violation(field, message))
 }
+
+/// The differences that the user accepts, and where one resource has them.
+pub(crate) struct Acceptance<'a> {
+    accepted: &'a [ConversionDifference],
+    pub(crate) used: Vec<(ConversionDifference, Violation)>,
+}
+
+impl<'a> Acceptance<'a> {
+    pub(crate) fn new(accepted: &'a [ConversionDifference]) -> Self {
+        Self { accepted, used: Vec::new() }
+    }
+
+    /// Records a difference if it is accepted. Otherwise refuses it with the remedy and the flag.
+    pub(crate) fn require(
+        &mut self,
+        difference: ConversionDifference,
+        field: &str,
+        reason: impl fmt::Display,
+        remedy: &str,
+    ) -> Result<()> {
+        if !self.accepted.contains(&difference) {
+            let (name, effect) = (difference.name(), difference.effect());
+            return refuse(field, format!("{reason}: {remedy}. With --accept {name}, {effect}"));
+        }
+        let used = (difference, violation(field, reason));
+        if !self.used.contains(&used) {
+            self.used.push(used);
+        }
+        Ok(())
+    }
+}

@@ -6,6 +6,7 @@ mod convert;
 mod explain;
 mod generate;
 mod history;
+mod install;
 mod joining;
 mod raft;
 mod resources;
@@ -26,18 +27,17 @@ pub(crate) use convert::ConvertFlags;
 pub(crate) use explain::ExplainCommand;
 pub(crate) use generate::{GenerateCommand, OfflineFlags, PermissionsFlags};
 pub(crate) use history::{HistoryFlags, RollbackFlags};
+pub(crate) use install::{InstallCommand, MtlsFlags, UninstallCommand};
 pub(crate) use joining::{JoinTokenFlags, RevokeCommand};
 pub(crate) use raft::{BackupCommand, RaftCommand};
 pub(crate) use resources::{
-    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, MtlsFlags,
-    Subdirectories, WaitFlags,
+    ApplyFlags, DeleteFlags, DiffFlags, DryRun, ExportFlags, FilterFlags, GetFlags, InspectFlags, Subdirectories,
+    WaitFlags,
 };
 pub(crate) use rollout::{RolloutCommand, RolloutName};
 pub(crate) use rotate::{RotateCommand, RotateFlags};
 pub(crate) use top::{TopCommand, TopFlags};
 pub(crate) use values::Format;
-
-use crate::install::{InstallCommand, UninstallCommand};
 
 /// kumactl: the management tool of a control plane.
 #[derive(Debug, Parser)]

@@ -1,44 +1,14 @@
 //! `install` and `uninstall`. Only `install mtls` needs a control plane.
 
 use anyhow::{Result, bail};
-use clap::Subcommand;
 
-use crate::chart::{self, ControlPlaneFlags, CrdFlags};
-use crate::cli::MtlsFlags;
+use crate::cli::{InstallCommand, UninstallCommand};
 use crate::client::Client;
 use crate::commands::write::mtls;
-use crate::demo::{self, DemoFlags};
-use crate::transparent_proxy::{self, InstallFlags, UninstallFlags, ValidatorFlags};
+use crate::{chart, demo, transparent_proxy};
 
 /// Kuma's injector and ours pass this `--config-file` to the validator, because Kuma's kumactl must be able to create one.
 const INJECTED_CONFIG_FILE: &str = "/tmp/.kumactl";
-
-/// `install`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum InstallCommand {
-    /// Print the manifests of a control plane on Kubernetes
-    ControlPlane(Box<ControlPlaneFlags>),
-    /// Print the custom resource definitions of all resources
-    Crds(CrdFlags),
-    /// Print the manifests of two applications that call each other, to try a mesh on Kubernetes
-    Demo(DemoFlags),
-    /// Turn on mutual TLS in a mesh, with a generated CA
-    ///
-    /// The command refuses if calls would break. On a global control plane, it also makes the zones trust each other.
-    /// On Kubernetes, it prints manifests for kubectl.
-    Mtls(MtlsFlags),
-    /// Redirect the traffic of this machine to its proxy
-    TransparentProxy(Box<InstallFlags>),
-    /// Check that traffic is redirected to the proxy
-    TransparentProxyValidator(ValidatorFlags),
-}
-
-/// `uninstall`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum UninstallCommand {
-    /// Remove the redirection of traffic
-    TransparentProxy(UninstallFlags),
-}
 
 /// Runs `install`. `config_file` is kumactl's global flag, which named the transparent proxy settings in Kuma 2.x.
 ///

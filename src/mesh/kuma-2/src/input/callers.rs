@@ -10,8 +10,8 @@ use super::inventory::Inventory;
 use super::selectors::OldRef;
 use super::source::OldResource;
 use super::tags::{ANY, KnownProxy, PROTOCOL, SERVICE, without_any_service};
-use crate::difference::{Acceptance, ConversionDifference};
-use crate::report::{Result, refuse};
+use crate::difference::ConversionDifference;
+use crate::report::{Acceptance, Result, refuse};
 
 /// Clients by their SPIFFE ID. Two sets are disjoint, or one covers the other.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -141,6 +141,10 @@ impl OldResource {
         }
     }
 
+    pub(crate) fn is_permission_by_tags(&self) -> bool {
+        self.kind == "TrafficPermission" || self.kind == "MeshTrafficPermission" && self.spec.get("from").is_some()
+    }
+
     /// Whether leaving it out could allow more calls. That is assumed for unknown kinds.
     pub(crate) fn may_restrict_access(&self) -> bool {
         #[rustfmt::skip]

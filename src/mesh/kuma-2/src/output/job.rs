@@ -6,12 +6,12 @@ use model::{Kind, Violation};
 use serde_json::Value;
 
 use super::draft::Draft;
-use crate::difference::{Acceptance, ConversionDifference};
+use crate::difference::ConversionDifference;
 use crate::input::fields::without_nulls;
 use crate::input::inventory::Inventory;
 use crate::input::selectors::{OldProxyType, OldRank, OldRef};
 use crate::input::source::OldResource;
-use crate::report::{Result, refuse, violation};
+use crate::report::{Acceptance, Result, refuse, violation};
 
 pub(crate) struct ResourceJob<'a> {
     pub(crate) old: &'a OldResource,

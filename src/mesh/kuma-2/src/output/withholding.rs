@@ -10,7 +10,6 @@ use crate::input::fields::{decode, items};
 use crate::input::gateways::KnownGateway;
 use crate::input::selectors::{Configured, OldRef, ProxyTarget, TagSelector};
 use crate::input::tags::are_compatible;
-use crate::permissions;
 use crate::report::WithheldPart;
 
 /// Kinds, without the prefix `Mesh`, that restrict only the calls that a proxy receives.
@@ -40,7 +39,7 @@ fn find_dependents(jobs: &[ResourceJob<'_>], refused: &ResourceJob<'_>) -> Vec<W
         gateways.filter(|job| own.is_empty() || own.iter().any(|it| it.old == job.old)).collect()
     } else if !old.may_restrict_access() {
         Vec::new()
-    } else if permissions::is_old(old) {
+    } else if old.is_permission_by_tags() {
         allows()
     } else if INBOUND_KINDS.contains(&old.kind.trim_start_matches("Mesh"))
         && refused.inventory.has_mtls() == Some(true)

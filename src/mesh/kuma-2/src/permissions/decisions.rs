@@ -67,14 +67,9 @@ struct Conf {
     action: Decided,
 }
 
-/// Whether a resource is a permission that selects clients by tags.
-pub(crate) fn is_old(old: &OldResource) -> bool {
-    old.kind == "TrafficPermission" || old.kind == "MeshTrafficPermission" && old.spec.get("from").is_some()
-}
-
 pub(super) fn read(all: &CallerSet, jobs: &mut [ResourceJob<'_>]) -> Vec<Decision> {
     let mut blocks = Vec::new();
-    for (index, job) in jobs.iter_mut().enumerate().filter(|(_, job)| is_old(job.old)) {
+    for (index, job) in jobs.iter_mut().enumerate().filter(|(_, job)| job.old.is_permission_by_tags()) {
         job.step(|job| {
             check_mesh(job)?;
             let own = if job.old.kind == "TrafficPermission" { by_selectors(job)? } else { by_reference(job)? };

@@ -7,6 +7,5 @@ mod decisions;
 mod metrics;
 mod rules;
 
-pub(crate) use decisions::is_old;
 pub(crate) use metrics::{MetricsReaders, find_metrics_readers};
 pub(crate) use rules::convert;

@@ -9,7 +9,7 @@ use model::labels::ZONE;
 use model::registry;
 use serde_json::{Value, json};
 
-use super::decisions::{self, Decided, Decision, is_old};
+use super::decisions::{self, Decided, Decision};
 use crate::input::callers::CallerSet;
 use crate::input::inventory::Inventory;
 use crate::input::selectors::ProxyTarget;
@@ -69,7 +69,7 @@ pub(crate) fn convert(inventory: &Inventory<'_>, jobs: &mut [ResourceJob<'_>]) {
     }
     // A permission with an accepted difference can be without drafts although it had an effect.
     let is_exact = |job: &ResourceJob<'_>| job.omitted.is_empty() && job.acceptance.used.is_empty();
-    for job in jobs.iter_mut().filter(|job| is_old(job.old) && job.drafts.is_empty() && is_exact(job)) {
+    for job in jobs.iter_mut().filter(|job| job.old.is_permission_by_tags() && job.drafts.is_empty() && is_exact(job)) {
         job.warn(
             "",
             "needs no resource: the other permissions include its effect, and calls without an allow are denied",

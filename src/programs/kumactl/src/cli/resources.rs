@@ -254,20 +254,3 @@ pub(crate) struct WaitFlags {
     #[arg(long, default_value = "1m0s", value_parser = duration)]
     pub(crate) timeout: Duration,
 }
-
-/// `install mtls`.
-#[derive(Debug, Args)]
-pub(crate) struct MtlsFlags {
-    /// mesh to use
-    #[arg(short = 'm', long, default_value = "default")]
-    pub(crate) mesh: String,
-    /// also create the permission `allow-all`, which lets all workloads of the current zones call each other
-    #[arg(long)]
-    pub(crate) allow_all: bool,
-    /// continue even if calls would break
-    #[arg(long)]
-    pub(crate) force: bool,
-    /// only print the resources
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-}

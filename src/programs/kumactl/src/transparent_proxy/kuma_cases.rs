@@ -7,8 +7,7 @@ use cases::{Tally, family_dir};
 use clap::Parser;
 use iptables::{Family, Machine, rules};
 
-use crate::cli::{Cli, Command};
-use crate::install::InstallCommand;
+use crate::cli::{Cli, Command, InstallCommand};
 
 /// The comments of additional rules. They stop other machines from using the identity and the DNS server of the proxy.
 const ADDED_RULES: [&str; 4] = [

@@ -7,8 +7,7 @@ use iptables::{Family, Machine, name_servers, rules};
 use transparent_proxy::{FamilyMode, TproxySettings};
 
 use super::machine::find_user;
-use crate::cli::{Cli, Command};
-use crate::install::InstallCommand;
+use crate::cli::{Cli, Command, InstallCommand};
 
 fn machine(dns_servers: &[&str]) -> Machine {
     Machine {

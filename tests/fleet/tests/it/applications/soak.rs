@@ -45,7 +45,7 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     until("all callers were seen", || {
         global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
     });
-    operate("kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow");
+    operate("kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all");
 
     let (started, mut first_sizes) = (Instant::now(), None);
     for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {
@@ -76,7 +76,10 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
 
 /// `client` and the gateway `edge` are in `east`, and call the two instances of `orders` in `west`.
 fn start_mesh(fleet: &Fleet) {
-    let (global, east, west) = (fleet.global(3, ""), fleet.zone("east", 1, ""), fleet.zone("west", 3, ""));
+    let global = fleet.control_plane("global", 3, "KUMA_MODE=global");
+    global.sh("kumactl install mtls");
+    let (east, west) = (fleet.zone("east", 1, ""), fleet.zone("west", 3, ""));
+    global.sh("kumactl install mtls --allow-all");
     global.apply(&build_policies());
     RELOADED.iter().for_each(|name| fleet.machine(name).export("KUMA_DATAPLANE_RELOAD_DRAIN_TIME", "240h"));
     for name in ["server", "server2"] {
