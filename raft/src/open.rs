@@ -227,6 +227,11 @@ impl RaftStore {
         let voters =
             self.raft().with_raft_state(|state| state.membership_state.effective().voter_ids().collect::<Vec<_>>());
         if voters.await.map_err(|e| OpenError::Start(e.to_string()))? != [self.id()] {
+            if address.is_empty() {
+                let what = "store.raft.listen: this replica belongs to a group, and the others could not reach it: set it to the \
+                            previous value, such as KUMA_STORE_RAFT_LISTEN=0.0.0.0:5684";
+                return Err(OpenError::Settings(what.to_owned()));
+            }
             return Ok(());
         }
         // A single voter always wins, so it does not wait for the election timeout.

@@ -102,6 +102,8 @@ async fn a_whole_group_comes_back_after_a_restart() {
         dirs.push(dir);
     }
     for (dir, address) in dirs.into_iter().zip(addresses) {
+        let without_listener = RaftStore::open(RaftSettings { listen: None, ..electing(dir.path()) }).await;
+        assert!(without_listener.err().unwrap().to_string().contains("store.raft.listen"));
         let settings = RaftSettings { listen: Some(address), ..electing(dir.path()) };
         group.replicas.push((RaftStore::open(settings).await.unwrap(), dir));
     }

@@ -40,7 +40,7 @@ codes! {
         "check the certificate and the trusted CAs of both sides, their clocks, and MeshTLS or the `tls` of the MeshExternalService";
     CALLS_NEWLY_DENIED = Error "CallsNewlyDenied":
         "calls that worked in the last hour, or that a failing service needs, are no longer allowed",
-        "restore the permission with `kumactl rollback KIND NAME`; if this is intended, stop the caller, or name it in a `deny` rule",
+        "undo the change with `kumactl rollback KIND NAME`, unless a rollout does that; if this is intended, stop the caller, or name it in a `deny` rule",
         "tasks/permissions.md";
     GATEWAY_DENIED = Error "GatewayDenied":
         "a backend denies all requests of a gateway",

@@ -200,6 +200,7 @@ impl TrafficFacts<'_> {
                 time: dataplane.meta.creation_time,
                 description: format!("instance {} was added", self.directory.qualify(&endpoint.name, &endpoint.zone)),
                 resource: NamedResource::from(&dataplane.key),
+                is_reverted: false,
                 keeps_target: false,
                 revision: None,
                 zone: None,

@@ -279,8 +279,15 @@ fn retries_do_not_count_against_the_instance_that_got_the_last_attempt() {
 fn denials_are_not_blamed_on_the_permission_of_another_workload() {
     for (app, keeps_target, is_blamed) in [("orders", true, true), ("polls", true, false), ("polls", false, true)] {
         let (time, resource) = (Timestamp::from_second((NOW - 60).into()).unwrap(), (&deny_at(app).key).into());
-        let changes =
-            [RecentChange { time, description: String::new(), resource, keeps_target, revision: None, zone: None }];
+        let changes = [RecentChange {
+            time,
+            description: String::new(),
+            resource,
+            is_reverted: false,
+            keeps_target,
+            revision: None,
+            zone: None,
+        }];
         let flows = [breaks("web-1>orders", Denied), breaks("orders-1", Denied)];
         let problem = ask(&flows, |facts| facts.describe_problem(&facts.find_problems()[0], &changes));
         assert_eq!(problem.details.iter().any(|it| it.label == "Change"), is_blamed, "{app}");
@@ -345,7 +352,12 @@ fn a_failing_authorizer_is_reported_once_even_for_a_small_route() {
 
 #[test]
 fn denials_are_not_blamed_on_their_fix() {
-    for (delay_s, is_allowed, cited) in [(4, false, "first"), (-1, true, "first"), (-1, false, "second")] {
+    for (delay_s, is_allowed, is_reverted, cited) in [
+        (4, false, false, "first"),
+        (-1, true, false, "first"),
+        (-1, false, false, "second"),
+        (-1, true, true, "second"),
+    ] {
         let problem = ask(&[breaks("web-1>orders", Denied)], |facts| {
             let mut problem = facts.find_problems().remove(0);
             if is_allowed {
@@ -355,6 +367,7 @@ fn denials_are_not_blamed_on_their_fix() {
                 time: Timestamp::from_second(i64::from(problem.episode.since) + delay_s).unwrap(),
                 description: name.to_owned(),
                 resource: (&deny_at("orders").key).into(),
+                is_reverted: is_reverted && name == "second",
                 keeps_target: false,
                 revision: None,
                 zone: None,

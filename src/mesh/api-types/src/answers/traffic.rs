@@ -273,6 +273,9 @@ pub struct RecentChange {
     /// Whether a policy is known to still select all proxies that it selected before.
     #[serde(skip)]
     pub keeps_target: bool,
+    /// Whether its rollout has taken it back.
+    #[serde(skip)]
+    pub is_reverted: bool,
     /// Its entry in `/history`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,

@@ -46,16 +46,19 @@ impl Inspector {
         report: &mut CheckReport<CheckItem>,
     ) -> CheckedTraffic {
         let mut collector = self.start_collecting();
-        let (mut suspects, mut sent, mut received) =
-            (BTreeMap::<_, BTreeSet<_>>::new(), CallTally::default(), CallTally::default());
+        let mut suspects = BTreeMap::<_, BTreeSet<_>>::new();
+        let [mut sent, mut received, mut at_gateways] = <[CallTally; 3]>::default();
         for (_, found) in collector.query(mesh, None, SeriesFilter::Suspects(self.traffic_thresholds)).await {
             if found.is_suspect && state.get(&model::Key::new(MESH, "", &found.port.mesh)).is_some() {
                 suspects.entry(found.port.mesh.clone()).or_default().insert(found.port.service.clone());
             }
-            // The backends of a gateway report the same requests.
             let is_gateway = model::Kri::parse(&found.port.service).is_some_and(|it| it.kind == registry::MESH_GATEWAY);
-            for (subject, timeline) in found.series.iter().filter(|_| !is_gateway) {
-                let total = if *subject == SeriesSubject::Sent { &mut sent } else { &mut received };
+            for (subject, timeline) in &found.series {
+                let total = match subject {
+                    _ if is_gateway => &mut at_gateways,
+                    SeriesSubject::Sent => &mut sent,
+                    _ => &mut received,
+                };
                 total.add(&timeline.sum_since(0));
             }
         }
@@ -85,9 +88,10 @@ impl Inspector {
             report.add(codes::TRAFFIC_UNKNOWN, CheckItem::new("", note));
         }
         let total = if sent.calls() >= received.calls() { sent } else { received };
+        // The backends of a gateway report the same requests, except for those that did not reach them.
         CheckedTraffic {
-            calls_per_second: total.calls() / seconds,
-            failures_per_second: total.failed(|_| true) / seconds,
+            calls_per_second: total.calls().max(at_gateways.calls()) / seconds,
+            failures_per_second: total.failed(|_| true).max(at_gateways.failed(|_| true)) / seconds,
         }
     }
 }

@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use answers::traffic::{CallProblem, ProblemRequest, TrafficFacts};
-use api_types::{HistoryAction, HistoryEntry, RecentChange, TrafficProblem};
+use api_types::{HistoryAction, HistoryEntry, NamedResource, RecentChange, TrafficProblem};
 use checks::{CheckCode, codes};
 use futures::stream::{self, StreamExt};
 use history::HistoryFilter;
+use model::kinds::mesh_rollout::{MeshRollout, RolloutPhase, RolloutStatus};
 use model::labels::{ORIGIN, ORIGIN_GLOBAL};
-use model::{Timestamp, registry};
+use model::{Resource, Timestamp, registry};
 use store::State;
 use tokio::time::{Instant, timeout_at};
 
@@ -67,6 +68,8 @@ impl Inspector {
         let filter = HistoryFilter { mesh: Some(mesh.to_owned()), count: CHANGES_MAX, ..HistoryFilter::default() };
         let mut changes =
             Vec::from_iter(self.history.page(state, &filter).items.into_iter().map(|it| to_change(it, None)));
+        changes.retain(|it| it.resource.kind != registry::MESH_ROLLOUT.name);
+        changes.extend(state.in_mesh(registry::MESH_ROLLOUT, mesh).filter_map(|it| list_staged(it)).flatten());
         for (zone, page) in self.status.ask_zones(self.status.zone_names(state), &HistoryQuestion(filter)).await.answers
         {
             changes.extend(page.items.into_iter().take(CHANGES_MAX).map(|entry| to_change(entry, Some(&zone))));
@@ -83,6 +86,7 @@ impl Inspector {
                 model::kri::display_name(copy)
             ),
             resource: (&copy.key).into(),
+            is_reverted: false,
             keeps_target: copy.meta.creation_time == copy.meta.modification_time,
             revision: None,
             zone: None,
@@ -92,6 +96,23 @@ impl Inspector {
         changes.sort_by_key(|change| Reverse(change.time));
         changes
     }
+}
+
+/// The policies of a rollout, at the start of its first stage.
+fn list_staged(rollout: &Resource) -> Option<impl Iterator<Item = RecentChange>> {
+    let (spec, status) = (rollout.spec::<MeshRollout>()?, rollout.status::<RolloutStatus>()?);
+    let time = status.stages.first()?.start_time;
+    let is_reverted = status.phase.has_ended() && status.phase != RolloutPhase::Completed;
+    let (name, state) = (model::kri::display_name(rollout), if is_reverted { "the now reverted " } else { "" });
+    Some(spec.policies.iter().map(move |policy| RecentChange {
+        time,
+        description: format!("{} {} was staged by {state}rollout {name}", policy.kind, policy.name),
+        resource: NamedResource { kind: policy.kind.clone(), name: policy.name.clone(), ..(&rollout.key).into() },
+        keeps_target: false,
+        is_reverted,
+        revision: None,
+        zone: None,
+    }))
 }
 
 fn to_change(
@@ -108,5 +129,13 @@ fn to_change(
     // An entry lists only the first fields of a larger change.
     let changes_only_rules = (1..5).contains(&fields.len()) && fields.iter().all(|it| it.starts_with("spec.rules"));
     let keeps_target = zone.is_none() && (action == HistoryAction::Created || changes_only_rules);
-    RecentChange { time, description, resource, keeps_target, revision: Some(revision), zone: zone.map(str::to_owned) }
+    RecentChange {
+        time,
+        description,
+        resource,
+        is_reverted: false,
+        keeps_target,
+        revision: Some(revision),
+        zone: zone.map(str::to_owned),
+    }
 }

@@ -27,6 +27,11 @@ impl Version {
     pub(crate) fn is_outdated(&self) -> bool {
         numbers(&self.version).is_some_and(|numbers| numbers < MADE_FOR.start)
     }
+
+    /// Whether a draining Envoy resets WebSockets toward the end of its drain time, unless a runtime guard is turned off.
+    pub(crate) fn resets_drained_streams(&self) -> bool {
+        numbers(&self.version).is_some_and(|numbers| numbers >= [1, 40, 0])
+    }
 }
 
 /// Finds the executable: the configured path (searched in `PATH` if it has no slash), then `envoy` beside kuma-dp.

@@ -77,6 +77,11 @@ impl Handover {
         let broker = Broker::start(directory.join("broker"), socket("parent", epoch), &socket("child", epoch + 1))?;
         let admin = directory.join("admin").display().to_string();
         let mut overrides = json!({"admin": {"address": {"pipe": {"path": admin, "mode": PRIVATE}}}});
+        if version.resets_drained_streams() {
+            // After a reload, they must stay for `--reload-drain-time`.
+            let guard = json!({"envoy.reloadable_features.use_connection_event_drain": false});
+            overrides["layeredRuntime"] = json!({"layers": [{"name": "reload", "staticLayer": guard}]});
+        }
         if let Some(predecessor) = &inheritance.predecessor {
             memory.initialize(envoy).await?;
             symlink(predecessor, socket("parent", 0))?;

@@ -120,6 +120,9 @@ pub(crate) struct DeleteFlags {
     /// delete nothing, and show what the deletion would change
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "server", value_parser = ["server"])]
     pub(crate) dry_run: Option<String>,
+    /// wait for up to a minute until the deletion is in effect, with the exit codes of `kumactl wait`
+    #[arg(long, conflicts_with_all = ["dry_run", "stages"])]
+    pub(crate) wait: bool,
     #[command(flatten)]
     pub(crate) staging: StageFlags,
 }

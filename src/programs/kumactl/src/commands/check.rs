@@ -116,7 +116,7 @@ fn describe_traffic(
     if failures == 0.0 {
         return format!("{seen}, and none failed");
     }
-    format!("{seen}; {}% failed, but those failures are few or over", format_rate(100.0 * failures / calls))
+    format!("{seen}; {}% failed, but no service exceeds a threshold now", format_rate(100.0 * failures / calls))
 }
 
 async fn read(client: &Client, facts: &Facts) -> Result<Report> {

@@ -163,5 +163,7 @@ async fn watch_traffic(kumactl: &Kumactl) -> Result<()> {
     ensure!(!permissions.contains("workload: edge"), permissions);
     run(kumactl, "apply -f - --stages --timeout 60s", &[shop("/typo")], &["this breaks", "fail (no route)"]).await?;
     run(kumactl, "get meshhttproute edge -o yaml", &[], &["/cart"]).await?;
-    run(kumactl, "check", &[], &["exit 0"]).await.map(drop)
+    let passed = run(kumactl, "check", &[], &["exit 0"]).await?;
+    ensure!(!passed.contains("none failed"), passed);
+    Ok(())
 }

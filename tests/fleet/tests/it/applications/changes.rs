@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::connections::{HeldConnection, LONG_LIVED, list_inbounds, start_holder, start_servers};
 use super::policy_samples::{permission, rewrite_to, specs};
-use super::servers::create_fleet;
-use crate::machines::{join, share_programs, token};
+use super::servers::{SERVER, create_fleet};
+use crate::machines::{join, share_programs, standalone, token};
 
 const ON_THE_PATH: [&str; 3] = ["client", "ingress", "server"];
 const NEIGHBOR_TCP: &str = "transaction/127.0.0.1:20001";
@@ -62,6 +62,24 @@ fn connections_stay_open_across_changes_and_reloads_until_they_are_forbidden() {
     // Another passthrough mode needs other filter chains, and `kumactl diff` warns about that.
     let known = ["new", "deleted"].map(|step| format!("a {step} MeshPassthrough has closed {}", LONG_LIVED[3]));
     assert_eq!(*mesh.faults.borrow(), known);
+}
+
+#[test]
+fn a_websocket_outlives_the_drain_time_after_a_reload() {
+    let Some(fleet) = create_fleet() else { return };
+    standalone(&fleet);
+    let [server, client] = ["server", "client"].map(|name| fleet.machine(name));
+    server.write("server.py", SERVER);
+    server.start("web", "python3 server.py http 8081");
+    // With 15 seconds or less, Envoy resets no stream.
+    server.export("KUMA_DATAPLANE_DRAIN_TIME", "16s");
+    join(&server, &token(&fleet.machine("cp"), "--workload orders"), "--service-port 8081 --protocol http");
+    fleet.client("cp", "client", &[orders_in("default")]);
+    start_holder(&client);
+    let websocket = HeldConnection::open(&client, "websocket/127.0.0.1:20001", "open");
+    server.sh("kuma-dp reload");
+    client.sh("curl -sSf 127.0.0.1:20001/sleep/18");
+    assert_eq!(websocket.send(), "open");
 }
 
 /// `client` in the zone `east` has connections to `server` in `west`. `neighbor` is in `west`, and has no permission at first.

@@ -45,7 +45,9 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     until("all callers were seen", || {
         global.run("kumactl generate permissions").stdout.matches("type: Exact").count() == 4
     });
-    operate("kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all");
+    operate(
+        "kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all --wait",
+    );
 
     let (started, mut first_sizes) = (Instant::now(), None);
     for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {

@@ -215,6 +215,9 @@ fn restore(fleet: &Fleet, group: &[&str], programs: &Path) {
     replicas[0].sh(&format!(
         "mkdir -m 700 .kuma/store; cp newer/cluster.keys .kuma/store; {settings} kuma-cp restore backup.bin"
     ));
+    for replica in &replicas[1..] {
+        replica.export("KUMA_STORE_RAFT_JOIN_TOKEN_FILE", &format!("../{}/.kuma/store/join-token", group[0]));
+    }
     for replica in &replicas {
         replica.start_again("cp");
         replica.wait_for_control_plane();

@@ -27,6 +27,9 @@ fn one_command_turns_on_mtls_and_breaks_no_call() {
     assert_lossless(&client);
     assert!(cp.sh("kumactl install mtls --allow-all").contains("Unchanged"));
 
+    cp.sh("kumactl delete meshtrafficpermission allow-all --wait");
+    assert!(client.call(20001).is_err());
+
     cp.apply(&[identity("identity")]);
     assert_refused(&cp, "kumactl install mtls", "already has the MeshIdentity");
 }

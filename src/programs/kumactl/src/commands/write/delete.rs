@@ -1,12 +1,13 @@
 //! `kumactl delete`.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use model::registry::KINDS;
 use reqwest::Method;
 
-use super::{diff, send};
+use super::{apply, diff, send};
 use crate::cli::DeleteFlags;
 use crate::client::{ApiError, Client};
+use crate::commands::wait;
 use crate::names::{self, Subject};
 use crate::resources::{self, item_path};
 
@@ -38,6 +39,10 @@ pub(crate) async fn run(flags: &DeleteFlags, client: &Client) -> Result<()> {
     if request.rollout.is_some() {
         return send::follow_rollout(&send::write(&request, &[], client).await?, flags.staging.detach, None, client)
             .await;
+    }
+    if flags.wait {
+        let revision = send::write(&request, &[], client).await?.revision.context("nothing was deleted")?;
+        return wait::for_revision(revision, apply::WAIT_TIMEOUT, client).await;
     }
     let answer = client.send(Method::DELETE, &item_path(kind, &flags.mesh, &flags.name), None).await?;
     let is_error_body = || serde_json::from_str::<ApiError>(&answer.body).is_ok();

@@ -40,8 +40,11 @@ pub(super) async fn write(request: &WriteRequest, resources: &[Resource], client
             Ok(report)
         }
         Err(error) if is_unknown_path(&error) => {
-            let is_plain = request.set.is_none() && request.rollout.is_none();
-            ensure!(is_plain, "this control plane has no sets and no stages: it runs Kuma, or an older release");
+            let is_plain = request.set.is_none() && request.rollout.is_none() && request.delete.is_empty();
+            ensure!(
+                is_plain,
+                "this control plane has no sets, no stages and no `delete --wait`: it runs Kuma, or an older release"
+            );
             write_each(resources, client).await.map(|resources| ApplyReport {
                 revision: None,
                 resources,
