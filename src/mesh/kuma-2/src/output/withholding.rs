@@ -38,7 +38,8 @@ fn find_dependents(jobs: &[ResourceJob<'_>], refused: &ResourceJob<'_>) -> Vec<W
         let own = Vec::from_iter(refused.inventory.gateways.iter().filter(|it| is_clear && belongs_to(refused, it)));
         gateways.filter(|job| own.is_empty() || own.iter().any(|it| it.old == job.old)).collect()
     } else if !old.may_restrict_access() {
-        Vec::new()
+        // A policy for the whole mesh can be a route of all gateways.
+        gateways.filter(|_| items(&old.spec["targetRef"]["proxyTypes"]).iter().any(|it| it == "Gateway")).collect()
     } else if old.is_permission_by_tags() {
         allows()
     } else if INBOUND_KINDS.contains(&old.kind.trim_start_matches("Mesh"))

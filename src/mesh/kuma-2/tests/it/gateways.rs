@@ -48,3 +48,10 @@ fn a_refused_route_leaves_other_gateways() {
     let gateways = convert(&input).documents.into_iter().filter(|it| it["type"] == "MeshGateway");
     assert_eq!(Vec::from_iter(gateways.map(|it| it["name"].clone())), ["other"]);
 }
+
+#[test]
+fn a_refused_route_of_all_gateways_withholds_them() {
+    let route = "{type: MeshHTTPRoute, name: all, spec: {targetRef: {kind: Mesh, proxyTypes: [Gateway]}, typo: 1}}";
+    let documents = convert(&[dataplanes(), yaml(UNIVERSAL), yaml(route)].concat()).documents;
+    assert!(!documents.is_empty() && documents.iter().all(|it| it["type"] != "MeshGateway"));
+}

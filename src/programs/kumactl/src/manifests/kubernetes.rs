@@ -1,4 +1,4 @@
-//! Converts a Kubernetes object to the form of the REST API.
+//! Kubernetes objects, and their form in the REST API.
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -10,6 +10,11 @@ use serde_json::{Value, json};
 
 /// The default namespace of the control plane. Policies in it apply to the whole mesh.
 pub(crate) const SYSTEM_NAMESPACE: &str = "kuma-system";
+
+/// A custom resource for `kubectl`.
+pub(crate) fn build_object(kind: &str, metadata: &Value, spec: &impl serde::Serialize) -> Value {
+    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
+}
 
 /// The REST document of a custom resource or of one of Kuma's Secrets.
 pub(super) fn to_rest(object: &Value) -> Result<Value> {

@@ -33,3 +33,14 @@ fn one_command_turns_on_mtls_and_breaks_no_call() {
     cp.apply(&[identity("identity")]);
     assert_refused(&cp, "kumactl install mtls", "already has the MeshIdentity");
 }
+
+#[test]
+fn it_refuses_to_cut_off_a_client_without_a_proxy() {
+    let Some(fleet) = Fleet::new() else { return };
+    let cp = fleet.control_plane("cp", 1, "");
+    fleet.server("cp", "server");
+    until("the server answers", || cp.run("curl -f server.example:8080").code == 0);
+    until("the call is reported", || cp.api("/meshes/default/_observed-permissions")["withoutIdentity"][0].is_object());
+    assert_refused(&cp, "kumactl install mtls --allow-all", &format!("{} last called orders", cp.ip()));
+    cp.sh("kumactl install mtls --force");
+}

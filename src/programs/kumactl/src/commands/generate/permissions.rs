@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use api_types::{GeneratedPermission, ObservedPeriod, ObservedPermissions, SeenCall};
 use jiff::Timestamp;
-use model::crd::{GROUP, VERSION};
 use model::labels::MESH;
 use model::registry::MESH_TRAFFIC_PERMISSION;
 use serde_json::json;
@@ -11,6 +10,7 @@ use traffic::ANONYMOUS_CALLERS_MAX;
 
 use crate::cli::PermissionsFlags;
 use crate::client::{Client, escaped};
+use crate::manifests;
 use crate::output::{ago, resource_yaml};
 
 pub(super) async fn run(flags: &PermissionsFlags, client: &Client) -> Result<()> {
@@ -74,7 +74,7 @@ fn format_policy(
     let document = if is_kubernetes {
         let mut metadata = json!({"name": name, "namespace": flags.system_namespace, "labels": labels});
         metadata["labels"][MESH] = json!(mesh);
-        json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
+        manifests::build_object(kind, &metadata, spec)
     } else if labels.is_empty() {
         json!({"type": kind, "mesh": mesh, "name": name, "spec": spec})
     } else {

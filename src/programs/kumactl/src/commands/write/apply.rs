@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use api_types::{WriteAction, WriteRequest};
 use model::document::render;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy, RolloutStrategy, explain_unstageable, name_rollout};
-use model::{Document, Form, Resource, crd, labels};
+use model::{Document, Form, Resource, labels};
 use serde_json::{Value, json};
 
 use super::{diff, send};
@@ -94,7 +94,7 @@ fn print_rollout(manifests: &[Manifest], strategy: RolloutStrategy) -> Result<()
     let (kind, name) = (model::registry::MESH_ROLLOUT.name, name_rollout(&rollout, jiff::Timestamp::now()));
     let document = if manifests.iter().any(|manifest| manifest.namespace.is_some()) {
         let metadata = json!({"name": name, "labels": {labels::MESH: mesh}});
-        json!({"apiVersion": format!("{}/{}", crd::GROUP, crd::VERSION), "kind": kind, "metadata": metadata, "spec": rollout})
+        manifests::build_object(kind, &metadata, &rollout)
     } else {
         json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout})
     };

@@ -1,22 +1,29 @@
 //! `kumactl install mtls`.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use anyhow::{Result, bail, ensure};
-use api_types::{PreviewReport, WriteAction, WriteRequest};
+use api_types::{BrokenCalls, ObservedPermissions, PreviewReport, WriteAction, WriteRequest};
 use model::kinds::mesh_trust::rollout::TRUST_ZONES;
-use model::registry::{MESH, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
-use model::{Kind, Labels, crd, labels, spiffe};
+use model::registry::{DATAPLANE, MESH, MESH_GATEWAY, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
+use model::{Kind, Kri, Labels, Timestamp, labels, spiffe};
 use serde_json::{Value, json};
 
-use super::{apply, diff, send};
+use super::{apply, diff, preview_text, send};
 use crate::cli::MtlsFlags;
 use crate::client::{Client, ServerSettings};
 use crate::commands::wait;
+use crate::manifests;
 use crate::names::Subject;
 use crate::pages::List;
 use crate::resources::{self, ResourceHeader};
 
 const IDENTITY: &str = "identity";
 const PERMISSION: &str = "allow-all";
+
+/// The stored time of a call can be an hour too early.
+const RECENT: Duration = Duration::from_secs(2 * 3600);
 
 /// Writes the resources that turn on mTLS, and waits until they are in effect. On Kubernetes, it prints them.
 ///
@@ -31,25 +38,27 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
     resources::require_mesh(Subject::Kind(MESH_IDENTITY), mesh, client).await?;
     let request = WriteRequest { apply: build_documents(flags, &settings, client).await?, ..WriteRequest::default() };
     let preview: PreviewReport = diff::preview(&request, client).await?.decode()?;
+    let is_refused = preview.resources.iter().any(|it| it.action == WriteAction::Refused);
+    ensure!(!is_refused, "{}", preview_text::describe(&preview));
     check_replacements(&preview, &list_names(MESH_IDENTITY, mesh, client).await?)?;
     diff::print_warnings(&preview);
     if !flags.force && !flags.dry_run {
-        check_calls(&preview)?;
+        check_calls(&preview, flags.allow_all)?;
+        if preview.effects.meshes.iter().any(|it| it.effect.broken_calls.total > 0) {
+            check_plaintext_clients(mesh, client).await?;
+        }
     }
+    let text = model::yaml::to_string_multiple(&request.apply);
     if flags.dry_run || settings.system_namespace().is_some() {
-        print!("{}", model::yaml::to_string_multiple(&request.apply));
+        print!("{text}");
         if !flags.dry_run {
             eprintln!("mTLS is turned on when kubectl applies these manifests.");
         }
         return Ok(());
     }
-    let report = send::write(
-        &request,
-        &apply::parse(&[model::yaml::to_string_multiple(&request.apply).into()], &[].into())?,
-        client,
-    )
-    .await?;
-    let keys = Vec::from_iter(report.resources.iter().filter_map(|it| it.resource.key()));
+    let written = apply::parse(&[text.into()], &[].into())?;
+    send::write(&request, &written, client).await?;
+    let keys = Vec::from_iter(written.into_iter().map(|it| it.key));
     wait::for_resources(&keys, apply::WAIT_TIMEOUT, client).await?;
     let rule = if flags.allow_all { "All workloads may call each other" } else { "Each call needs a permission" };
     println!("mTLS is on in mesh {mesh}. {rule}.");
@@ -62,7 +71,7 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     let build = |kind: Kind, name: &str, spec: Value| match settings.system_namespace() {
         Some(namespace) => {
             let metadata = json!({"name": name, "namespace": namespace, "labels": {labels::MESH: mesh}});
-            json!({"apiVersion": format!("{}/{}", crd::GROUP, crd::VERSION), "kind": kind.name, "metadata": metadata, "spec": spec})
+            manifests::build_object(kind.name, &metadata, &spec)
         }
         None => json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}),
     };
@@ -95,7 +104,7 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     Ok(documents)
 }
 
-/// The stored Mesh with the label that makes its zones trust each other; `None` if somebody has already set that label.
+/// The stored Mesh with the label that makes its zones trust each other; `None` if it has that label.
 async fn label_mesh(mesh: &str, settings: &ServerSettings, client: &Client) -> Result<Option<Value>> {
     let is_object = settings.system_namespace().is_some();
     let path = resources::item_path(MESH, "", mesh) + if is_object { "?format=k8s" } else { "" };
@@ -105,6 +114,10 @@ async fn label_mesh(mesh: &str, settings: &ServerSettings, client: &Client) -> R
         fields.retain(|name, _| ["name", "labels", "annotations"].contains(&name.as_str()));
     }
     let previous = std::mem::replace(&mut metadata["labels"][TRUST_ZONES], labels::ENABLED.into());
+    ensure!(
+        previous.is_null() || previous == labels::ENABLED,
+        "the label {TRUST_ZONES} of the Mesh is {previous}, so calls between zones would fail: set it to \"enabled\""
+    );
     Ok(previous.is_null().then_some(document))
 }
 
@@ -131,20 +144,38 @@ fn check_replacements(preview: &PreviewReport, identities: &[String]) -> Result<
     Ok(())
 }
 
-fn check_calls(preview: &PreviewReport) -> Result<()> {
+fn check_calls(preview: &PreviewReport, allows_all: bool) -> Result<()> {
     ensure!(preview.unknown.is_empty(), "not all zones and replicas answer: see `kumactl check`, or add --force");
-    let broken = preview.effects.meshes.iter().flat_map(|it| &it.effect.broken_calls.items);
-    let callers = Vec::from_iter(broken.flat_map(|calls| &calls.callers.items));
+    // Each port has an item for the clients without a proxy that it could have.
+    let is_for_plaintext = |calls: &BrokenCalls| {
+        let is_gateway = Kri::parse(&calls.service_kri).is_some_and(|it| it.kind == MESH_GATEWAY);
+        !is_gateway && calls.callers.items.iter().all(|caller| caller.foreign)
+    };
+    let mut lists = preview.effects.meshes.iter().map(|it| &it.effect.broken_calls);
     ensure!(
-        callers.iter().all(|caller| caller.foreign),
-        "with mTLS, the calls above would be denied. Write permissions for them first, or add --allow-all. \
-         If nobody needs them, add --force"
+        lists.clone().flat_map(|list| &list.items).all(is_for_plaintext),
+        "with mTLS, calls without a permission would be denied. Write permissions first, or add --allow-all. \
+         If nobody needs these calls, add --force"
     );
-    // Every port could have clients without a proxy, so only those count that are calling.
     ensure!(
-        callers.iter().all(|caller| caller.calls_per_second.is_none_or(|rate| rate <= 0.0)),
-        "with mTLS, the clients without a proxy would be refused. Accept them first (docs/tasks/mtls.md#accept-callers-without-a-proxy), \
-         or add --force"
+        allows_all || preview.complete && lists.all(|list| list.items.len() == list.total),
+        "it is not known whether all calls have a permission: add --allow-all, or --force"
+    );
+    Ok(())
+}
+
+/// Fails if a port was recently called from an address that has no proxy.
+async fn check_plaintext_clients(mesh: &str, client: &Client) -> Result<()> {
+    let observed: ObservedPermissions = client.fetch(&format!("/meshes/{mesh}/_observed-permissions")).await?;
+    let proxies: List<Value> = resources::list_all(Subject::Kind(DATAPLANE), mesh, client).await?.decode()?;
+    let addresses = BTreeSet::from_iter(proxies.items.iter().filter_map(|it| it["networking"]["address"].as_str()));
+    let oldest = Timestamp::now() - RECENT;
+    let calls = observed.without_identity.iter().filter(|it| it.last_call > oldest && !addresses.contains(&*it.caller));
+    let lines = Vec::from_iter(calls.map(|call| model::printable(&call.to_string()).to_string()));
+    ensure!(
+        lines.is_empty(),
+        "mTLS refuses clients without a proxy:\n  {}\nGive them a proxy, or make their ports permissive (docs/tasks/mtls.md). Then add --force",
+        lines.join("\n  ")
     );
     Ok(())
 }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use images::Catalog;
+use serde_json::json;
 use test_support::until;
 
 use super::helm::CHART;
 use crate::cases::kubeconfig::ClusterUser;
-use crate::harness::{Cluster, Load, Namespace, deployment, pod, program, run, run_with, service};
+use crate::harness::{Cluster, Load, Namespace, container, deployment, pod, program, run, run_with, service, with};
 
 /// No POST may fail, on new or reused connections.
 pub(crate) async fn upgrade_and_roll_back(cluster: &Cluster) -> Result<()> {
@@ -19,7 +20,10 @@ pub(crate) async fn upgrade_and_roll_back(cluster: &Cluster) -> Result<()> {
     run_helm(&format!("install kuma {} --create-namespace --set=controlPlane.replicas=2", chart.display())).await?;
     cluster.enable_mtls().await?;
     let shop = Namespace::create(cluster, "shop", true).await?;
-    shop.apply(&[deployment("web", 2), service("web")]).await?;
+    // With release 0.1.0, a server that exits at once loses POSTs.
+    let app = with(container(), json!({"lifecycle": {"preStop": {"exec": {"command": ["sleep", "8"]}}}}));
+    let web = with(deployment("web", 2), json!({"spec": {"template": {"spec": {"containers": [app]}}}}));
+    shop.apply(&[web, service("web")]).await?;
     shop.rolled_out("deployment/web").await?;
     let mut loads = Vec::from(start_caller(&shop, "previous").await?);
 
