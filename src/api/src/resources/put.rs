@@ -36,7 +36,7 @@ pub(crate) async fn put(call: Call, kind: Kind) -> Answer {
     let check = async |state: Snapshot| {
         let mut checked = checked(&call, &key, &body, state.clone()).await?;
         if let Some(Op::Put(put)) = checked.txn.ops.iter().find(|op| *op.key() == key) {
-            checked.warnings.extend(policy_warnings(&call, &state, &key, &put.labels, &put.spec));
+            checked.warnings.extend(policy_warnings(&call, [&state; 2], &key, &put.labels, &put.spec));
         }
         Ok(checked)
     };
@@ -96,13 +96,23 @@ pub(crate) fn check_rollout(call: &Call, state: &State, mesh: &str, rollout: &Me
 }
 
 /// Warns of a policy that has no effect on its mesh. The warnings name other resources, so only their readers get them.
-pub(crate) fn policy_warnings(call: &Call, state: &State, key: &Key, labels: &Labels, spec: &Spec) -> Vec<String> {
+/// The previous version of the policy is read from `before`, and all other resources from `after`.
+pub(crate) fn policy_warnings(
+    call: &Call,
+    [before, after]: [&State; 2],
+    key: &Key,
+    labels: &Labels,
+    spec: &Spec,
+) -> Vec<String> {
     if !key.kind.is_policy || call.permissions.check_mesh(&AccessVerb::Read, &key.mesh).is_err() {
         return Vec::new();
     }
     let meta = model::Meta { labels: labels.clone(), ..model::Meta::new(model::Timestamp::UNIX_EPOCH) };
     let policy = Resource { key: key.clone(), meta, spec: spec.clone(), status: None };
-    policy::warnings::for_write(policy, |kind| state.in_mesh(kind, &key.mesh))
+    policy::warnings::for_write(policy, |kind| {
+        let others = after.in_mesh(kind, &key.mesh).filter(|it| it.key != *key);
+        others.chain(before.get(key).filter(|_| kind == key.kind))
+    })
 }
 
 /// Adds the revision of the write, or of the last write to the resource that was read.

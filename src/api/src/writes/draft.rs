@@ -142,12 +142,13 @@ impl<'a> DraftWrites<'a> {
             self.outcomes.iter_mut().take(self.request.apply.len()).filter(|it| it.action != WriteAction::Refused)
         {
             let Some(policy) = outcome.resource.key().and_then(|key| state.get(&key)) else { continue };
+            let Resource { key, meta, spec, .. } = &**policy;
             outcome.warnings.extend(put::policy_warnings(
                 self.call,
-                state,
-                &policy.key,
-                &policy.meta.labels,
-                &policy.spec,
+                [self.draft.base(), state],
+                key,
+                &meta.labels,
+                spec,
             ));
             tokio::task::yield_now().await;
         }
