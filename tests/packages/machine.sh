@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Installs a release on a fresh Debian that boots with systemd in namespaces, and runs a mesh from it. Needs root.
-# usage: tests/packages/machine.sh RELEASE_DIRECTORY [deb|rpm|script|unpacked|tutorial]...
+# usage: tests/packages/machine.sh RELEASE_DIRECTORY [deb|rpm|script|unpacked|tutorial|previous]...
+# `previous` upgrades from the Debian package in the directory PREVIOUS_BIN, and rolls back.
 release=$(realpath -e "${1:?name the directory of a release}") || exit
 cd "$(dirname "$0")/../.." || exit
 source tests/packages/assertions.sh
 shift
-[ $# != 0 ] || set -- deb rpm script unpacked tutorial
+[ $# != 0 ] || set -- deb rpm script unpacked tutorial ${PREVIOUS_BIN:+previous}
 
 packages=systemd,dbus,ca-certificates,iptables,iproute2,curl,python3,rpm
 base=${XDG_CACHE_HOME:-$HOME/.cache}/kuma-tests/bookworm-$(sha256sum <<<$packages | cut -c1-12).tar
@@ -70,8 +71,11 @@ for method in "$@"; do
     echo '127.0.0.1 localhost machine' >"$work/root/etc/hosts"
     echo machine >"$work/root/etc/hostname"
     echo 'nameserver 10.0.0.53' >"$work/root/etc/resolv.conf"
-    phases=(first_boot second_boot)
-    [ "$method" != tutorial ] || phases=(tutorial)
+    case $method in
+        tutorial) phases=(tutorial) ;;
+        previous) phases=(upgrade_from_previous) && cp "$PREVIOUS_BIN"/kuma_*.deb "$work/root/previous.deb" ;;
+        *) phases=(first_boot second_boot) ;;
+    esac
     for phase in "${phases[@]}"; do
         boot
         inside bash /tests/packages/scenario.sh "$method" "$phase"

@@ -9,7 +9,7 @@ PATH=$PATH:/opt/kuma/bin
 # Also upgrades: a second installation replaces the files and runs the same scripts.
 install_release() {
     case $method in
-        deb) apt-get install --yes --reinstall /release/*.deb ;;
+        deb | previous) apt-get install --yes --reinstall /release/*.deb ;;
         # Debian's libraries are not in the database of rpm.
         rpm) rpm --reinstall --nodeps /release/*.rpm ;;
         script) rm -f /usr/local/share/doc/kuma/README.md && sh /release/install.sh ;;
@@ -39,6 +39,36 @@ start_application() {
     systemd-run --quiet python3 -m http.server 7001 --bind 127.0.0.1 --directory /srv
 }
 
+apply_identity() {
+    apply MeshIdentity '{selector: {dataplane: {matchLabels: {}}},
+        provider: {type: Bundled, bundled: {autogenerate: {enabled: true}, insecureAllowSelfSigned: true}}}'
+}
+
+join_proxies() {
+    say "two proxies join, and calls need mTLS and a permission"
+    start_application
+    prints 'kuma-dp@.*spiffe://' join backend --state-dir /var/lib/backend --service-port 7001 --protocol http
+    prints kuma-dp.service join client --transparent-proxy --exclude-outbound-ports 5678 --exclude-inbound-ports 5678,8080
+    prints '^active' show ActiveState kuma-dp
+    eventually 'access denied' call
+    apply MeshTrafficPermission '{rules: [{default: {allow: [
+        {spiffeID: {type: Exact, value: "spiffe://default.default.mesh.local/workload/client"}}]}}]}'
+    eventually hello call
+    refuses 'Empty reply|reset' curl -sS --max-time 5 http://10.0.0.1:8080
+}
+
+restart_proxies() {
+    systemctl restart 'kuma-dp*'
+    eventually hello call
+}
+
+start_calls() { until [ -e /run/stop ]; do call || true; sleep 0.1; done >/run/calls 2>&1 & }
+
+check_calls() {
+    touch /run/stop && wait && rm /run/stop
+    prints '^hello$' sort -u /run/calls
+}
+
 first_boot() {
     say "installs beside another Envoy, and starts nothing"
     ln -s false /usr/bin/envoy
@@ -59,23 +89,13 @@ first_boot() {
 
     say "the control plane serves as soon as it is active"
     systemctl enable --quiet --now kuma-cp
-    apply MeshIdentity '{selector: {dataplane: {matchLabels: {}}},
-        provider: {type: Bundled, bundled: {autogenerate: {enabled: true}, insecureAllowSelfSigned: true}}}'
+    apply_identity
 
     say "only the reader of the token file is an administrator"
     refuses 'sudo kumactl' runuser -u nobody -- "$(command -v kumactl)" --no-config get meshes
     refuses 403 curl -fsS 127.0.0.1:5681/meshes
 
-    say "two proxies join, and calls need mTLS and a permission"
-    start_application
-    prints 'kuma-dp@.*spiffe://' join backend --state-dir /var/lib/backend --service-port 7001 --protocol http
-    prints kuma-dp.service join client --transparent-proxy --exclude-outbound-ports 5678 --exclude-inbound-ports 5678,8080
-    prints '^active' show ActiveState kuma-dp
-    eventually 'access denied' call
-    apply MeshTrafficPermission '{rules: [{default: {allow: [
-        {spiffeID: {type: Exact, value: "spiffe://default.default.mesh.local/workload/client"}}]}}]}'
-    eventually hello call
-    refuses 'Empty reply|reset' curl -sS --max-time 5 http://10.0.0.1:8080
+    join_proxies
     check_sandbox
     [ "$method" = unpacked ] || check_upgrade
     systemctl disable --quiet kuma-cp
@@ -106,11 +126,10 @@ check_upgrade() {
     say "an upgrade restarts the control plane with its settings, reloads the proxies, and loses no call"
     local control_plane proxy
     # Each connection from before the permission would deny one more call.
-    systemctl restart 'kuma-dp*'
-    eventually hello call
+    restart_proxies
     control_plane=$(show MainPID kuma-cp) proxy=$(show MainPID kuma-dp)
     echo '# changed' >>/etc/kuma/kuma-cp.yaml
-    until [ -e /run/upgraded ]; do call || true; sleep 0.1; done >/run/calls 2>&1 &
+    start_calls
     prints 'The proxy runs.*The proxy runs' install_release
     systemctl reload 'kuma-dp*'
     local envoy
@@ -119,8 +138,7 @@ check_upgrade() {
     refuses failed systemctl reload kuma-dp
     mv "$envoy.good" "$envoy"
     eventually 'previous version keeps serving' journalctl --unit kuma-dp
-    touch /run/upgraded && wait
-    prints '^hello$' sort -u /run/calls
+    check_calls
     [ "$(show MainPID kuma-cp)" != "$control_plane" ]
     [ "$(show MainPID kuma-dp)" = "$proxy" ]
     prints '# changed' cat /etc/kuma/kuma-cp.yaml
@@ -226,6 +244,31 @@ EOF
     prints '.*' kumactl install transparent-proxy
     refuses 'iptables still redirects' uninstall
     prints '.*' kumactl uninstall transparent-proxy
+}
+
+upgrade_from_previous() {
+    say "the previous release runs a mesh"
+    prints '.*' apt-get install --yes /previous.deb
+    systemctl enable --quiet --now kuma-cp
+    apply_identity
+    join_proxies
+    restart_proxies
+
+    say "the upgrade loses no call, and its proxies can reload after a restart"
+    start_calls
+    prints '.*' install_release
+    eventually 'Online.*Online' kumactl inspect dataplanes
+    check_calls
+    restart_proxies
+    systemctl reload 'kuma-dp*'
+    eventually '^passed' eval 'kumactl check >/run/check && ! grep Outdated /run/check && echo passed; cat /run/check'
+
+    say "the rollback loses no call"
+    start_calls
+    prints '.*' apt-get install --yes --allow-downgrades /previous.deb
+    eventually 'Online.*Online' kumactl inspect dataplanes
+    check_calls
+    restart_proxies
 }
 
 tutorial() {

@@ -56,6 +56,8 @@ async def echo_messages(request):
 
 @routes.route("*", "/sleep/{seconds}")
 async def answer_late(request):
+    # After an early response, HTTP/2 resets the rest of the request (RFC 9113, section 8.1), which curl 7.88 reports as an error.
+    await request.read()
     await asyncio.sleep(float(request.match_info["seconds"]))
     return web.Response(text=socket.gethostname())
 

@@ -62,7 +62,7 @@ impl NamedSchemas {
     pub(super) fn finish(mut self) -> Map<String, Value> {
         for (name, schema) in self.responses.take_definitions(false) {
             let former = self.kinds.insert(name.clone(), standard(schema));
-            debug_assert!(former.is_none(), "two schemas are named {name}");
+            assert!(former.is_none(), "two schemas are named {name}");
         }
         self.kinds
     }

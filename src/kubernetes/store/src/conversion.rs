@@ -34,7 +34,7 @@ impl ObjectConversion {
     pub fn key(&self, object: &Value) -> Result<Option<Key>, ObjectConversionError> {
         let kinds = match (object["apiVersion"].as_str(), object["kind"].as_str().unwrap_or_default()) {
             (Some("v1"), "Secret") => vec![registry::SECRET, registry::GLOBAL_SECRET],
-            (Some("kuma.io/v1alpha1"), name) if name != model::crd::CONTAINER_PATCH => {
+            (Some(model::crd::API_VERSION), name) if name != model::crd::CONTAINER_PATCH => {
                 let unknown = || failed(format!("kind: unknown kind {name:?}{}", model::input::kind_hint(name)));
                 vec![registry::by_name(name).filter(|kind| !is_builtin(*kind)).ok_or_else(unknown)?]
             }

@@ -1,6 +1,6 @@
 //! Resources, written as objects of Kubernetes.
 
-use model::crd::{GROUP, KEPT_AS_ANNOTATIONS, REGISTRATION, VERSION};
+use model::crd::{API_VERSION, KEPT_AS_ANNOTATIONS, REGISTRATION};
 use model::registry::{CONFIG, DATAPLANE, DATAPLANE_INSIGHT, GLOBAL_SECRET, SECRET};
 use model::{Form, Kind, Labels, Resource, Scope, Spec, labels};
 use serde_json::{Map, Value, json};
@@ -89,7 +89,7 @@ fn type_of(kind: Kind) -> (String, &'static str) {
     match kind {
         kind if kind == CONFIG => ("v1".to_owned(), "ConfigMap"),
         kind if is_builtin(kind) => ("v1".to_owned(), "Secret"),
-        kind => (format!("{GROUP}/{VERSION}"), kind.name),
+        kind => (API_VERSION.to_owned(), kind.name),
     }
 }
 

@@ -15,6 +15,8 @@ use crate::schema::{self, Schema};
 pub const GROUP: &str = "kuma.io";
 /// Their only version.
 pub const VERSION: &str = "v1alpha1";
+/// The `apiVersion` of an object: [`GROUP`] and [`VERSION`].
+pub const API_VERSION: &str = "kuma.io/v1alpha1";
 /// The kind that changes the containers of the sidecar injector. Only Kubernetes has it.
 pub const CONTAINER_PATCH: &str = "ContainerPatch";
 
@@ -24,6 +26,11 @@ pub const KEPT_AS_ANNOTATIONS: [&str; 3] = [labels::DISPLAY_NAME, labels::SERVIC
 /// The annotation with the [`Registration`](crate::kinds::dataplane::Registration) of a Dataplane, as JSON. Kuma's CRD has no
 /// status that could hold it.
 pub const REGISTRATION: &str = "kuma.io/registration";
+
+/// A custom resource, as `kubectl` takes it.
+pub fn build_object(kind: &str, metadata: &Value, spec: &impl serde::Serialize) -> Value {
+    json!({"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": spec})
+}
 
 /// Where the API server has the objects of a kind: in a namespace, or in all when `namespace` is empty.
 pub fn path(kind: Kind, namespace: &str) -> String {

@@ -1,6 +1,6 @@
-//! Moves two zones and then their global control plane under traffic, with `kuma-cp import`.
+//! Moves two zones and then their global control plane under traffic, with `kuma-cp import`, and mixes both products.
 //!
-//! `KUMA_BIN` names a directory with Kuma's `kuma-cp` and `kuma-dp`. Without it, this project's control plane stands in for
+//! `KUMA_BIN` names a directory with Kuma's three programs. Without it, this project's control plane stands in for
 //! Kuma's: with the memory store it has a self-signed certificate, and it trusts proxies and zones as Kuma does.
 
 use std::time::Instant;
@@ -26,11 +26,11 @@ fn items(machine: &FleetMachine, path: &str) -> Vec<Value> {
     machine.api(path)["items"].as_array().cloned().unwrap_or_default()
 }
 
-/// Starts the control planes, two instances and an ingress in `west`, and a client in each zone.
-fn start_kuma(fleet: &Fleet) {
-    let kuma = std::env::var("KUMA_BIN").map(|dir| format!("{dir}/")).unwrap_or_default();
+/// Starts the control planes, two instances and an ingress in `west`, and a client in each zone. All run Kuma, except `ours`.
+fn start_kuma(fleet: &Fleet, ours: &[&str]) {
+    let find_kuma = |name| std::env::var("KUMA_BIN").ok().filter(|_| !ours.contains(&name)).map(|it| it + "/");
     for name in ["global", "west", "east"] {
-        let machine = fleet.machine(name);
+        let (machine, kuma) = (fleet.machine(name), find_kuma(name).unwrap_or_default());
         machine
             .start("cp", &format!("{} KUMA_STORE_TYPE=memory {TRUSTS_PROXIES}=true {kuma}kuma-cp run", settings(name)));
         machine.wait_for_control_plane();
@@ -55,7 +55,7 @@ fn start_kuma(fleet: &Fleet) {
         ("west", "near", "client", &client),
         ("east", "far", "client", &client),
     ] {
-        if !kuma.is_empty() {
+        if let Some(kuma) = find_kuma(name) {
             fleet.machine(name).sh(&format!("ln -sf {kuma}kuma-dp bin/"));
         }
         fleet.machine(name).serve("127.0.0.1:8081");
@@ -95,7 +95,7 @@ fn replace(fleet: &Fleet, names: &[&str], clients: &str) {
 #[test]
 fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old_tokens_keep_their_roles() {
     let Some(fleet) = Fleet::new() else { return };
-    start_kuma(&fleet);
+    start_kuma(&fleet, &[]);
     let (west, ingress) = (fleet.machine("west"), fleet.machine("ingress"));
     let of_client = west.sh("kumactl generate dataplane-token --mesh default --workload client --valid-for 24h");
     let traffic = ["near", "far"].map(|name| fleet.machine(name).traffic(CallKind::Post, 20001));
@@ -129,4 +129,42 @@ fn zones_and_then_the_global_control_plane_move_without_a_lost_call_and_only_old
     ingress.write("dp.yaml", &dataplane);
     ingress.start_again("dp");
     until("the old token still has its role", || fleet.machine("far").call(20001).is_ok());
+}
+
+#[test]
+fn a_zone_and_the_kumactl_of_kuma_work_with_our_control_planes() {
+    let Ok(kuma) = std::env::var("KUMA_BIN") else {
+        return test_support::skip_optional("KUMA_BIN does not name the programs of Kuma");
+    };
+    let Some(fleet) = Fleet::new() else { return };
+    start_kuma(&fleet, &["global", "east", "two"]);
+    let (traffic, start) =
+        (["near", "far"].map(|name| fleet.machine(name).traffic(CallKind::Post, 20001)), Instant::now());
+    let global = fleet.machine("global");
+    global.write("new.json", &to_mesh("MeshTimeout", "a-new", json!({"connectionTimeout": "7s"})).to_string());
+    global.sh(&format!("{kuma}/kumactl apply -f new.json"));
+    for name in ["near", "far"] {
+        until("the policy arrives", || {
+            fleet.machine(name).admin("/config_dump").contains(r#""connect_timeout": "7s""#)
+        });
+    }
+    for (name, command, expected) in [
+        ("global", "get meshtimeouts", "a-new"),
+        ("global", "get meshtimeout a-new -o yaml", "7s"),
+        ("global", "get meshservices", "orders"),
+        ("global", "inspect zones", "Online"),
+        ("global", "inspect dataplanes", "near"),
+        ("global", "export", "a-new"),
+        ("global", "generate zone-token --zone north --valid-for 1h", "eyJ"),
+        ("east", "generate dataplane-token --mesh default --workload client --valid-for 1h", "eyJ"),
+        ("east", "inspect dataplane far", "MeshPassthrough"),
+        ("east", "inspect dataplane far --type config-dump", "orders"),
+        ("global", "delete meshtimeout a-new", "deleted"),
+    ] {
+        let output = fleet.machine(name).sh(&format!("{kuma}/kumactl {command} 2>&1"));
+        assert!(output.contains(expected), "{command}: {output}");
+    }
+    for calls in &traffic {
+        calls.assert_lossless("both products", start, start.elapsed());
+    }
 }

@@ -31,7 +31,7 @@ pub fn add_owner(
         .meshes
         .get(mesh)
         .ok_or_else(|| Refusal::Failed { code: 400, message: format!("meshes.kuma.io {mesh:?} not found") })?;
-    let owner = json!({"apiVersion": "kuma.io/v1alpha1", "kind": "Mesh", "name": mesh, "uid": uid});
+    let owner = json!({"apiVersion": model::crd::API_VERSION, "kind": "Mesh", "name": mesh, "uid": uid});
     let mut object = request.object.clone();
     match &mut object["metadata"]["ownerReferences"] {
         serde_json::Value::Array(owners) if owners.contains(&owner) => {}

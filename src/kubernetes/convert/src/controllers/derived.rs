@@ -54,7 +54,7 @@ impl DerivedObject {
             metadata["ownerReferences"] = json!([owner]);
         }
         let mut object = json!({
-            "apiVersion": "kuma.io/v1alpha1",
+            "apiVersion": model::crd::API_VERSION,
             "kind": self.kind.name,
             "metadata": metadata,
             "spec": self.spec,

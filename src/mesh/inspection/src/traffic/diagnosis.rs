@@ -98,21 +98,24 @@ impl Inspector {
     }
 }
 
-/// The policies of a rollout, at the start of its first stage.
-fn list_staged(rollout: &Resource) -> Option<impl Iterator<Item = RecentChange>> {
+/// The policies of a rollout, at the start of each stage.
+fn list_staged(rollout: &Resource) -> Option<Vec<RecentChange>> {
     let (spec, status) = (rollout.spec::<MeshRollout>()?, rollout.status::<RolloutStatus>()?);
-    let time = status.stages.first()?.start_time;
     let is_reverted = status.phase.has_ended() && status.phase != RolloutPhase::Completed;
     let (name, state) = (model::kri::display_name(rollout), if is_reverted { "the now reverted " } else { "" });
-    Some(spec.policies.iter().map(move |policy| RecentChange {
-        time,
-        description: format!("{} {} was staged by {state}rollout {name}", policy.kind, policy.name),
-        resource: NamedResource { kind: policy.kind.clone(), name: policy.name.clone(), ..(&rollout.key).into() },
-        keeps_target: false,
-        is_reverted,
-        revision: None,
-        zone: None,
-    }))
+    let mut changes = Vec::new();
+    for (number, stage) in (1..).zip(&status.stages) {
+        changes.extend(spec.policies.iter().map(|policy| RecentChange {
+            time: stage.start_time,
+            description: format!("{} {} reached stage {number} of {state}rollout {name}", policy.kind, policy.name),
+            resource: NamedResource { kind: policy.kind.clone(), name: policy.name.clone(), ..(&rollout.key).into() },
+            keeps_target: false,
+            is_reverted,
+            revision: None,
+            zone: None,
+        }));
+    }
+    Some(changes)
 }
 
 fn to_change(

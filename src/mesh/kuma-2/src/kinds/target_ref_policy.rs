@@ -77,17 +77,10 @@ fn add(job: &mut ResourceJob<'_>, kind: Kind, top: &OldRef, suffix: &str, mut sp
 }
 
 fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<Value>> {
-    let (mut rules, mut earlier) = (Vec::new(), Vec::<CallerSet>::new());
+    let (old, mut rules, mut earlier) = (job.old, Vec::new(), Vec::<CallerSet>::new());
     for (i, item) in from.into_iter().enumerate() {
         let field = format!("spec.from[{i}]");
-        let callers = CallerSet::from_reference(
-            job.inventory,
-            &mut job.acceptance,
-            job.old,
-            &field,
-            &item.target_ref,
-            RuleEffect::Other,
-        )?;
+        let callers = job.callers_in(&field, RuleEffect::Other).read_reference(old, &item.target_ref)?;
         if callers.iter().any(|set| earlier.iter().any(|other| set != other && set.covers(other))) {
             return refuse(
                 &field,

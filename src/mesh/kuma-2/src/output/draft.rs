@@ -52,10 +52,9 @@ impl Draft {
         }
         let mut labels = self.own_labels();
         labels.extend((self.kind.scope == Scope::Mesh).then(|| (MESH.to_owned(), self.mesh.clone())));
-        let mut object = kubernetes_object(old, self.kind.name, &self.name, labels);
-        object["metadata"]["namespace"] = json!(self.namespace.as_ref().filter(|_| crd::is_namespaced(self.kind)));
-        object["spec"] = self.spec.clone();
-        without_nulls(object)
+        let mut metadata = build_metadata(old, &self.name, labels);
+        metadata["namespace"] = json!(self.namespace.as_ref().filter(|_| crd::is_namespaced(self.kind)));
+        without_nulls(crd::build_object(self.kind.name, &metadata, &self.spec))
     }
 
     fn universal(&self) -> Value {
@@ -79,34 +78,25 @@ impl Draft {
 
 /// The document of a Kubernetes Secret or a ContainerPatch, whose fields have not changed.
 pub(crate) fn unchanged_object(old: &OldResource) -> Result<Value> {
-    let mut object = kubernetes_object(old, &old.kind, &old.name, old.labels.clone());
+    let metadata = build_metadata(old, &old.name, old.labels.clone());
     if old.kind == crd::CONTAINER_PATCH {
-        object["spec"] = old.spec.clone();
+        let object = crd::build_object(&old.kind, &metadata, &old.spec);
         model::input::unknown_object_fields(&old.kind, &object).into_result().map_err(|why| violation("", why))?;
-    } else {
-        let kind = if old.mesh.is_empty() { "system.kuma.io/global-secret" } else { "system.kuma.io/secret" };
-        object = json!({"apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": object["metadata"]});
-        for (name, value) in old.spec.as_object().into_iter().flatten() {
-            object[name] = value.clone();
-        }
+        return Ok(without_nulls(object));
+    }
+    let kind = if old.mesh.is_empty() { "system.kuma.io/global-secret" } else { "system.kuma.io/secret" };
+    let mut object = json!({"apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": metadata});
+    for (name, value) in old.spec.as_object().into_iter().flatten() {
+        object[name] = value.clone();
     }
     Ok(without_nulls(object))
 }
 
-fn kubernetes_object(old: &OldResource, kind: &str, name: &str, labels: Labels) -> Value {
+fn build_metadata(old: &OldResource, name: &str, labels: Labels) -> Value {
     let mut annotations = old.annotations.clone();
     annotations
         .retain(|key, _| key != labels::DISPLAY_NAME && key != "kubectl.kubernetes.io/last-applied-configuration");
-    json!({
-        "apiVersion": format!("{}/{}", crd::GROUP, crd::VERSION),
-        "kind": kind,
-        "metadata": {
-            "name": name,
-            "namespace": old.namespace,
-            "labels": non_empty(labels),
-            "annotations": non_empty(annotations),
-        },
-    })
+    json!({"name": name, "namespace": old.namespace, "labels": non_empty(labels), "annotations": non_empty(annotations)})
 }
 
 fn non_empty(labels: Labels) -> Value {

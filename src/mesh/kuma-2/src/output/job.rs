@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::draft::Draft;
 use crate::difference::ConversionDifference;
+use crate::input::callers::{CallerReader, RuleEffect};
 use crate::input::fields::without_nulls;
 use crate::input::inventory::Inventory;
 use crate::input::selectors::{OldProxyType, OldRank, OldRef};
@@ -96,5 +97,9 @@ impl<'a> ResourceJob<'a> {
         let effect = if sidecars { "now applies to all proxies" } else { "is left out" };
         self.warn(field, format!("the input has no delegated gateway, so the policy {effect}"));
         Ok(sidecars.then_some(top))
+    }
+
+    pub(crate) fn callers_in<'b>(&'b mut self, field: &'b str, effect: RuleEffect) -> CallerReader<'b, 'a> {
+        CallerReader { inventory: self.inventory, acceptance: &mut self.acceptance, field, effect }
     }
 }

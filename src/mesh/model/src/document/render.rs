@@ -148,7 +148,7 @@ pub fn render_kubernetes(resource: &Resource, namespace: &str) -> Value {
         let data = spec.get("data").cloned().unwrap_or_else(|| "".into());
         return json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": kind, "data": {"value": data}});
     }
-    let mut object = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind.name, "metadata": metadata});
+    let mut object = json!({"apiVersion": crate::crd::API_VERSION, "kind": kind.name, "metadata": metadata});
     if kind.form == Form::Proto && kind.scope == Scope::Mesh {
         object["mesh"] = mesh.into();
     }

@@ -173,8 +173,8 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         None => false,
     };
     let mut limits = Vec::from_iter(outage);
-    if !gateway_ports.is_empty() && statistic(&admin, "listener_manager.lds.update_rejected").await? > 0 {
-        limits.push("Envoy has refused another port; see `kumactl check`".to_owned());
+    if !gateway_ports.is_empty() {
+        limits.extend(find_gateway_fault(&admin).await?.map(|fault| format!("{fault}; see `kumactl check`")));
     }
     // `/ready` has not waited for this if the application has started after the proxy.
     if is_application_up {
@@ -184,6 +184,20 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
         limits.extend((status == StatusCode::NOT_IMPLEMENTED).then_some(why));
     }
     Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, is_application_up })
+}
+
+async fn find_gateway_fault(admin: &AdminClient) -> Result<Option<&'static str>> {
+    fn list(array: &Value) -> &[Value] {
+        array.as_array().map_or(&[], Vec::as_slice)
+    }
+    if statistic(admin, "listener_manager.lds.update_rejected").await? > 0 {
+        return Ok(Some("Envoy has refused another port"));
+    }
+    let dump: Value = admin.get("/config_dump?resource=dynamic_route_configs").await?.json().await?;
+    let hosts = list(&dump["configs"]).iter().flat_map(|it| list(&it["route_config"]["virtual_hosts"]));
+    let mut statuses =
+        hosts.flat_map(|it| list(&it["routes"])).filter_map(|it| it["direct_response"]["status"].as_u64());
+    Ok(statuses.any(|status| status >= 500).then_some("a route fails because it has no backend"))
 }
 
 /// The value of a counter or gauge; 0 if Envoy has none of this name.

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use model::crd::{self, GROUP, KEPT_AS_ANNOTATIONS, VERSION};
+use model::crd::{self, API_VERSION, KEPT_AS_ANNOTATIONS};
 use model::input::{Successors, kind_hint, unknown_keys, unknown_object_fields};
 use model::{Form, Kind, Labels, Scope, labels, registry};
 use serde::Deserialize;
@@ -10,11 +10,6 @@ use serde_json::{Value, json};
 
 /// The default namespace of the control plane. Policies in it apply to the whole mesh.
 pub(crate) const SYSTEM_NAMESPACE: &str = "kuma-system";
-
-/// A custom resource for `kubectl`.
-pub(crate) fn build_object(kind: &str, metadata: &Value, spec: &impl serde::Serialize) -> Value {
-    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
-}
 
 /// The REST document of a custom resource or of one of Kuma's Secrets.
 pub(super) fn to_rest(object: &Value) -> Result<Value> {
@@ -49,7 +44,7 @@ pub(super) fn to_rest(object: &Value) -> Result<Value> {
 
 fn custom_resource(object: &Value) -> Result<(Kind, Value)> {
     let (version, name) = (&object["apiVersion"], object["kind"].as_str().unwrap_or_default());
-    ensure!(*version == format!("{GROUP}/{VERSION}"), "apiVersion: expected {GROUP}/{VERSION}, got {version}");
+    ensure!(*version == API_VERSION, "apiVersion: expected {API_VERSION}, got {version}");
     ensure!(name != crd::CONTAINER_PATCH, "kind: a {name} exists only on Kubernetes: use kubectl");
     let kind = registry::by_name(name).with_context(|| format!("kind: unknown kind {name:?}{}", kind_hint(name)))?;
     unknown_object_fields(name, object).into_result()?;

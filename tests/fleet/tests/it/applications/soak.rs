@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use fleet::resources::{resource, to_mesh};
 use fleet::{Fleet, FleetMachine, seconds, until};
+use sandbox::manual::code_blocks;
 use serde_json::{Value, json};
 
 use super::connections::{
@@ -17,11 +18,17 @@ const RESTARTED: [&str; 6] = ["global", "west", "global2", "west2", "global3", "
 const RELOADED: [&str; 4] = ["server", "edge", "ingress", "client"];
 /// These processes run for the whole test.
 const WATCHED: [(&str, &str); 2] = [("east", "cp"), ("server2", "dp")];
+const VAULT_PAGE: &str = include_str!("../../../../../docs/security/vault.md");
+const HTTPS_CALL: &str = "curl -sSf --cacert ../ca/acme-root.pem -d order https://edge.example:8443/sleep/0";
 
 #[test]
 fn no_call_fails_and_no_connection_closes_during_daily_work() {
     let Some(fleet) = create_fleet() else { return };
     let minutes: u64 = std::env::var("SOAK_MINUTES").map_or(0, |text| text.parse().expect("SOAK_MINUTES is a number"));
+    if !["vault", "pebble"].into_iter().all(test_support::has_program) {
+        return test_support::skip("needs Vault and Pebble");
+    }
+    start_authorities(&fleet);
     start_mesh(&fleet);
     let [global, client, visitor] = ["global", "client", "visitor"].map(|name| fleet.machine(name));
     for (caller, address) in [(&client, "orders.svc.west.mesh.local:8002"), (&visitor, "edge.example:8080")] {
@@ -30,7 +37,9 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     }
     let targets = LONG_LIVED.map(|it| (&client, it)).into_iter().chain([(&visitor, "websocket/edge.example:8080")]);
     let connections = Vec::from_iter(targets.map(|(caller, it)| (it, HeldConnection::open(caller, it, "open"))));
+    until("the gateway has a certificate", || visitor.run(HTTPS_CALL).code == 0);
     let check = |step: &str| {
+        visitor.sh(HTTPS_CALL);
         for (target, connection) in &connections {
             assert_eq!(connection.send(), "open", "{target} after {step}");
         }
@@ -48,6 +57,8 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     operate(
         "kumactl generate permissions | kumactl apply --wait -f -; kumactl delete meshtrafficpermission allow-all --wait",
     );
+    // Up to "Move the mesh to Vault".
+    operate(&code_blocks(VAULT_PAGE, "sh")[..4].join("\n"));
 
     let (started, mut first_sizes) = (Instant::now(), None);
     for round in (0..).take_while(|round| *round == 0 || started.elapsed() < seconds(60 * minutes)) {
@@ -76,12 +87,35 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
     assert_lossless(&visitor);
 }
 
+/// Starts Vault with a root CA, and an ACME server whose certificates expire after ten minutes.
+fn start_authorities(fleet: &Fleet) {
+    let (ca, global) = (fleet.machine("ca"), fleet.machine("global"));
+    ca.start(
+        "vault",
+        "vault server -dev-tls -dev-root-token-id=root -dev-listen-address=0.0.0.0:8200 -dev-tls-san=ca.example -dev-tls-cert-dir=.",
+    );
+    until("Vault runs", || ca.log("vault").contains("Root Token"));
+    global.export("VAULT_ADDR", "https://ca.example:8200");
+    global.export("VAULT_TOKEN", "root");
+    global.export("VAULT_CACERT", "../ca/vault-ca.pem");
+    global.sh("vault secrets enable -max-lease-ttl=87600h pki; vault write pki/root/generate/internal common_name=root ttl=87600h");
+
+    let config = json!({"pebble": {"listenAddress": ":443", "managementListenAddress": ":15000", "httpPort": 8080,
+        "certificate": "vault-cert.pem", "privateKey": "vault-key.pem", "certificateValidityPeriod": 600}});
+    ca.write("pebble.json", &config.to_string());
+    ca.start("pebble", "PEBBLE_VA_NOSLEEP=1 pebble -config=pebble.json");
+    until("Pebble runs", || {
+        ca.run("curl -f --cacert vault-ca.pem https://ca.example:15000/roots/0 -o acme-root.pem").code == 0
+    });
+}
+
 /// `client` and the gateway `edge` are in `east`, and call the two instances of `orders` in `west`.
 fn start_mesh(fleet: &Fleet) {
     let global = fleet.control_plane("global", 3, "KUMA_MODE=global");
     global.sh("kumactl install mtls");
     let (east, west) = (fleet.zone("east", 1, ""), fleet.zone("west", 3, ""));
     global.sh("kumactl install mtls --allow-all");
+    global.apply(&[build_gateway(&fleet.machine("ca").read("vault-ca.pem"))]);
     global.apply(&build_policies());
     RELOADED.iter().for_each(|name| fleet.machine(name).export("KUMA_DATAPLANE_RELOAD_DRAIN_TIME", "240h"));
     for name in ["server", "server2"] {
@@ -94,6 +128,16 @@ fn start_mesh(fleet: &Fleet) {
     join(&fleet.machine("edge"), &token(&east, "--gateway edge"), "");
 }
 
+fn build_gateway(acme_ca: &str) -> Value {
+    let acme = json!({"acceptTermsOfService": true, "directory": "https://ca.example/dir", "caCertificates": acme_ca});
+    let tls = json!({"acme": true, "certificates": [{"secret": "edge-tls"}]});
+    let listeners = json!([
+        {"name": "http", "port": 8080, "protocol": "HTTP"},
+        {"name": "https", "port": 8443, "protocol": "HTTPS", "hostname": "edge.example", "tls": tls},
+    ]);
+    resource("MeshGateway", "edge", json!({"conf": {"acme": acme, "listeners": listeners}}))
+}
+
 fn build_policies() -> Vec<Value> {
     let orders = json!({"kind": "Dataplane", "labels": {"kuma.io/workload": "orders"}, "sectionName": "web"});
     let at_orders = |default: Value| json!({"targetRef": orders, "rules": [{"default": default}]});
@@ -103,11 +147,6 @@ fn build_policies() -> Vec<Value> {
     let gateway = json!({"kind": "MeshGateway", "labels": {"kuma.io/display-name": "edge"}});
     let auditor = json!({"type": "Exact", "value": "spiffe://default.west.mesh.local/workload/orders"});
     let mut policies = vec![
-        resource(
-            "MeshGateway",
-            "edge",
-            json!({"conf": {"listeners": [{"name": "http", "port": 8080, "protocol": "HTTP"}]}}),
-        ),
         resource(
             "MeshHTTPRoute",
             "edge",

@@ -28,7 +28,8 @@ const CALLERS: [(&str, &str); 2] = [("client", "orders.svc.west.mesh.local:8002"
 enum Interrupts {
     Nothing,
     OpenConnections,
-    AllCalls,
+    /// Also the calls of this caller.
+    CallsOf(&'static str),
 }
 
 #[test]
@@ -62,14 +63,18 @@ fn an_upgrade_and_its_rollback_lose_only_what_the_manual_names() {
     let refused = server.run(&format!("{}/kuma-dp reload --pid {}", current.display(), server.pid("dp")));
     assert!(refused.code == 1 && refused.text.contains("restart") && server.is_ready(), "{}", refused.text);
     mesh.replace(&SERVERS, &current, Interrupts::OpenConnections);
-    mesh.replace(&CALLERS.map(|(name, _)| name), &current, Interrupts::AllCalls);
+    for (name, _) in CALLERS {
+        mesh.replace(&[name], &current, Interrupts::CallsOf(name));
+    }
     assert!(!global.sh("kumactl check").contains("Outdated"));
     mesh.observe("a new feature and a reload", Interrupts::Nothing, |_| {
         global.sh("kumactl apply --wait -f new.yaml; kumactl delete meshtrafficpermission reads");
         server.sh(&format!("kuma-dp reload --pid {}", server.pid("dp")));
     });
 
-    mesh.replace(&CALLERS.map(|(name, _)| name), &previous, Interrupts::AllCalls);
+    for (name, _) in CALLERS {
+        mesh.replace(&[name], &previous, Interrupts::CallsOf(name));
+    }
     mesh.replace(&SERVERS, &previous, Interrupts::OpenConnections);
     mesh.replace(&ZONES[..1], &previous, Interrupts::OpenConnections);
     // This is how a control plane returns that has stored a new kind.
@@ -149,13 +154,16 @@ impl<'a> UpgradedMesh<'a> {
         let closed = Vec::from_iter(
             LONG_LIVED.iter().zip(connections).filter(|(_, it)| it.send() != "open").map(|(name, _)| name),
         );
-        let calls = CALLERS.map(|(name, _)| stop_load(&self.fleet.machine(name))).concat();
-        println!("{step}: closed {closed:?}\n{calls}");
+        println!("{step}: closed {closed:?}");
         if !closed.is_empty() && interrupts == Interrupts::Nothing {
             self.faults.push(format!("{step}: closed {closed:?}"));
         }
-        if calls.contains("failed") && interrupts != Interrupts::AllCalls {
-            self.faults.push(format!("{step}: {} POSTs failed", calls.matches("failed").count()));
+        for (name, _) in CALLERS {
+            let calls = stop_load(&self.fleet.machine(name));
+            print!("{calls}");
+            if calls.contains("failed") && interrupts != Interrupts::CallsOf(name) {
+                self.faults.push(format!("{step}: {} POSTs of {name} failed", calls.matches("failed").count()));
+            }
         }
     }
 

@@ -28,7 +28,8 @@ fn the_manual_publishes_a_service_on_ports_80_and_443_without_root() {
     operator.sh(&scripts[0]);
     share_programs(&edge);
     let printed = operator.sh(&scripts[1]);
-    join(&edge, printed.trim_start_matches("kuma-dp join "), "--user nobody --binary-path /run/envoy");
+    let report = join(&edge, printed.trim_start_matches("kuma-dp join "), "--user nobody --binary-path /run/envoy");
+    assert!(report.contains("\nReady."), "{report}");
     expect(&transcripts[0]);
     // The new Envoy must have the right to bind port 443 too.
     edge.sh(&format!("kuma-dp reload --pid {}", edge.pid("dp")));
@@ -36,6 +37,11 @@ fn the_manual_publishes_a_service_on_ports_80_and_443_without_root() {
     expect(&transcripts[1]);
     assert!(edge.sh("ss --listening --tcp --extended sport = :443").contains("uid:65534"));
     operator.sh("kumactl check");
+
+    operator.sh(&scripts[0].replace("display-name: orders", "display-name: odrers"));
+    let report = join(&fleet.machine("edge-2"), &token(&operator, "--gateway edge"), "");
+    assert!(report.contains("Ready, but a route fails"), "{report}");
+    operator.sh(&scripts[2]);
     for resources in code_blocks(NEXT_PAGE, "yaml") {
         operator.write("example.yaml", &resources);
         operator.sh("kumactl apply -f example.yaml");

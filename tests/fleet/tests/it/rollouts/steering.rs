@@ -37,7 +37,7 @@ fn an_operator_steers_a_rollout_and_sees_which_version_a_proxy_runs() {
     let (busy, _load) = (&clients[1], [(); 3].map(|()| clients[1].traffic(CallKind::Post, 20001)));
     until("its calls are reported", || cp.api("/meshes/default/_traffic/orders")["callers"][0].is_object());
     let changes = cp.api("/meshes/default/_traffic/orders?history=true")["changes"].to_string();
-    assert!(changes.contains("MeshTimeout a-timeout was staged by the now reverted rollout"), "{changes}");
+    assert!(changes.contains("MeshTimeout a-timeout reached stage 1 of the now reverted rollout"), "{changes}");
     roll_out(cp, &timeout("33s"), "1:1s:manual", 4, "waiting for approval + In effect on: client-2");
     busy.stop("dp");
     busy.start_again("dp");

@@ -10,7 +10,6 @@ use traffic::ANONYMOUS_CALLERS_MAX;
 
 use crate::cli::PermissionsFlags;
 use crate::client::{Client, escaped};
-use crate::manifests;
 use crate::output::{ago, resource_yaml};
 
 pub(super) async fn run(flags: &PermissionsFlags, client: &Client) -> Result<()> {
@@ -74,7 +73,7 @@ fn format_policy(
     let document = if is_kubernetes {
         let mut metadata = json!({"name": name, "namespace": flags.system_namespace, "labels": labels});
         metadata["labels"][MESH] = json!(mesh);
-        manifests::build_object(kind, &metadata, spec)
+        model::crd::build_object(kind, &metadata, spec)
     } else if labels.is_empty() {
         json!({"type": kind, "mesh": mesh, "name": name, "spec": spec})
     } else {

@@ -94,7 +94,7 @@ fn print_rollout(manifests: &[Manifest], strategy: RolloutStrategy) -> Result<()
     let (kind, name) = (model::registry::MESH_ROLLOUT.name, name_rollout(&rollout, jiff::Timestamp::now()));
     let document = if manifests.iter().any(|manifest| manifest.namespace.is_some()) {
         let metadata = json!({"name": name, "labels": {labels::MESH: mesh}});
-        manifests::build_object(kind, &metadata, &rollout)
+        model::crd::build_object(kind, &metadata, &rollout)
     } else {
         json!({"type": kind, "mesh": mesh, "name": name, "spec": rollout})
     };

@@ -1,6 +1,6 @@
 //! `kumactl install mtls`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
@@ -9,12 +9,12 @@ use model::kinds::mesh_trust::rollout::TRUST_ZONES;
 use model::registry::{DATAPLANE, MESH, MESH_GATEWAY, MESH_IDENTITY, MESH_TRAFFIC_PERMISSION, ZONE};
 use model::{Kind, Kri, Labels, Timestamp, labels, spiffe};
 use serde_json::{Value, json};
+use traffic::ANONYMOUS_CALLERS_MAX;
 
 use super::{apply, diff, preview_text, send};
 use crate::cli::MtlsFlags;
 use crate::client::{Client, ServerSettings};
 use crate::commands::wait;
-use crate::manifests;
 use crate::names::Subject;
 use crate::pages::List;
 use crate::resources::{self, ResourceHeader};
@@ -56,6 +56,10 @@ pub(crate) async fn run(flags: &MtlsFlags, client: &Client) -> Result<()> {
         }
         return Ok(());
     }
+    ensure!(
+        build_documents(flags, &settings, client).await? == request.apply,
+        "the Mesh or its zones have changed during the preview: run the command again"
+    );
     let written = apply::parse(&[text.into()], &[].into())?;
     send::write(&request, &written, client).await?;
     let keys = Vec::from_iter(written.into_iter().map(|it| it.key));
@@ -71,7 +75,7 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     let build = |kind: Kind, name: &str, spec: Value| match settings.system_namespace() {
         Some(namespace) => {
             let metadata = json!({"name": name, "namespace": namespace, "labels": {labels::MESH: mesh}});
-            manifests::build_object(kind.name, &metadata, &spec)
+            model::crd::build_object(kind.name, &metadata, &spec)
         }
         None => json!({"type": kind.name, "mesh": mesh, "name": name, "spec": spec}),
     };
@@ -80,7 +84,7 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
     let qualify = |name: &str| if is_shared { format!("{name}-{mesh}") } else { name.to_owned() };
     let mut documents = Vec::new();
     if settings.is_global() {
-        documents.extend(label_mesh(mesh, settings, client).await?);
+        documents.extend(label_mesh(mesh, client).await?);
     }
     if flags.allow_all {
         let zones =
@@ -105,15 +109,9 @@ async fn build_documents(flags: &MtlsFlags, settings: &ServerSettings, client: &
 }
 
 /// The stored Mesh with the label that makes its zones trust each other; `None` if it has that label.
-async fn label_mesh(mesh: &str, settings: &ServerSettings, client: &Client) -> Result<Option<Value>> {
-    let is_object = settings.system_namespace().is_some();
-    let path = resources::item_path(MESH, "", mesh) + if is_object { "?format=k8s" } else { "" };
-    let mut document: Value = client.fetch(&path).await?;
-    let metadata = if is_object { &mut document["metadata"] } else { &mut document };
-    if let Some(fields) = metadata.as_object_mut().filter(|_| is_object) {
-        fields.retain(|name, _| ["name", "labels", "annotations"].contains(&name.as_str()));
-    }
-    let previous = std::mem::replace(&mut metadata["labels"][TRUST_ZONES], labels::ENABLED.into());
+async fn label_mesh(mesh: &str, client: &Client) -> Result<Option<Value>> {
+    let mut document: Value = client.fetch(&resources::item_path(MESH, "", mesh)).await?;
+    let previous = std::mem::replace(&mut document["labels"][TRUST_ZONES], labels::ENABLED.into());
     ensure!(
         previous.is_null() || previous == labels::ENABLED,
         "the label {TRUST_ZONES} of the Mesh is {previous}, so calls between zones would fail: set it to \"enabled\""
@@ -164,18 +162,67 @@ fn check_calls(preview: &PreviewReport, allows_all: bool) -> Result<()> {
     Ok(())
 }
 
-/// Fails if a port was recently called from an address that has no proxy.
 async fn check_plaintext_clients(mesh: &str, client: &Client) -> Result<()> {
-    let observed: ObservedPermissions = client.fetch(&format!("/meshes/{mesh}/_observed-permissions")).await?;
+    let observed = client.fetch(&format!("/meshes/{mesh}/_observed-permissions")).await?;
     let proxies: List<Value> = resources::list_all(Subject::Kind(DATAPLANE), mesh, client).await?.decode()?;
     let addresses = BTreeSet::from_iter(proxies.items.iter().filter_map(|it| it["networking"]["address"].as_str()));
-    let oldest = Timestamp::now() - RECENT;
-    let calls = observed.without_identity.iter().filter(|it| it.last_call > oldest && !addresses.contains(&*it.caller));
-    let lines = Vec::from_iter(calls.map(|call| model::printable(&call.to_string()).to_string()));
+    let lines = describe_plaintext_clients(&observed, &addresses, Timestamp::now() - RECENT);
     ensure!(
         lines.is_empty(),
-        "mTLS refuses clients without a proxy:\n  {}\nGive them a proxy, or make their ports permissive (docs/tasks/mtls.md). Then add --force",
+        "mTLS refuses clients without a proxy, and this mesh may have some:\n  {}\n\
+         Give such clients a proxy, or make their ports permissive (docs/tasks/mtls.md). Then add --force",
         lines.join("\n  ")
     );
     Ok(())
+}
+
+/// The calls after `oldest` from addresses without a proxy, and why there may be more.
+fn describe_plaintext_clients(
+    observed: &ObservedPermissions,
+    proxies: &BTreeSet<&str>,
+    oldest: Timestamp,
+) -> Vec<String> {
+    let (mut lines, mut counts) = (Vec::new(), BTreeMap::<&str, usize>::new());
+    for call in observed.without_identity.iter().filter(|it| it.last_call > oldest) {
+        *counts.entry(&call.server).or_default() += 1;
+        lines.extend((!proxies.contains(&*call.caller)).then(|| call.to_string()));
+    }
+    counts.retain(|_, count| *count >= ANONYMOUS_CALLERS_MAX);
+    if !counts.is_empty() {
+        let ports = Vec::from_iter(counts.into_keys()).join(", ");
+        lines.push(format!("Only the last {ANONYMOUS_CALLERS_MAX} callers are known of {ports}."));
+    }
+    lines.iter().chain(&observed.gaps).map(|line| model::printable(line)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use api_types::SeenCall;
+
+    use super::*;
+
+    #[test]
+    fn unknown_callers_count_as_clients_without_a_proxy() {
+        let (oldest, proxies) = (Timestamp::UNIX_EPOCH, BTreeSet::from(["a", "b", "c", "d", "e"]));
+        for (callers, last_call, gap, expected) in [
+            ("a b c d", oldest + RECENT, None, ""),
+            ("a b c d x", oldest, None, ""),
+            ("a x", oldest + RECENT, None, "x last called db:5432 at 1970-01-01T02:00:00Z"),
+            ("a b c d e", oldest + RECENT, None, "Only the last 5 callers are known of db:5432."),
+            ("a", oldest, Some("Proxies are offline."), "Proxies are offline."),
+        ] {
+            let build_call = |caller: &str| SeenCall {
+                caller: caller.into(),
+                server: "db:5432".into(),
+                last_call,
+                edges: Vec::new(),
+            };
+            let observed = ObservedPermissions {
+                without_identity: callers.split(' ').map(build_call).collect(),
+                gaps: Vec::from_iter(gap.map(str::to_owned)),
+                ..ObservedPermissions::default()
+            };
+            assert_eq!(describe_plaintext_clients(&observed, &proxies, oldest).concat(), expected);
+        }
+    }
 }
