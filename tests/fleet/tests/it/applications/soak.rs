@@ -76,6 +76,7 @@ fn no_call_fails_and_no_connection_closes_during_daily_work() {
         replica.wait_for_control_plane();
         check(&format!("the crash of {}", replica.name()));
 
+        // A control plane grows until its store has a full history of recent writes, which takes about two hours.
         let sizes = WATCHED.map(|(name, daemon)| measure_memory(&fleet.machine(name), daemon));
         println!("round {round} after {:.0?}: {sizes:?} KiB in {WATCHED:?}", started.elapsed());
         assert!(

@@ -1,5 +1,5 @@
 # --accept shared-identity: TrafficPermission default/a: sources[0]: these clients share the identity spiffe://default/ns/default/sa/default with b
-# --accept shared-identity: TrafficPermission default/a: sources[1]: a SPIFFE ID does not have the tag kuma.io/zone
+# --accept shared-identity: TrafficPermission default/a: sources[1]: a SPIFFE ID does not have the tag kuma.io/zone, so the rule would apply to all instances of shop
 - mesh: default
   name: a
   spec:
