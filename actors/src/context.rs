@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use server::limits::{BlockingPool, OpenCalls, RequestQueue};
@@ -19,6 +19,7 @@ use crate::insights::InsightRecorder;
 use crate::mesh::publisher::MeshPublisher;
 use crate::permits::Permits;
 use crate::propagation::commit_latency::CommitLatency;
+use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 use crate::token_status::{Lockouts, TokenLifetimes};
 
@@ -38,6 +39,7 @@ pub(crate) struct SharedContext {
     pub(crate) certificate_issuer: CertificateIssuer,
     pub(crate) watchers: Watchers,
     pub(crate) lockouts: Lockouts,
+    last_ended_streams: Mutex<BTreeMap<ProxyId, u64>>,
     pub(crate) token_lifetimes: TokenLifetimes,
     /// The streams of each token for each proxy. Those of a token with a name count before they are admitted.
     pub(crate) streams_by_token: OpenCalls,
@@ -86,6 +88,7 @@ impl SharedContext {
             insights: InsightRecorder::default(),
             certificate_issuer,
             lockouts: Lockouts::default(),
+            last_ended_streams: Mutex::default(),
             token_lifetimes: TokenLifetimes::default(),
             watchers: Watchers::default(),
             streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
@@ -134,6 +137,11 @@ impl SharedContext {
             Arbiters::Threads { .. } => drop(tokio::spawn(Box::pin(task))),
             Arbiters::Local => self.spawn(task),
         }
+    }
+
+    /// For each proxy whose deregistration is pending, the number of the stream that has ended last.
+    pub(crate) fn last_ended_streams(&self) -> MutexGuard<'_, BTreeMap<ProxyId, u64>> {
+        self.last_ended_streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits at most `deadline` until the insights of ended streams are written.

@@ -76,12 +76,16 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
+        if self.registered.is_some() {
+            self.shared.last_ended_streams().insert(self.id.clone(), self.stream);
+        }
         self.publisher.leave(&self.id.name, self.stream);
         self.shared.insights.disconnected(self.stream, Timestamp::now());
         if let Some((grants, token)) = self.registered.take() {
             self.shared.spawn(deregister_later(
                 Arc::clone(&self.shared),
                 self.id.clone(),
+                self.stream,
                 grants,
                 token,
                 self.departure,

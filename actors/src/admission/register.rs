@@ -228,6 +228,7 @@ pub(crate) fn precheck(
 pub(crate) async fn deregister_later(
     shared: Arc<SharedContext>,
     id: ProxyId,
+    stream: u64,
     grants: Grants,
     token: Arc<PresentedToken>,
     departure: Departure,
@@ -236,7 +237,9 @@ pub(crate) async fn deregister_later(
         () = tokio::time::sleep(shared.settings.deregistration_delay) => {}
         () = shared.draining.cancelled() => return,
     }
-    if shared.publisher(&id.mesh).has(&id.name) {
+    // If a later stream has ended too, the proxy gets the full delay of that one to reconnect.
+    let is_last = shared.last_ended_streams().extract_if(&id..=&id, |_, last| *last == stream).count() > 0;
+    if !is_last || shared.publisher(&id.mesh).has(&id.name) {
         return;
     }
     // A replica that lags behind does not know that the proxy has connected to another one.

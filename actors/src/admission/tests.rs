@@ -236,6 +236,27 @@ async fn a_replica_that_is_behind_deletes_no_dataplane_whose_proxy_has_connected
         .await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_deregistration_delay_starts_again_when_another_stream_ends() {
+    LocalSet::new()
+        .run_until(async {
+            let (world, id) = (World::new().await, ProxyId::parse(WEB).unwrap());
+            world.put(id.dataplane(), Labels::new(), json!({"networking": {"address": "10.0.0.1"}})).await;
+            for (reconnects, is_kept) in [(true, true), (true, true), (false, false)] {
+                if reconnects {
+                    let mut slot = ConnectionSlot::take(&world.shared, id.clone()).await.unwrap();
+                    slot.deregisters(Grants::everything(), world.token());
+                    slot.departure.is_closed_by_peer = true;
+                }
+                let time = world.shared.settings.deregistration_delay * 2 / 3;
+                tokio::time::timeout(time, std::future::pending::<()>()).await.unwrap_err();
+                assert_eq!(world.shared.store.snapshot().get(&id.dataplane()).is_some(), is_kept);
+            }
+            assert!(world.shared.last_ended_streams().is_empty());
+        })
+        .await;
+}
+
 #[tokio::test]
 async fn a_token_with_a_name_has_few_streams() {
     let world = World::new().await;

@@ -19,7 +19,12 @@ fn is_ready_pod(state: &store::State, proxy: &ProxyName) -> bool {
 }
 
 /// The impact on this replica of the last changes of these resources; without any, of all resources.
-pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane, keys: &[Key]) -> Impact {
+pub(super) fn measure(
+    status: &StatusService,
+    running: &dyn RunningControlPlane,
+    keys: &[Key],
+    connected: &BTreeSet<ProxyName>,
+) -> Impact {
     let (state, mut list) = (status.store.snapshot(), status.own_faults());
     let undo = written::undo_last_changes(&state, keys);
     let (mut affected, mut caused) = (BTreeSet::new(), BTreeSet::new());
@@ -43,10 +48,9 @@ pub(super) fn measure(status: &StatusService, running: &dyn RunningControlPlane,
     });
     // A MeshGateway is created before its instances, so that write must not fail.
     list.warnings.extend(list.items.extract_if(.., |item| item.reason == UnappliedReason::NoGatewayInstance));
-    let connected = running.proxies(None);
-    let online = connected.iter().filter(|it| affected.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
+    let online = connected.iter().filter(|it| affected.remove(*it)).count();
     let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
-    let outages = outages::find(&state, &connected.iter().map(|it| &*it.id.mesh).collect(), keys);
+    let outages = outages::find(&state, &connected.iter().map(|it| &*it.mesh).collect(), keys);
     let disconnected_pods = affected.iter().filter(|proxy| is_ready_pod(&state, proxy)).cloned().collect();
     Impact {
         online,
@@ -65,13 +69,13 @@ pub(super) fn measure_proxies(
     status: &StatusService,
     running: &dyn RunningControlPlane,
     filter: &StatusFilter,
+    connected: &BTreeSet<ProxyName>,
 ) -> Impact {
     let (list, view) = (status.list_own_faults(Some(filter)), running.view(&filter.mesh));
     let stored =
         filter.proxies.iter().filter(|name| view.as_ref().is_some_and(|(view, _)| view.dataplane(name).is_some()));
     let mut offline: BTreeSet<_> = stored.map(|name| ProxyName::new(&filter.mesh, name)).collect();
-    let connected = running.proxies(Some(filter)).into_iter();
-    let online = connected.filter(|it| offline.remove(&ProxyName::new(&it.id.mesh, &it.id.name))).count();
+    let online = connected.iter().filter(|it| offline.remove(*it)).count();
     let (unapplied, warnings) = (list.items.into_iter().collect(), list.warnings.into_iter().collect());
     Impact { online, offline, unapplied, warnings, ..Impact::default() }
 }

@@ -1,9 +1,10 @@
 //! Which proxies of this replica run a revision.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use access::MeshFilter;
-use api_types::{Impact, NamedResource, PropagationStatus};
+use api_types::{Impact, NamedResource, PropagationStatus, ProxyName};
 use model::Key;
 use serde::{Deserialize, Serialize};
 use store::{KindFilter, ReadPosition, Revision, State, Store};
@@ -149,7 +150,11 @@ impl ReplicaPropagationQuestion {
         if !wait.is_zero() {
             drop(timeout_at(deadline, running.settled(revision)).await);
         }
-        let mut propagation = running.propagation(revision);
+        let list_connected = || {
+            let proxies = (self.with_impact || self.filter.is_some()).then(|| running.proxies(self.filter.as_ref()));
+            proxies.iter().flatten().map(|it| ProxyName::new(&it.id.mesh, &it.id.name)).collect()
+        };
+        let (mut propagation, connected) = read_while_connected(list_connected, || running.propagation(revision));
         propagation.folded &= caught_up.is_ok() && !awaits_status;
         if !self.with_impact {
             propagation.acknowledged_by.clear();
@@ -157,9 +162,13 @@ impl ReplicaPropagationQuestion {
         if let Some(filter) = &self.filter {
             propagation.pending.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
             propagation.rejected.retain(|proxy| filter.has_proxy(&proxy.mesh, &proxy.name));
-            return PropagationReport { propagation, impact: impact::measure_proxies(status, running, filter) };
+            return PropagationReport {
+                propagation,
+                impact: impact::measure_proxies(status, running, filter, &connected),
+            };
         }
-        let impact = if self.with_impact { impact::measure(status, running, &keys) } else { Impact::default() };
+        let impact =
+            if self.with_impact { impact::measure(status, running, &keys, &connected) } else { Impact::default() };
         PropagationReport { propagation, impact }
     }
 
@@ -176,6 +185,17 @@ impl ReplicaPropagationQuestion {
     }
 }
 
+/// The result of `read`, and the proxies that were connected both before and after it. Another one would count as online
+/// without being pending, which reads as success.
+fn read_while_connected<T>(
+    list: impl Fn() -> BTreeSet<ProxyName>,
+    read: impl FnOnce() -> T,
+) -> (T, BTreeSet<ProxyName>) {
+    let (mut connected, result, after) = (list(), read(), list());
+    connected.retain(|proxy| after.contains(proxy));
+    (result, connected)
+}
+
 /// Waits until the store has applied a revision; forever if it has stopped.
 pub(super) async fn until_revision(store: &dyn Store, revision: Revision) {
     let mut changes = store.watch(None, KindFilter::All);
@@ -183,5 +203,20 @@ pub(super) async fn until_revision(store: &dyn Store, revision: Revision) {
         if changes.next().await.is_none() {
             std::future::pending::<()>().await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_proxy_that_connects_or_leaves_during_a_report_is_not_online() {
+        let names = Cell::new(["stays", "leaves"]);
+        let list = || names.get().map(|name| ProxyName::new("default", name)).into();
+        let ((), connected) = read_while_connected(list, || names.set(["stays", "connects"]));
+        assert_eq!(connected, [ProxyName::new("default", "stays")].into());
     }
 }
