@@ -63,3 +63,15 @@ async fn filters_change_after_their_listener_and_a_rejected_one_stays_rejected()
     ensure!(mesh.proxies[0].envoy_pid().await? == envoy && mesh.client.call("/").await?.0 == 200);
     echo(&mut stream, "still there").await
 }
+
+#[tokio::test]
+async fn a_name_with_the_hash_of_a_permitted_one_keeps_no_connection() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mesh = Services::with_protocol("tcp", &[("app", application.port())]).await?;
+    let mut stream = upgrade(mesh.port(0)?, "/", "websocket").await?;
+    // Envoy's hash of this ID, `xxh64(id) % 1000000`, is that of the client.
+    let colliding = allow("Exact", "spiffe://default.default.mesh.local/workload/web-1129591");
+    mesh.apply("MeshTrafficPermission", "allow", colliding["spec"].clone()).await?;
+    let is_open = async || Ok(echo(&mut stream, "forbidden").await.is_ok());
+    poll("the connection is closed", SOON, is_open, |is_open| !is_open).await.map(drop)
+}

@@ -149,8 +149,7 @@ fn only_one_module_speaks_bincode_and_yaml() {
 
 /// Versions and the keys of shared parts need a hash whose collisions nobody can construct.
 #[test]
-fn xds_uses_xxhash_only_where_envoy_does() {
-    let files = files_in(&["src/mesh/xds"], &["rs"]);
-    let users = files.iter().filter(|file| std::fs::read_to_string(file).unwrap().contains("xxhash_rust"));
-    assert_eq!(Vec::from_iter(users.map(|file| shown(file))), ["src/mesh/xds/src/proxy_config/grants.rs"]);
+fn xds_does_not_use_xxhash() {
+    let manifests = files_in(&["src/mesh/xds"], &["toml"]);
+    assert!(!std::fs::read_to_string(&manifests[0]).unwrap().contains("xxhash"));
 }

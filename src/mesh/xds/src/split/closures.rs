@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prost::{Message, Name};
 
 use super::chain::MARK_DENIALS;
-use super::revocation::{intersect, list_covering, reads_slots};
+use super::revocation::{intersect, list_covering};
 use crate::envoy::hcm::HttpConnectionManager;
 use crate::envoy::listener::filter::ConfigType;
 use crate::envoy::listener::{FilterChain, Listener};
@@ -28,7 +28,7 @@ pub enum ClosureCause {
     /// Some callers lose their permission. Only their connections are closed.
     Revoked,
     /// A permission is removed, and another one still allows some of its callers. Connections that are older than the other one
-    /// do not know it, and no slot tells them.
+    /// do not know it.
     Narrowed,
     /// The denials within a wider permission change.
     PartialDenial,
@@ -75,14 +75,7 @@ pub fn list_replaced_listeners(configs: [&ProxyConfig; 2]) -> impl Iterator<Item
 fn compare_grants(old: &ChainGrants, new: &ChainGrants) -> Option<ClosureCause> {
     let is_covered = |callers| list_covering(&old.chain_key, callers).any(|(key, _)| new.callers.contains_key(&key));
     let lost = old.callers.values().filter(|callers| !is_covered(callers));
-    let (in_slots, had_slots) = (new.list_in_slots(), reads_slots(old));
-    // One caller too many ends the slots of all, on which connections from the time of "allow all" may still depend.
-    let is_allowed = |callers: &_| new.callers.values().any(|kept| kept == callers);
-    if in_slots.is_empty() && !reads_slots(new) && old.list_in_slots().into_iter().any(|(it, _)| is_allowed(it)) {
-        return Some(ClosureCause::Narrowed);
-    }
-    let unknown = new.callers.values().filter(|kept| !had_slots || in_slots.iter().all(|(it, _)| it != kept));
-    let is_narrowed = lost.map(|lost| unknown.clone().any(|kept| intersect(lost, kept).is_some())).max()?;
+    let is_narrowed = lost.map(|lost| new.callers.values().any(|kept| intersect(lost, kept).is_some())).max()?;
     Some(if is_narrowed { ClosureCause::Narrowed } else { ClosureCause::Revoked })
 }
 

@@ -4,8 +4,7 @@
 //! runtime key, and a filter checks the keys whenever the caller sends data. It never refuses a new connection: that is left to
 //! the permissions.
 //!
-//! A filter cannot know the keys of later permissions. If it allows a whole trust domain, it therefore also reads the slots of
-//! [`ChainGrants`], so that "allow all" can be replaced by permissions for single callers.
+//! A filter cannot know the keys of later permissions. So a connection is also closed if its permission is replaced by a narrower one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +21,7 @@ use crate::envoy::listener::FilterChain;
 use crate::envoy::network::rbac::v3::{Rbac, rbac::EnforcementType};
 use crate::envoy::types::FractionalPercent;
 use crate::generators::envoy_builders::predicate::{
-    all_of, any_of, custom, decide, decide_if, extension, first_of, from_match, not, uri_san_input,
+    all_of, any_of, custom, decide, decide_if, extension, first_of, from_match, uri_san_input,
 };
 use crate::names::REVOCATION;
 use crate::proxy_config::{ChainGrants, ContentHash};
@@ -89,11 +88,6 @@ pub(super) fn intersect(a: &Match, b: &Match) -> Option<Match> {
     narrower.find(|both| a.subsumes(both) && b.subsumes(both))
 }
 
-/// Whether the filter has slots. They are large, so only a grant for a whole trust domain or for everyone adds them.
-pub(super) fn reads_slots(grants: &ChainGrants) -> bool {
-    grants.callers.values().any(|it| !is_exact(it) && id_of(it).splitn(4, '/').nth(3).is_none_or(str::is_empty))
-}
-
 /// The filter. It closes a connection that one of these grants has allowed, and that no runtime key covers any more.
 pub(super) fn build_filter(grants: &ChainGrants) -> Rbac {
     let covering: BTreeMap<_, _> =
@@ -103,13 +97,9 @@ pub(super) fn build_filter(grants: &ChainGrants) -> Rbac {
     others.sort_by_key(|(key, _)| !grants.callers.contains_key(*key));
     let keep_if = |predicate| decide_if(predicate, "granted", Verdict::Allow);
     let is_covered = others.iter().filter_map(|(key, callers)| Some(all_of(vec![from_match(callers)?, has_key(key)])));
-    let slots = reads_slots(grants).then(|| grants.list_slot_keys()).into_iter().flatten();
-    let has_slot = any_of(slots.map(|[min, end]| all_of(vec![is_below(&end), not(is_below(&min))])).collect());
     // Without the key of the chain, Envoy is about to drain it, and running calls may finish.
-    let revoked = any_of(grants.callers.values().filter_map(from_match).collect()).map(|was_allowed| {
-        let conditions = [has_key(&grants.chain_key), was_allowed].into_iter().chain(has_slot.map(not));
-        decide_if(all_of(conditions.collect()), "revoked", Verdict::Deny)
-    });
+    let revoked = any_of(grants.callers.values().filter_map(from_match).collect())
+        .map(|was_allowed| decide_if(all_of(vec![has_key(&grants.chain_key), was_allowed]), "revoked", Verdict::Deny));
     let mut matcher = Matcher {
         on_no_match: Some(Box::new(decide("default", Verdict::Allow))),
         ..first_of(any_of(is_covered.collect()).map(keep_if).into_iter().chain(revoked).collect())
@@ -134,11 +124,6 @@ fn nested(matcher: Matcher) -> OnMatch {
 
 /// A key is 100 percent, and a missing one is 0.
 fn has_key(key: &str) -> Predicate {
-    is_below(key)
-}
-
-/// Whether the hash of the caller's ID is below the fraction in a runtime key.
-fn is_below(key: &str) -> Predicate {
     let fraction =
         RuntimeFractionalPercent { runtime_key: key.to_owned(), default_value: Some(FractionalPercent::default()) };
     custom(uri_san_input(), extension("key", &RuntimeFraction { runtime_fraction: Some(fraction), seed: 0 }))

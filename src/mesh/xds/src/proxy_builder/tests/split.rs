@@ -89,7 +89,6 @@ fn a_policy_that_forbids_nothing_closes_no_connection() {
 
 #[test]
 fn permissions_close_only_what_runtime_keys_cannot_keep() {
-    let [fitting, too_many] = [32, 33].map(|count| Vec::from_iter((0..count).map(|n| format!("td/{n}"))).join(" "));
     for (before, after, expected) in [
         ("td/a", "td/a td/b", &[][..]),
         ("td/a", "td*", &[]),
@@ -101,10 +100,8 @@ fn permissions_close_only_what_runtime_keys_cannot_keep() {
         ("td/a td/b", "td/a", &[Revoked]),
         ("td/a td/b", "td/a td/b !td/b", &[Revoked]),
         ("td* other*", "td* other* !other*", &[Revoked]),
-        ("td*", "td/a", &[Revoked]),
-        ("*", &fitting, &[Revoked]),
-        ("*", &too_many, &[Narrowed]),
-        (&fitting, &too_many, &[Narrowed]),
+        ("td*", "td/a", &[Narrowed]),
+        ("*", "td/a", &[Narrowed]),
         ("td*", "td/ns/*", &[Narrowed]),
         ("td/ns/*", "td/ns/a", &[Narrowed]),
         ("td*", "td* !td/b", &[PartialDenial]),
