@@ -57,6 +57,7 @@ pub(crate) fn check(call: &Call, key: &Key, labels: &Labels, spec: &Spec, state:
     }
     check_connection(call, spec)?;
     check_key_holder(call, &key.mesh, labels, spec)?;
+    call.permissions.check_identity(state, key, labels, call.settings().site.zone().unwrap_or_default())?;
     check_gateway_secrets(key, spec, state)?;
     state.get(key).map_or(Ok(()), |stored| check_key_holder(call, &key.mesh, &stored.meta.labels, &stored.spec))?;
     // An existing CA with this name would be used again, and it may belong to somebody else.

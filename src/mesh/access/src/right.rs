@@ -57,21 +57,23 @@ impl<'a> Right<'a> {
             target_ref: TargetRef,
         }
         let policy = key.kind.is_policy.then(|| serde_json::from_str::<Targeted>(spec.json()).ok()).flatten();
-        let target = policy.map(|it| it.target_ref.with_gateway_as_dataplanes());
-        let target = target.filter(|it| it.kind == RefKind::Dataplane).and_then(|it| it.labels);
-        Self { target: target.unwrap_or_default(), ..Self::on_key(verb, key) }
+        Self {
+            target: policy.map(|it| read_proxy_labels(&it.target_ref)).unwrap_or_default(),
+            ..Self::on_key(verb, key)
+        }
     }
 
     pub(crate) fn is_allowed_by(&self, rule: &AccessRule) -> bool {
-        let is_within =
-            |labels: &Option<Labels>| labels.iter().flatten().all(|(key, value)| self.target.get(key) == Some(value));
+        let is_within = |condition: &TargetRef| {
+            read_proxy_labels(condition).iter().all(|(key, value)| self.target.get(key) == Some(value))
+        };
         // A policy of the global control plane belongs to the zone whose proxies it selects.
         let zone = self.target.get(labels::ZONE).filter(|_| self.zone.is_empty()).map_or(self.zone, String::as_str);
         self.has_verb_and_kind_of(rule)
             && (["", self.mesh].contains(&rule.mesh.as_str()) || self.reads_any(&[ZONE, ZONE_INSIGHT]))
             && (["", zone].contains(&rule.zone.as_str()) || self.reads_any(&[ZONE, ZONE_INSIGHT, MESH]))
             && self.has_name_of(rule)
-            && (rule.when.is_empty() || rule.when.iter().any(|it| is_within(&it.target_ref.labels)))
+            && (rule.when.is_empty() || rule.when.iter().any(|it| is_within(&it.target_ref)))
     }
 
     /// Whether the rule allows it for some values of the empty fields.
@@ -104,6 +106,12 @@ impl<'a> Right<'a> {
     }
 }
 
+/// The labels of the Dataplanes that the target of a policy or of a condition selects. A MeshGateway stands for its instances.
+fn read_proxy_labels(target: &TargetRef) -> Labels {
+    let target = target.clone().with_gateway_as_dataplanes();
+    target.labels.filter(|_| target.kind == RefKind::Dataplane).unwrap_or_default()
+}
+
 /// Whether a rule without `types` includes the kind.
 pub(crate) fn is_ordinary(kind: Kind) -> bool {
     !kind.admin_only && !grants_access(kind) && !kind.path.is_empty()
@@ -112,7 +120,7 @@ pub(crate) fn is_ordinary(kind: Kind) -> bool {
 /// The rights that together are a rule. A prefix stays a name with `*`, which only the same or a shorter prefix allows.
 pub(crate) fn list_rights(rule: &AccessRule) -> Vec<Right<'_>> {
     let names = or_default(rule.names.iter().map(String::as_str));
-    let targets = or_default(rule.when.iter().map(|it| it.target_ref.labels.clone().unwrap_or_default()));
+    let targets = or_default(rule.when.iter().map(|it| read_proxy_labels(&it.target_ref)));
     // A rule without a zone applies at the control planes of all zones, even if its target names one.
     let names_zone = targets.iter().any(|target| target.contains_key(labels::ZONE));
     let zone = if rule.zone.is_empty() && names_zone { "*" } else { &rule.zone };

@@ -3,11 +3,13 @@
 use model::kinds::access_role::{AccessRole, AccessRoleBinding, AccessRule, AccessVerb};
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, MeshExternalAuthorization};
 use model::kinds::mesh_http_route::MeshHttpRoute;
+use model::kinds::mesh_identity;
 use model::kinds::mesh_rollout::{MeshRollout, RolloutPolicy};
 use model::kinds::references::{is_reserved_for_tokens, is_stored_secret};
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, ZONE_MEMBERSHIP};
-use model::registry::{KINDS, MESH, MESH_PROXY_PATCH, SECRET};
-use model::{Key, Spec};
+use model::labels::{GATEWAY, LISTENER_ZONE_EGRESS, LISTENER_ZONE_INGRESS, WORKLOAD};
+use model::registry::{DATAPLANE, KINDS, MESH, MESH_IDENTITY, MESH_PROXY_PATCH, SECRET};
+use model::{Key, Labels, Spec};
 use store::State;
 
 use crate::permissions::{AccessDenied, Permissions};
@@ -16,6 +18,9 @@ use crate::roles::{ADMIN_ROLE, list_grants};
 
 /// The verbs of a write that creates or replaces a resource.
 pub const PUT_VERBS: [AccessVerb; 2] = [AccessVerb::Create, AccessVerb::Update];
+
+/// The labels that say which workload a proxy is, or which role it has. The template of a SPIFFE ID can read others too.
+const IDENTITY_LABELS: [&str; 4] = [WORKLOAD, GATEWAY, LISTENER_ZONE_INGRESS, LISTENER_ZONE_EGRESS];
 
 impl Permissions {
     /// Checks a right, and those that it includes.
@@ -80,6 +85,21 @@ impl Permissions {
             self.check(&Right::on(AccessVerb::Delete, SECRET, &key.name, ""))?;
         }
         Ok(())
+    }
+
+    /// Checks a write of a Dataplane with these labels. A proxy gets the identity that they describe, so creating the Dataplane, or
+    /// changing that identity, needs the same right as a token for it. `zone` is the name of this zone.
+    pub fn check_identity(&self, state: &State, key: &Key, labels: &Labels, zone: &str) -> Result<(), AccessDenied> {
+        let describe = |labels: &Labels| {
+            let selecting = state.in_mesh(MESH_IDENTITY, &key.mesh).filter(|it| mesh_identity::selects(it, labels));
+            let spiffe_ids = Vec::from_iter(selecting.map(|it| mesh_identity::spiffe_id(it, labels, zone).ok()));
+            (IDENTITY_LABELS.map(|label| labels.get(label).cloned()), spiffe_ids)
+        };
+        if key.kind != DATAPLANE || state.get(key).is_some_and(|it| describe(&it.meta.labels) == describe(labels)) {
+            return Ok(());
+        }
+        self.check(&Right::new(AccessVerb::GenerateDataplaneToken, &key.mesh))
+            .map_err(|denied| denied.explain("because the labels of this Dataplane give its proxy a new identity"))
     }
 
     /// The author of a role or binding must have all its rights.

@@ -203,3 +203,44 @@ async fn the_right_to_update_neither_reads_nor_deletes() {
     let imported = read("{type: Mesh, name: new, creationTime: '2020-01-01T00:00:00Z'}");
     assert_answer(&team.send("PUT /meshes/new", imported).await, 403, "DELETE");
 }
+
+#[tokio::test]
+async fn a_condition_for_a_gateway_matches_that_gateway_and_no_dataplane_of_its_name() {
+    let condition = "{targetRef: {kind: MeshGateway, labels: {kuma.io/display-name: edge}}}";
+    let team = Team::new(&format!("[{{access: [CREATE], when: [{condition}]}}]"), "roles: [own]").await;
+    for (kind, name, status) in
+        [("Dataplane", "edge", 403), ("MeshGateway", "other", 403), ("MeshGateway", "edge", 201)]
+    {
+        let spec =
+            json!({"targetRef": {"kind": kind, "labels": {"kuma.io/display-name": name}}, "default": {"backends": []}});
+        let policy = json!({"type": "MeshTrace", "mesh": "shop", "name": "a", "spec": spec});
+        assert_answer(&team.send("PUT /meshes/shop/meshtraces/a", policy).await, status, "");
+    }
+}
+
+#[tokio::test]
+async fn a_new_identity_of_a_dataplane_needs_the_right_to_issue_its_token() {
+    let team = Team::new("[{access: [GENERATE_DATAPLANE_TOKEN], mesh: bank}]", "roles: [editor, own]").await;
+    let dataplane = |mesh: &str, name: &str, labels: &str| {
+        let mut dataplane = crate::server::dataplane(mesh, name);
+        dataplane["labels"] = read(labels);
+        dataplane
+    };
+    let identity = read(
+        "{type: MeshIdentity, mesh: shop, name: teams, spec: {selector: {dataplane: {matchLabels: {}}},
+          spiffeID: {path: '/team/{{ label \"team\" }}'}}}",
+    );
+    let stored = json!({"apply": [identity, dataplane("shop", "web", "{kuma.io/workload: web, team: a}")]});
+    assert_answer(&team.server.local("POST /apply", Some(stored)).await, 200, "");
+    for (mesh, name, labels, status) in [
+        ("shop", "web", "{kuma.io/workload: payments, team: a}", 403),
+        ("shop", "web", "{kuma.io/workload: web, team: b}", 403),
+        ("shop", "new", "{kuma.io/workload: web, team: a}", 403),
+        ("shop", "web", "{kuma.io/workload: web, team: a, version: v2}", 200),
+        ("bank", "new", "{kuma.io/workload: web}", 201),
+        ("bank", "new", "{kuma.io/workload: payments}", 200),
+    ] {
+        let answer = team.send(&format!("PUT /meshes/{mesh}/dataplanes/{name}"), dataplane(mesh, name, labels)).await;
+        assert_answer(&answer, status, if status == 403 { "GENERATE_DATAPLANE_TOKEN" } else { "" });
+    }
+}
