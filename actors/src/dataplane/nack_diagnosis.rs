@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::Key;
 use server::limits::BlockingPool;
-use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause};
+use xds::nack_cause::{RejectedName, causes, causes_of_address, former_causes, older_cause, select_affecting};
 use xds::session::Rejection;
 use xds::{ExcludedPolicies, MeshView, ProxyInputs};
 
@@ -50,7 +50,11 @@ impl NackDiagnosis {
         if rejection.is_about_address() {
             return causes_of_address(&view, &self.inputs, &rejection.name);
         }
-        let refused = RejectedName { ty: rejection.ty, name: &rejection.name };
+        let refused = RejectedName::from_rejection(&view, &self.inputs, rejection);
+        let patches = select_affecting(&view, &self.inputs, refused, self.exclusions.list_rejected_patches(&view));
+        if !patches.is_empty() {
+            return patches;
+        }
         let again = former_causes(&view, &self.inputs, refused, former);
         if !again.is_empty() {
             return again;

@@ -280,6 +280,14 @@ impl Proxy {
         self.process.wait_until("being ready", READY_LIMIT, is_ready).await
     }
 
+    /// The status and the text of its readiness.
+    ///
+    /// # Errors
+    /// When the agent does not answer.
+    pub async fn ask_readiness(&self) -> Result<(u16, String)> {
+        call(self.ports.readiness, "/ready").await
+    }
+
     /// Its name.
     pub fn name(&self) -> &str {
         &self.name

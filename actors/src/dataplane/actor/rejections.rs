@@ -74,7 +74,7 @@ impl DataplaneActor {
     /// temporary.
     pub(super) fn retry_excluded(&mut self, ctx: &mut Context<Self>) {
         let runs_what_it_was_offered = self.session.answered().is_some() && !self.session.is_busy();
-        if self.exclusions.is_empty() || !runs_what_it_was_offered || self.session.rejections().next().is_some() {
+        if !runs_what_it_was_offered || self.session.rejections().next().is_some() {
             return;
         }
         if self.exclusions.accepted() {

@@ -13,7 +13,7 @@
 
 mod search;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_http_route::MeshHttpRoute;
@@ -40,6 +40,8 @@ pub struct ExcludedPolicies {
     excluded: BTreeSet<Key>,
     /// The policies that were excluded until the rejected resources changed.
     former: BTreeSet<Key>,
+    /// The patches that the proxy has rejected and that cannot be left out, with their versions.
+    rejected_patches: BTreeMap<Key, u64>,
     /// The entries of [`Self::refusals`] that the proxy would get again with all policies.
     reasons: Vec<BlamedRejection>,
     /// Whether the proxy must still be offered all policies once more.
@@ -66,7 +68,7 @@ pub struct BlamedRejection {
 impl BlamedRejection {
     fn is_in(&self, config: &ProxyConfig) -> bool {
         let wanted = config.get(self.rejection.ty, &self.rejection.name);
-        wanted.is_some_and(|entry| entry.version == self.rejection.version)
+        wanted.is_some_and(|entry| entry.version == self.rejection.version) || self.rejection.is_of_trial(config)
     }
 
     /// Why a valid listener can be rejected in this configuration: whether another listener has its address, and which of the
@@ -106,6 +108,16 @@ impl ExcludedPolicies {
         &self.former
     }
 
+    /// The unchanged patches that the proxy has rejected, and that cannot be left out. They make later versions invalid too.
+    pub fn list_rejected_patches(&self, view: &MeshView) -> Vec<Key> {
+        let is_unchanged = |key: &Key, version| view.resource(key).is_some_and(|patch| patch.meta.version == version);
+        self.rejected_patches
+            .iter()
+            .filter(|(key, version)| is_unchanged(key, **version))
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// The rejections because of which they are missing.
     pub fn reasons(&self) -> &[BlamedRejection] {
         &self.reasons
@@ -134,7 +146,8 @@ impl ExcludedPolicies {
     #[must_use]
     pub fn on_new_stream(&self) -> Self {
         let (refusals, excluded) = (self.refusals.clone(), self.excluded.clone());
-        Self { refusals, excluded, searched_for: self.searched_for, may_try: true, ..Self::default() }
+        let rejected_patches = self.rejected_patches.clone();
+        Self { refusals, excluded, rejected_patches, searched_for: self.searched_for, may_try: true, ..Self::default() }
     }
 
     /// The proxy runs its configuration. Returns `true` when it must be offered all policies once more: the cause of
@@ -157,6 +170,7 @@ impl ExcludedPolicies {
     /// The proxy accepted its last configuration completely. Returns `true` when exclusions end because of that.
     pub fn accepted(&mut self) -> bool {
         let was_trying = self.is_trying;
+        self.rejected_patches.clear();
         if was_trying {
             *self = Self::default();
         }
@@ -177,9 +191,11 @@ impl ExcludedPolicies {
         if !self.refusals.iter().any(|refusal| refusal.is_in(&whole)) {
             // The rejected versions are not generated any more.
             let former = if self.excluded.is_empty() { &mut self.former } else { &mut self.excluded };
-            *self = Self { former: std::mem::take(former), ..Self::default() };
+            let former = std::mem::take(former);
+            *self = Self { former, rejected_patches: std::mem::take(&mut self.rejected_patches), ..Self::default() };
             return generate(view, inputs, cache);
         }
+        self.record_rejected_patches(view, &whole);
         if self.is_trying {
             return generate(view, inputs, cache);
         }
@@ -191,6 +207,17 @@ impl ExcludedPolicies {
         let reduced = self.generate_reduced(view, inputs, cache)?;
         self.needs_search = self.searched_for != Some(self.search_inputs(view, &whole, &reduced));
         Some(reduced)
+    }
+
+    fn record_rejected_patches(&mut self, view: &MeshView, whole: &ProxyConfig) {
+        for refusal in self.refusals.iter().filter(|refusal| refusal.is_in(whole)) {
+            if let [only] = &*refusal.causes
+                && only.kind == registry::MESH_PROXY_PATCH
+                && let Some(patch) = view.resource(only).filter(|patch| !may_be_left_out(patch))
+            {
+                self.rejected_patches.insert(only.clone(), patch.meta.version);
+            }
+        }
     }
 
     /// The rejections of the configuration with all policies, for which some are left out. A policy that only turned out to be

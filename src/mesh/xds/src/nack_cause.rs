@@ -1,6 +1,7 @@
 //! Finds the resource that caused a NACK: it removes stored resources one at a time, and checks whether
 //! the rejected Envoy resource would change.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
@@ -15,6 +16,8 @@ use crate::excluded_policies::may_be_left_out;
 use crate::names::{controls_access, has_trust_bundle, parse_gateway_port};
 use crate::proxy_builder::{ProxyCache, ProxyInputs, generate};
 use crate::proxy_config::{ContentHash, ResourceType};
+use crate::session::Rejection;
+use crate::split::ListenerTrial;
 use crate::view::MeshView;
 
 /// Maximum number of resources to try. Each one costs the generation of a configuration.
@@ -28,6 +31,35 @@ const OPEN_PORTS: [Kind; 2] = [registry::MESH_METRIC, registry::MESH_PROXY_PATCH
 pub struct RejectedName<'a> {
     pub ty: ResourceType,
     pub name: &'a str,
+    /// Whether it is a listener that was sent together with its connection managers.
+    is_trial: bool,
+}
+
+impl<'a> RejectedName<'a> {
+    /// A resource as the configuration has it.
+    pub const fn new(ty: ResourceType, name: &'a str) -> Self {
+        Self { ty, name, is_trial: false }
+    }
+
+    /// The resource that a proxy with this view has rejected.
+    pub fn from_rejection(view: &MeshView, inputs: &ProxyInputs, rejection: &'a Rejection) -> Self {
+        let is_trial = rejection.ty == ResourceType::Listener
+            && generate(view, inputs, &mut ProxyCache::default()).is_some_and(|config| rejection.is_of_trial(&config));
+        Self { ty: rejection.ty, name: &rejection.name, is_trial }
+    }
+}
+
+/// Those of these policies that affect the rejected resource.
+pub fn select_affecting(
+    view: &MeshView,
+    inputs: &ProxyInputs,
+    refused: RejectedName<'_>,
+    mut keys: Vec<Key>,
+) -> Vec<Key> {
+    keys.truncate(TRIED_LEN_MAX);
+    let with = LazyCell::new(|| version(view, inputs, refused));
+    keys.retain(|key| differs(view, inputs, refused, *with, from_ref(key)));
+    keys
 }
 
 /// The causes of a rejection. `changed` are the resources that have changed since the proxy accepted the resource, if known.
@@ -41,7 +73,7 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     }
     let mut found = match changed {
         Some(changed) => among(view, inputs, refused, changed),
-        None => latest(view, inputs, refused).into_iter().collect(),
+        None => latest(view, inputs, refused).into_iter().chain(list_suspect_patches(view, inputs, refused)).collect(),
     };
     let producers = by_producer(view, inputs);
     let with = version(view, inputs, refused);
@@ -80,15 +112,8 @@ pub fn former_causes(
     }
     let mut policies = in_force(view, inputs);
     policies.retain(|policy| policy.producer().is_none() && former.contains(&policy.resource.key));
-    if policies.is_empty() {
-        return Vec::new();
-    }
-    let with = version(view, inputs, refused);
-    let tried = policies.iter().filter(|policy| may_be_left_out(&policy.resource)).take(TRIED_LEN_MAX);
-    tried
-        .map(|policy| policy.resource.key.clone())
-        .filter(|key| differs(view, inputs, refused, with, from_ref(key)))
-        .collect()
+    let tried = policies.iter().filter(|policy| may_be_left_out(&policy.resource));
+    select_affecting(view, inputs, refused, tried.map(|policy| policy.resource.key.clone()).collect())
 }
 
 /// A further cause, if `found` has a policy that controls access, and none that may be left out.
@@ -191,6 +216,13 @@ fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> O
     first_that_affects(view, inputs, refused, &in_force)
 }
 
+/// The patches that may be the cause although they are older: the proxy never runs without them, so it may have rejected them before.
+fn list_suspect_patches(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Vec<Key> {
+    let mut patches = in_force(view, inputs);
+    patches.retain(|it| it.resource.key.kind == registry::MESH_PROXY_PATCH && !may_be_left_out(&it.resource));
+    select_affecting(view, inputs, refused, patches.iter().map(|patch| patch.resource.key.clone()).collect())
+}
+
 fn first_that_affects(
     view: &MeshView,
     inputs: &ProxyInputs,
@@ -225,6 +257,9 @@ fn differs(
 
 fn version(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<ContentHash> {
     let config = generate(view, inputs, &mut ProxyCache::default())?;
+    if refused.is_trial {
+        return Some(ListenerTrial::find(&config, refused.name)?.version());
+    }
     Some(config.get(refused.ty, refused.name)?.version)
 }
 
@@ -235,8 +270,8 @@ mod tests {
     use super::*;
     use crate::test_mesh::{MESH, World, dataplane, identity, service, trust};
 
-    const ADDED: RejectedName<'_> = RejectedName { ty: ResourceType::Cluster, name: "added" };
-    const BACKEND: RejectedName<'_> = RejectedName { ty: ResourceType::Cluster, name: "kri_msvc_m_east__backend_http" };
+    const ADDED: RejectedName<'_> = RejectedName::new(ResourceType::Cluster, "added");
+    const BACKEND: RejectedName<'_> = RejectedName::new(ResourceType::Cluster, "kri_msvc_m_east__backend_http");
 
     fn patch(name: &str, cluster: &str) -> Value {
         let value = json!({"name": cluster, "type": "STATIC", "connectTimeout": "1s"}).to_string();
@@ -290,7 +325,7 @@ mod tests {
 
     #[test]
     fn an_older_policy_does_not_keep_back_a_changed_permission() {
-        let (web, inbound) = ("web", RejectedName { ty: ResourceType::Listener, name: "self_inbound_dp_main" });
+        let (web, inbound) = ("web", RejectedName::new(ResourceType::Listener, "self_inbound_dp_main"));
         let patch = json!({"type": "MeshProxyPatch", "name": "oops", "spec": {"default": {"appendModifications": [
             {"listener": {"operation": "Patch", "match": {"origin": "inbound"}, "value": "tcpBacklogSize: 7"}}]}}});
         let permission = json!({"type": "MeshTrafficPermission", "name": "deny", "spec": {"rules": [
@@ -331,7 +366,7 @@ mod tests {
         world.put_version(&timeout("other", "2s"), 8);
         assert_eq!(latest(&world.view, &inputs, ADDED), Some(key(registry::MESH_PROXY_PATCH, "p")));
         assert_eq!(latest(&world.view, &inputs, BACKEND), Some(key(registry::MESH_TIMEOUT, "other")));
-        let unknown = RejectedName { ty: ResourceType::Listener, name: "unknown" };
+        let unknown = RejectedName::new(ResourceType::Listener, "unknown");
         assert_eq!(latest(&world.view, &inputs, unknown), None);
     }
 

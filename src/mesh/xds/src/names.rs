@@ -12,6 +12,8 @@ pub const GRANTS: &str = "system_grants";
 pub(crate) const REVOCATION: &str = "system_revocation";
 /// Ends the name of a secret with the trust bundle and the identities that a filter chain accepts.
 pub(crate) const ACCEPTED_IDENTITIES: &str = "identities";
+/// Starts the last part of the name of an HTTP connection manager.
+pub(crate) const CONNECTION_MANAGER: &str = "http";
 /// Separates the name of a listener from the rest of the name of a part. No generated listener has it.
 const PART_SEPARATOR: char = '/';
 /// Admin listener and cluster.
@@ -89,6 +91,11 @@ pub(crate) fn part_of(whole: &str, part: impl std::fmt::Display) -> String {
 /// The listener that routes, a filter or a secret were split from; otherwise the same name.
 pub fn listener_of(part: &str) -> &str {
     part.split_once(PART_SEPARATOR).map_or(part, |(listener, _)| listener)
+}
+
+/// Whether a filter that was split from a listener is an HTTP connection manager.
+pub(crate) fn is_connection_manager(filter: &str) -> bool {
+    filter.rsplit_once(PART_SEPARATOR).is_some_and(|(_, role)| role.starts_with(CONNECTION_MANAGER))
 }
 
 /// Whether a secret contains the trusted CAs.

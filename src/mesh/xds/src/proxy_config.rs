@@ -237,6 +237,8 @@ pub struct ProxyConfig {
     pub(crate) grants: Option<Arc<[Arc<ChainGrants>]>>,
     /// The names of the clusters of authorization services.
     pub(crate) authorizers: Vec<String>,
+    /// Whether a MeshProxyPatch selects the proxy. Validation cannot tell whether Envoy accepts the result.
+    pub(crate) is_patched: bool,
     /// What could not be applied. The rest is in force.
     pub unapplied: Vec<Unapplied>,
 }
@@ -278,6 +280,7 @@ impl ProxyConfig {
         self.types.iter().zip(&other.types).all(|(a, b)| a.is_same(b))
             && self.grants == other.grants
             && self.authorizers == other.authorizers
+            && self.is_patched == other.is_patched
             && self.unapplied == other.unapplied
     }
 

@@ -16,6 +16,7 @@
 //! - Listeners wait for the answer to clusters, so that no listener refers to a cluster that is not ready. Health
 //!   checks and DNS can delay that answer for long: the caller then ends the wait with [`Session::stop_waiting`].
 //! - Changed permissions wait only for clusters of which the proxy has no version yet.
+//! - A listener that may need a filter which the proxy rejects is sent as a trial first: see [`trials`].
 //! - If a listener takes over the address of another one, the same response first removes the other one.
 //!
 //! Old listeners still use their clusters while they drain: see [`Session::retain_clusters`]. Filters and routes are never
@@ -33,6 +34,7 @@ mod subscription;
 mod suspects;
 #[cfg(test)]
 mod tests;
+mod trials;
 mod type_state;
 
 use std::collections::BTreeSet;
@@ -47,6 +49,7 @@ pub use retention::RETENTION_TICK;
 use crate::proxy_config::{ProxyConfig, ResourceType, TypeConfig};
 use ResourceType::{Cluster, Endpoint, ExtensionConfig, Listener, Route, Runtime, Secret};
 use retention::RevokedGrants;
+use trials::Trials;
 use type_state::{Part, TypeState};
 
 /// Maximum number of names of one type that a proxy may have or subscribe to.
@@ -90,7 +93,10 @@ pub struct Session {
 #[derive(Clone, Debug)]
 struct Offer {
     revision: u64,
+    /// What is sent: `intended`, with `trials` instead of their listeners.
     config: Arc<ProxyConfig>,
+    intended: Arc<ProxyConfig>,
+    trials: Arc<Trials>,
 }
 
 impl Offer {
@@ -131,14 +137,18 @@ impl Session {
 
     /// The configuration that the proxy should run from now on, and its revision.
     pub fn offer(&mut self, revision: u64, config: Arc<ProxyConfig>) {
-        let next = Offer { revision, config: self.with_revoked_grants(config) };
+        let intended = self.with_revoked_grants(config);
+        self.replace_offer(self.build_offer(revision, intended));
+    }
+
+    fn replace_offer(&mut self, next: Offer) {
         let former = self.offer.take();
         let may_wait = match former {
             None => self.type_state(Endpoint).asked_for(),
             Some(_) => [self.type_state(Cluster).in_flight().upserted(), self.type_state(Endpoint).unsent()].concat(),
         };
         let nothing = TypeConfig::default();
-        let span = RevisionRange { after: former.as_ref().map_or(0, |offer| offer.revision), upto: revision };
+        let span = RevisionRange { after: former.as_ref().map_or(0, |offer| offer.revision), upto: next.revision };
         for ty in ResourceType::ALL {
             let before = former.as_ref().map_or(&nothing, |offer| offer.resources(ty));
             if !before.is_same(next.resources(ty)) {
@@ -210,6 +220,7 @@ impl Session {
             self.tell_of_missing_endpoints(&asked_for);
         }
         self.send_stale_endpoints_again();
+        self.update_trials(request);
         self.settle();
         Ok(kind)
     }
@@ -424,7 +435,12 @@ impl Session {
         for ty in ResourceType::ALL {
             // The proxy asks for what a listener needs before it answers the listener.
             let follows_listeners = matches!(ty, Route | Secret | ExtensionConfig);
-            let revision = if follows_listeners { self.type_state(Listener).answered() } else { offer.revision };
+            let waits_for_trial = ty == Listener && offer.has_pending_trial(self.type_state(Listener));
+            let revision = if follows_listeners || waits_for_trial {
+                self.type_state(Listener).answered()
+            } else {
+                offer.revision
+            };
             self.type_state(ty).settle(offer.resources(ty), revision, keeps_last_good && ty != Listener);
         }
     }

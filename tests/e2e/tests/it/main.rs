@@ -17,6 +17,7 @@ mod hostile_peers;
 mod import;
 mod kumactl;
 mod large_mesh;
+mod last_good;
 mod least_privilege;
 mod machines;
 mod mesh_wide_policies;

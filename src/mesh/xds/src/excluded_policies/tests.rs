@@ -227,7 +227,8 @@ fn steps(policies: &[Value], changed: Option<&[Key]>) -> Vec<Vec<String>> {
         let rejection =
             Rejection { name: name.into(), version: config.get(ty, name).unwrap().version, ..refusal(&config) };
         let view = world.view.without(exclusions.excluded());
-        exclusions.refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName { ty, name }, changed).into());
+        exclusions
+            .refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName::new(ty, name), changed).into());
         config = made(&mut exclusions, &world, &inputs);
         steps.push(excluded(&exclusions).into_iter().map(str::to_owned).collect());
     }
@@ -283,7 +284,8 @@ fn a_trust_that_envoy_refuses_does_not_take_the_others_with_it() {
             }
             let rejection = Rejection { ty, name: name.into(), version: secret.version, ..refusal(&config) };
             let view = world.view.without(exclusions.excluded());
-            !exclusions.refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName { ty, name }, None).into())
+            !exclusions
+                .refused(&rejection, &nack_cause::causes(&view, &inputs, RejectedName::new(ty, name), None).into())
         });
         assert_eq!((is_accepted, exclusions.excluded().len()), (true, left_out), "{bad:?}");
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::registry::MESH_PROXY_PATCH;
 use model::{Unapplied, UnappliedReason};
 
 use super::base_resources::{AccessPart, DocumentsPart};
@@ -134,6 +135,7 @@ impl ProxyParts {
         let mut config = ProxyConfig::new(types, Vec::new());
         config.grants = access.map(|part| Arc::clone(&part.grants));
         config.authorizers = proxy.list_authorizers().iter().map(|it| it.name_cluster()).collect();
+        config.is_patched = proxy.rules.get(&MESH_PROXY_PATCH).is_some_and(|rules| !rules.policies.is_empty());
         config.unapplied = self.unapplied(proxy, &config);
         former.filter(|former| former.shares_all(&config)).cloned().unwrap_or_else(|| Arc::new(config))
     }

@@ -1,7 +1,7 @@
 //! Lists of resources in layers: shared lists and those of one proxy are combined without copying, and
 //! shared lists are skipped when two configurations are compared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -131,6 +131,15 @@ impl TypeConfig {
     /// The resource of this name.
     pub fn get(&self, name: &str) -> Option<ProxyResource<'_>> {
         Some(self.layers.iter().find_map(|layer| layer.get(name))?.for_proxy(self.values()))
+    }
+
+    /// The resources whose names start with `prefix`, ordered by name.
+    pub(crate) fn list_with_prefix(&self, prefix: &str) -> Vec<ProxyResource<'_>> {
+        let matching = self.layers.iter().map(Layer::entries).flat_map(|entries| {
+            let from_first = entries.iter().skip(entries.partition_point(|entry| *entry.resource.name < *prefix));
+            from_first.map(|entry| &entry.resource.name).take_while(|name| name.starts_with(prefix))
+        });
+        BTreeSet::from_iter(matching).into_iter().filter_map(|name| self.get(name)).collect()
     }
 
     pub(super) fn estimated_memory(&self) -> usize {

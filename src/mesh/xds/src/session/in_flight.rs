@@ -105,6 +105,11 @@ impl InFlight {
         self.0.iter().any(|sent| sent.upserts().next().is_some())
     }
 
+    /// Whether an unanswered response contains this resource.
+    pub(super) fn has_upsert(&self, name: &str) -> bool {
+        self.0.iter().flat_map(SentResponse::upserts).any(|(sent, _)| **sent == *name)
+    }
+
     /// The names of resources in unanswered responses.
     pub(super) fn upserted(&self) -> Vec<Arc<str>> {
         self.0.iter().flat_map(SentResponse::upserts).map(|(name, _)| Arc::clone(name)).collect()

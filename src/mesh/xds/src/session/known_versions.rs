@@ -1,7 +1,7 @@
 //! What a proxy has of one type. It is stored as a reference to a shared configuration and the differences from it,
 //! so a proxy that is up to date needs almost no memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::proxy_config::{ContentHash, ProxyResource, TypeConfig};
@@ -111,6 +111,11 @@ impl KnownVersions {
     /// has.
     pub(super) fn differences(&self) -> &BTreeMap<Arc<str>, ProxyHas> {
         &self.except
+    }
+
+    /// The names for which the proxy may differ from another configuration.
+    pub(super) fn list_different<'a>(&'a self, config: &'a TypeConfig) -> BTreeSet<&'a Arc<str>> {
+        config.listed_differently(&self.base).into_iter().chain(self.except.keys()).collect()
     }
 
     /// The shared copy of a name, if there is one.

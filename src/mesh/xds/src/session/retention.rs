@@ -46,7 +46,7 @@ impl Session {
         self.revoked_grants.values_mut().for_each(|ticks| *ticks -= 1);
         let has_expired = self.revoked_grants.extract_if(.., |_, ticks| *ticks == 0).count() > 0;
         match self.offer.clone().filter(|_| has_expired) {
-            Some(Offer { revision, config }) => self.offer(revision, self.replace_runtime(&config)),
+            Some(Offer { revision, intended, .. }) => self.offer(revision, self.replace_runtime(&intended)),
             None => self.settle(),
         }
     }

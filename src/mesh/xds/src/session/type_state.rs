@@ -94,6 +94,24 @@ impl TypeState {
         }
     }
 
+    /// The version of a resource that the proxy has acknowledged; `None` also while it has not answered another one.
+    pub(super) fn find_accepted(&self, name: &str) -> Option<ContentHash> {
+        self.version(name).filter(|_| !self.in_flight.has_upsert(name))
+    }
+
+    /// Whether the proxy has rejected this version.
+    pub(super) fn has_rejected(&self, name: &str, version: ContentHash) -> bool {
+        self.rejected.get(name).is_some_and(|refused| refused.rejection.version == version)
+    }
+
+    /// The names of the resources in `config` of which the proxy has another version.
+    pub(super) fn list_replaced<'a>(&'a self, config: &'a TypeConfig) -> impl Iterator<Item = &'a Arc<str>> {
+        self.known.list_different(config).into_iter().filter(|name| {
+            let has = self.known.get(name);
+            has != ProxyHas::Nothing && config.get(name).is_some_and(|it| has != ProxyHas::Version(it.version))
+        })
+    }
+
     /// Whether a response is unanswered, or [`Self::settle`] has found new versions to send.
     pub(super) fn is_busy(&self) -> bool {
         !self.in_flight.is_empty() || self.difference.as_ref().is_some_and(|due| due.upserts_len() > 0)

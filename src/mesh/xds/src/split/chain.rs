@@ -46,9 +46,20 @@ pub(super) struct ChainSplit<'a> {
 }
 
 impl<'a> ChainSplit<'a> {
-    pub(super) fn new(listener: &'a str, origin: Origin, chain: &Chain, callers: Option<&'a CallerRules>) -> Self {
+    /// `has_one_tls_chain` says whether exactly one chain of the listener terminates TLS.
+    pub(super) fn new(
+        listener: &'a str,
+        origin: Origin,
+        chain: &Chain,
+        callers: Option<&'a CallerRules>,
+        has_one_tls_chain: bool,
+    ) -> Self {
         let callers = callers.filter(|_| chain.terminates_tls() && count_rbac_filters(chain) == 1);
-        let mut identity = chain.chain.filter_chain_match.as_ref().map(Message::encode_to_vec).unwrap_or_default();
+        // The mTLS chain of an HTTP port has one name in both TLS modes. So permissions also reach a proxy that has rejected a new mode.
+        let is_http = chain.filters.iter().any(|filter| matches!(filter, NetworkFilter::Hcm(_)));
+        let ignores_match = origin == Origin::Inbound && is_http && callers.is_some() && has_one_tls_chain;
+        let matched = chain.chain.filter_chain_match.as_ref().filter(|_| !ignores_match);
+        let mut identity = matched.map(Message::encode_to_vec).unwrap_or_default();
         identity.extend(chain.chain.name.bytes());
         identity.extend(chain.terminates_tls().then_some(u8::from(callers.is_some())));
         let name = if identity.is_empty() {

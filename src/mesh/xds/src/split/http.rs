@@ -14,6 +14,7 @@ use crate::envoy::http::rbac::v3::{Rbac, RbacPerRoute};
 use crate::envoy::route::{FilterConfig, RouteConfiguration};
 use crate::envoy::{Any, UInt32Value, duration, is_packed, pack, required_ads_source, seconds, unpack};
 use crate::generators::envoy_builders::lua_filter;
+use crate::names::CONNECTION_MANAGER;
 use crate::proxy_config::ContentHash;
 use crate::resource_set::route_config_mut;
 
@@ -95,7 +96,8 @@ pub(super) fn name_role(hcm: &HttpConnectionManager) -> String {
     let tracer = hcm.tracing.as_ref().and_then(|tracing| tracing.provider.as_ref());
     let unsafe_tracer =
         tracer.filter(|it| !["envoy.tracers.opentelemetry", "envoy.tracers.zipkin"].contains(&&*it.name));
-    unsafe_tracer.map_or_else(|| "http".to_owned(), |it| format!("http-{}", ContentHash::from_content(&canonical(it))))
+    let hash = unsafe_tracer.map(|it| format!("-{}", ContentHash::from_content(&canonical(it))));
+    format!("{CONNECTION_MANAGER}{}", hash.unwrap_or_default())
 }
 
 /// See [`CONNECTION_AGE_S`]. An HTTP/1.1 connection is closed only with a response, so that no request can cross the close.
@@ -120,7 +122,8 @@ pub(super) fn renew_outdated_connections(
     hcm.http_filters.insert(0, HttpFilter { name, config_type, ..Default::default() });
 }
 
-/// What a listener runs if Envoy rejects its first connection manager. It has no router, so it answers 504 and closes.
+/// What a new listener runs if Envoy rejects its first connection manager. It has no router, so it answers 504 and closes.
+/// `trial.rs` keeps it from replacing a listener that works.
 ///
 /// Its purpose is to subscribe to the routes. Envoy does that only while the listener starts, and any rejected filter ends the
 /// start of all listeners. They would answer 404 until the proxy restarts.

@@ -39,8 +39,9 @@ pub(crate) fn split_listener(
     }
     let ListenerResource { origin, mut listener, chains, .. } = resource;
     let mut with_http = Vec::new();
+    let has_one_tls_chain = chains.iter().filter(|chain| chain.terminates_tls()).count() == 1;
     for chain in chains {
-        let mut split = ChainSplit::new(&name, origin, &chain, callers);
+        let mut split = ChainSplit::new(&name, origin, &chain, callers, has_one_tls_chain);
         listener.filter_chains.push(split.split(chain, proxy));
         with_http.push(split.has_moved_http);
         moved.encoded.append(&mut split.encoded);

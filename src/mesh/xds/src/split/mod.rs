@@ -21,9 +21,11 @@ mod listener;
 mod request_checks;
 mod resend;
 mod revocation;
+mod trial;
 
 pub use closures::{Closure, ClosureCause, find_closures, list_replaced_listeners};
 pub(crate) use http::take_routes;
 pub(crate) use identities::AcceptedIdentities;
 pub(crate) use listener::{SplitResources, split_listener};
 pub(crate) use resend::make_distinct;
+pub(crate) use trial::ListenerTrial;

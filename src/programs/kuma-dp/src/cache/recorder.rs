@@ -6,10 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::file::{Section, TypeResources};
-use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, LISTENERS, ResourceId};
+use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, FILTERS, LISTENERS, ResourceId};
 
 /// Starts the names of the filters with the addresses of Pods.
 const POD_TABLE: &str = "self_pod_addresses_";
+/// Starts the names of the filters of inbounds.
+const INBOUND: &str = "self_inbound_";
 
 /// How soon a change must be on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +40,8 @@ pub(crate) struct ConfigRecorder {
     is_interrupted: bool,
     /// Whether Envoy has answered a response on the current stream.
     has_answered: bool,
+    /// Whether Envoy has had a complete configuration with which it could serve.
+    has_served: bool,
 }
 
 #[derive(Default)]
@@ -45,6 +49,8 @@ struct TypeRecord {
     accepted: BTreeMap<String, Bytes>,
     /// Newer versions without an ACK. Envoy applies the valid resources of a response that it rejects.
     unconfirmed: BTreeMap<String, Bytes>,
+    /// The resources that Envoy has rejected without having accepted any version.
+    never_accepted: BTreeSet<String>,
     unanswered: Vec<DiscoveryResponse>,
     /// `None` for a wildcard subscription.
     subscribed: Option<BTreeSet<String>>,
@@ -86,6 +92,9 @@ impl ConfigRecorder {
             let response = record.unanswered.remove(at);
             let has_changed = !response.resources.is_empty() || !response.removed.is_empty();
             let change = has_changed.then(|| urgency(&response));
+            if request.error.is_some() {
+                record.note_rejection(&response);
+            }
             record.apply(response, request.error.is_none());
             // The file may have been deleted since the last stream.
             let is_first = !std::mem::replace(&mut self.has_answered, true);
@@ -94,6 +103,20 @@ impl ConfigRecorder {
             self.is_interrupted = false;
         }
         record.update_subscription(request);
+        self.has_served = self.has_served || self.is_complete() && self.find_fallback().is_none();
+    }
+
+    /// A rejected filter for which Envoy has no last good version, if the proxy is useless without it: a filter of an inbound, or at
+    /// the start all HTTP connection managers. Envoy then fails every call there.
+    pub(crate) fn find_fallback(&self) -> Option<&str> {
+        let filters = self.types.get(FILTERS)?;
+        let is_http = |name: &&String| name.rsplit_once('/').is_some_and(|(_, role)| role.starts_with("http"));
+        let of_inbound = filters.never_accepted.iter().find(|name| name.starts_with(INBOUND));
+        let of_others = || {
+            let rejected = filters.never_accepted.iter().find(is_http).filter(|_| !self.has_served)?;
+            filters.accepted.keys().find(is_http).is_none().then_some(rejected)
+        };
+        of_inbound.or_else(of_others).map(String::as_str)
     }
 
     /// Records the end of a stream. Envoy still applies the responses that it has not answered.
@@ -153,7 +176,7 @@ impl TypeRecord {
         self.section = None;
         for (name, resource) in std::mem::take(&mut self.unconfirmed) {
             let is_accepted = request.initial_versions.get(&name) == Some(&ResourceId::read(&resource).version);
-            if is_accepted { &mut self.accepted } else { &mut self.unconfirmed }.insert(name, resource);
+            self.insert(name, resource, is_accepted);
         }
         if !request.subscribe.is_empty() {
             let names: BTreeSet<_> = request.subscribe.iter().collect();
@@ -179,7 +202,14 @@ impl TypeRecord {
         self.section = None;
         self.accepted.remove(name);
         self.unconfirmed.remove(name);
+        self.never_accepted.remove(name);
         self.missing.remove(name);
+    }
+
+    fn note_rejection(&mut self, response: &DiscoveryResponse) {
+        let names = response.resources.iter().map(|resource| ResourceId::read(resource).name);
+        let is_subscribed = |name: &String| self.subscribed.as_ref().is_some_and(|all| all.contains(name));
+        self.never_accepted.extend(names.filter(|name| is_subscribed(name) && !self.accepted.contains_key(name)));
     }
 
     fn apply(&mut self, response: DiscoveryResponse, is_accepted: bool) {
@@ -190,8 +220,17 @@ impl TypeRecord {
             if self.subscribed.as_ref().is_none_or(|names| names.contains(&name)) {
                 self.missing.remove(&name);
                 self.unconfirmed.remove(&name);
-                if is_accepted { &mut self.accepted } else { &mut self.unconfirmed }.insert(name, resource);
+                self.insert(name, resource, is_accepted);
             }
+        }
+    }
+
+    fn insert(&mut self, name: String, resource: Bytes, is_accepted: bool) {
+        if is_accepted {
+            self.never_accepted.remove(&name);
+            self.accepted.insert(name, resource);
+        } else {
+            self.unconfirmed.insert(name, resource);
         }
     }
 

@@ -55,6 +55,8 @@ pub(crate) struct Readiness {
     outage: watch::Sender<Option<String>>,
     /// Says that the configuration is from the cache.
     cached: watch::Sender<Option<String>>,
+    /// Says which filter Envoy has rejected, while it fails calls because of that.
+    rejection: watch::Sender<Option<String>>,
 }
 
 impl Readiness {
@@ -75,6 +77,7 @@ impl Readiness {
             envoy,
             outage: watch::Sender::default(),
             cached: watch::Sender::default(),
+            rejection: watch::Sender::default(),
         })
     }
 
@@ -106,6 +109,13 @@ impl Readiness {
     /// Sets why the proxy gets no changes. Its status stays, because its traffic still works.
     pub(crate) fn set_outage(&self, why: Option<String>) {
         self.outage.send_replace(why);
+    }
+
+    /// The proxy is not ready while Envoy has only the fallback for a filter that it needs.
+    pub(crate) fn set_rejected_filter(&self, name: Option<&str>) {
+        let describe =
+            |name| format!("Envoy has rejected the filter {name}, and has no previous one; see `kumactl check`");
+        self.rejection.send_replace(name.map(describe));
     }
 
     pub(crate) async fn is_ready(&self) -> bool {
@@ -142,7 +152,13 @@ impl Readiness {
                 }
                 (true, None) => (SystemdState::Ready, "Ready".to_owned()),
                 (true, Some(why)) => (SystemdState::Ready, format!("Degraded: gets no configuration changes: {why}")),
-                (false, None) => (SystemdState::Waiting, "Waiting for Envoy and its configuration".to_owned()),
+                (false, None) => {
+                    let rejection = self.rejection.borrow().clone();
+                    (
+                        SystemdState::Waiting,
+                        rejection.unwrap_or_else(|| "Waiting for Envoy and its configuration".to_owned()),
+                    )
+                }
                 (false, Some(why)) => (SystemdState::Waiting, format!("Waiting for the control plane: {why}")),
             };
             generation.report_status(state, text);
@@ -163,6 +179,9 @@ impl Readiness {
         let not_ready = |why: &str| (StatusCode::SERVICE_UNAVAILABLE, why.to_owned());
         if self.terminating.is_cancelled() {
             return not_ready("TERMINATING");
+        }
+        if let Some(why) = &*self.rejection.borrow() {
+            return not_ready(&format!("NOT_READY\n{why}\n"));
         }
         let answer = match &self.envoy {
             Some(envoy) => envoy.ask().await.unwrap_or_else(|| not_ready("envoy not ready")),

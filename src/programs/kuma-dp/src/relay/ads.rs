@@ -173,10 +173,15 @@ impl AdsRelay {
 
     async fn record(&mut self, request: &Bytes) {
         if let Ok(request) = DiscoveryRequest::decode(&**request) {
-            self.edits.check_request(&request);
-            self.recorder.record_request(&request);
+            self.note_request(&request);
             self.save().await;
         }
+    }
+
+    fn note_request(&mut self, request: &DiscoveryRequest) {
+        self.edits.check_request(request);
+        self.recorder.record_request(request);
+        self.readiness.set_rejected_filter(self.recorder.find_fallback());
     }
 
     fn remove_gate(&mut self, call: &AdsCall) {
@@ -211,8 +216,7 @@ impl AdsRelay {
             timeout(if is_complete { REPLAY_IDLE } else { REPLAY_TIMEOUT }, call.requests.next()).await
             && let Ok(request) = DiscoveryRequest::decode(request)
         {
-            self.edits.check_request(&request);
-            self.recorder.record_request(&request);
+            self.note_request(&request);
             for response in replay.answer(&request) {
                 call.send(Ok(self.edits.apply(response.encode_to_vec().into(), Generation::current().phase())));
                 self.recorder.record_response(response);
