@@ -80,20 +80,50 @@ impl Referrer<'_> {
         ["", zone].into_iter().flat_map(move |zone| ["", self.namespace, namespace].map(|namespace| (zone, namespace)))
     }
 
-    /// The destination of a route's backend. In a namespace, a name without a namespace refers to the same one.
+    /// The destination of a backend. Statuses and the configuration of proxies both use this.
+    ///
+    /// In a namespace, a name without a namespace refers to the same one, or else to a destination that belongs to no namespace:
+    /// the service of a machine, a MeshMultiZoneService or a MeshExternalService.
     ///
     /// # Errors
     /// When there is none.
     pub fn resolve(&self, backend: &BackendRef, all: &PolicyTargets) -> Result<ResolvedBackend, Unresolved> {
         let target = &backend.target;
         let kind = service_kind(&target.kind).ok_or(Unresolved::NoMatch)?;
-        let mut labels = target.labels.clone().filter(|labels| !labels.is_empty()).ok_or(Unresolved::NoMatch)?;
-        if !self.namespace.is_empty() && target.label(DISPLAY_NAME).is_some() && target.label(NAMESPACE).is_none() {
-            labels.insert(NAMESPACE.to_owned(), self.namespace.to_owned());
-        }
-        let destination = self.choose(kind, &labels, all)?;
+        let labels = target.labels.as_ref().filter(|labels| !labels.is_empty()).ok_or(Unresolved::NoMatch)?;
+        let omits_namespace = target.label(DISPLAY_NAME).is_some() && target.label(NAMESPACE).is_none();
+        let destination = if omits_namespace && !self.namespace.is_empty() {
+            let mut in_own_namespace = labels.clone();
+            in_own_namespace.insert(NAMESPACE.to_owned(), self.namespace.to_owned());
+            self.choose(kind, &in_own_namespace, all)
+                .or_else(|why| self.choose_outside_namespaces(kind, labels, all).ok_or(why))?
+        } else {
+            self.choose(kind, labels, all)?
+        };
         let kri = destination.kri.with_section(&section_of(backend));
         Ok(ResolvedBackend { kri, destination, weight: backend.weight })
+    }
+
+    /// Only the operator writes the other kinds, so their namespace does not matter.
+    fn choose_outside_namespaces(&self, kind: Kind, labels: &Labels, all: &PolicyTargets) -> Option<Arc<PolicyTarget>> {
+        let called = self.called.filter(|called| called.namespace.is_empty());
+        let found = Referrer { namespace: "", called, ..*self }.choose(kind, labels, all).ok()?;
+        (kind != registry::MESH_SERVICE || found.kri.namespace.is_empty()).then_some(found)
+    }
+}
+
+/// Writes a namespace into all backends in a conf that have a name, but no namespace.
+pub(crate) fn name_namespace(conf: &mut Value, namespace: &str) {
+    if let Some(Value::Object(labels)) = conf.get_mut("labels") {
+        if labels.contains_key(DISPLAY_NAME) && labels.get(NAMESPACE).is_none_or(|named| named == "") {
+            labels.insert(NAMESPACE.to_owned(), namespace.into());
+        }
+        return;
+    }
+    match conf {
+        Value::Object(fields) => fields.values_mut().for_each(|field| name_namespace(field, namespace)),
+        Value::Array(items) => items.iter_mut().for_each(|item| name_namespace(item, namespace)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::target_ref::RefKind;
-use model::labels::{ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
+use model::labels::{NAMESPACE, ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
 use model::{Key, Resource, producer, registry};
 
+use crate::backend::name_namespace;
 use crate::policy_spec::{PolicySpec, PolicySpecError};
 use crate::target_ref::rank;
 use model::kri::{Kri, display_name};
@@ -119,8 +120,16 @@ impl Policy {
         protects.then(|| Self::with_spec(resource, PolicySpec::unreadable(resource.spec.json())))
     }
 
-    fn with_spec(resource: &Arc<Resource>, spec: PolicySpec) -> Self {
+    fn with_spec(resource: &Arc<Resource>, mut spec: PolicySpec) -> Self {
         let role = PolicyRole::from_resource(resource);
+        let namespace = resource.label(NAMESPACE).filter(|own| spec.target_ref.label(NAMESPACE) != Some(own));
+        // A producer's route runs in the clients of others. Its backends must stay in its namespace, also after merging.
+        if role == PolicyRole::Producer
+            && registry::ROUTES.contains(&resource.key.kind)
+            && let Some(namespace) = namespace
+        {
+            spec.to.iter_mut().for_each(|item| name_namespace(&mut item.conf, namespace));
+        }
         Self {
             spec,
             kri: Kri::from_resource(resource),

@@ -10,11 +10,11 @@ use kubernetes_convert::controllers::gateway_api::gateways::{
     name_infrastructure,
 };
 use kubernetes_convert::controllers::gateway_api::{
-    GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteTarget, owner_label,
+    DESTINATION_KINDS, GatewayRouteKind, HttpRouteView, ReferenceGrantView, RouteDestination, RouteTarget, owner_label,
 };
 use kubernetes_convert::objects::{MetadataView, ObjectMeta, ServiceView};
 use model::labels::GATEWAY;
-use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_SERVICE, MESH_TCP_ROUTE, SECRET};
+use model::registry::{MESH, MESH_GATEWAY, MESH_HTTP_ROUTE, MESH_TCP_ROUTE, SECRET};
 use model::{Change, Kind, Labels, Resource};
 use server::limits::Priority;
 use store::Event;
@@ -23,7 +23,7 @@ use super::discovery::{
     ACCOUNTS_PATH, CLASSES, DEPLOYMENTS_PATH, GATEWAYS, GRANTS, LISTENER_SETS, ServedKinds, TLS_POLICIES,
 };
 use super::gateway_objects::{GatewayNews, GatewayObjects, find_gateway_name, queue_labelled};
-use super::inputs::{RouteInputs, mesh_service_view, owner_of};
+use super::inputs::{RouteInputs, owner_of};
 use super::queue::{Subject, SubjectQueue};
 use crate::objects::{Arriving, HasMetadata, Known, ObjectId, Replaced, watch};
 use crate::runner::KubernetesControllerSettings;
@@ -107,10 +107,8 @@ impl Cluster {
             RouteNews::Grants(event) => {
                 self.gateways.queue_all(queue);
                 for Replaced { id: (namespace, _), .. } in self.grants.take(event) {
-                    let references = self.references_from(&(namespace.clone(), String::new()));
-                    let to_it = references.take_while(|((to, _), _)| *to == namespace).map(|(_, route)| route);
                     // The author of a route would put off the end of a grant with other work.
-                    let of_others = to_it.filter(|(_, (own, _))| *own != namespace);
+                    let of_others = self.list_routes_to_namespace(&namespace).filter(|(_, (own, _))| *own != namespace);
                     of_others.for_each(|route| queue.add(owner(route), Priority::High));
                 }
             }
@@ -188,15 +186,22 @@ impl Cluster {
             );
         } else if key.kind == MESH && (before.is_none() || after.is_none()) {
             queue.extend(self.by_owner.keys().cloned());
-        } else if key.kind == MESH_SERVICE
+        } else if DESTINATION_KINDS.contains(&key.kind)
             && let Some((name, namespace)) = key.name.rsplit_once('.')
         {
-            let [before, after] = [before, after]
-                .map(|service| Some(RouteTarget::from_mesh_service(&mesh_service_view(service.as_ref()?)?)));
-            if before != after {
+            let [before, after] = [before, after].map(|stored| RouteDestination::read(stored.as_ref()?));
+            if after.is_none() {
+                // The deleted destination may have hidden another one in its namespace.
+                queue.extend(self.list_routes_to_namespace(namespace).map(owner));
+            } else if before != after {
                 queue.extend(self.referring_to(&(namespace.to_owned(), name.to_owned())));
             }
         }
+    }
+
+    fn list_routes_to_namespace<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a RouteId> {
+        let references = self.references_from(&(namespace.to_owned(), String::new()));
+        references.take_while(move |((to, _), _)| to == namespace).map(|(_, route)| route)
     }
 
     fn queue_users(&self, service: &ObjectId, queue: &mut SubjectQueue) {

@@ -3,19 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kubernetes_convert::annotations::{GATEWAY_BACKEND, mesh_of};
+use kubernetes_convert::annotations::mesh_of;
 use kubernetes_convert::controllers::DataplaneSettings;
 use kubernetes_convert::controllers::gateway_api::gateways::{BackendTlsPolicy, ListenerParent};
 use kubernetes_convert::controllers::gateway_api::{
-    HttpRouteOutcome, HttpRouteView, MeshServiceView, ParentObject, ReferenceGrantView, RouteFacts, RouteReport,
-    http_route, read_by_routes,
+    DESTINATION_KINDS, HttpRouteOutcome, HttpRouteView, ParentObject, ReferenceGrantView, RouteDestination, RouteFacts,
+    RouteReport, http_route, read_by_routes,
 };
-use kubernetes_convert::objects::{ObjectMeta, ServiceView};
-use model::kinds::mesh_service::MeshService;
-use model::labels::{DISPLAY_NAME, HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
-use model::registry::{MESH, MESH_SERVICE, ROUTES};
+use kubernetes_convert::objects::ServiceView;
+use model::kri::display_name;
+use model::labels::{HTTP_ROUTE_OWNER, namespace_of_http_route, short_namespace};
+use model::registry::{MESH, ROUTES};
 use model::{Key, Labels, Resource};
-use policy::Policy;
+use policy::backend::Referrer;
+use policy::{Policy, PolicyTargets};
 use store::State;
 
 use crate::compare::Wanted;
@@ -79,12 +80,12 @@ pub(super) fn plan(
 impl RouteInputs {
     fn convert(&self, state: &State, system_namespace: &str) -> HttpRouteOutcome {
         let mesh = mesh_of(&self.route.metadata.labels, &self.namespace_labels);
-        let mesh_service = |(namespace, name): (&str, &str)| {
-            mesh_service_view(state.get(&Key::new(MESH_SERVICE, mesh, &format!("{name}.{namespace}")))?)
-        };
+        let names = self.route.references().into_iter().map(|(namespace, name)| format!("{name}.{namespace}"));
+        let keys = names.flat_map(|name| DESTINATION_KINDS.map(|kind| Key::new(kind, mesh, &name)));
+        let destinations = keys.filter_map(|key| read_destination(state.get(&key)?, state, system_namespace));
         let facts = RouteFacts {
             services: &self.services.iter().filter_map(|service| read_by_routes(service)).collect::<Vec<_>>(),
-            mesh_services: &self.route.references().into_iter().filter_map(mesh_service).collect::<Vec<_>>(),
+            destinations: &destinations.collect::<Vec<_>>(),
             grants: &self.grants.iter().map(|grant| (**grant).clone()).collect::<Vec<_>>(),
             meshes: &state.list_kind(MESH).map(|mesh| &*mesh.key.name).collect::<Vec<_>>(),
             grpc_parents: &self.grpc_parents,
@@ -103,20 +104,15 @@ pub(super) fn owner_of<'a>(stored: &'a Resource, system_namespace: &str) -> Opti
     stored.label(HTTP_ROUTE_OWNER).filter(|_| (is_beside_route || namespace == system_namespace) && stored.is_local())
 }
 
-/// A stored MeshService as routes refer to it.
-pub(super) fn mesh_service_view(service: &Resource) -> Option<MeshServiceView> {
-    let (name, namespace) = service.key.name.rsplit_once('.')?;
-    let copy = |key: &str| Labels::from_iter(service.label(key).map(|value| (key.to_owned(), value.to_owned())));
-    Some(MeshServiceView {
-        metadata: ObjectMeta {
-            name: name.to_owned(),
-            namespace: namespace.to_owned(),
-            annotations: copy(DISPLAY_NAME),
-            labels: copy(GATEWAY_BACKEND),
-            ..ObjectMeta::default()
-        },
-        spec: service.spec::<MeshService>()?.clone(),
-    })
+/// A stored destination, and whether its reference leads to it in the resolver that proxies use.
+fn read_destination(stored: &Resource, state: &State, system_namespace: &str) -> Option<RouteDestination> {
+    let mut destination = RouteDestination::read(stored)?;
+    let all = state.in_mesh(stored.key.kind, &stored.key.mesh);
+    let namesakes = PolicyTargets::new(all.filter(|other| display_name(other) == display_name(stored)));
+    let reference = serde_json::from_value(destination.build_reference()).ok()?;
+    let resolved = Referrer { namespace: system_namespace, ..Referrer::default() }.resolve(&reference, &namesakes);
+    destination.is_hidden = !resolved.is_ok_and(|found| found.destination.resource.key == stored.key);
+    Some(destination)
 }
 
 #[cfg(test)]

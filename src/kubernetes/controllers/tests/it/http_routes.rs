@@ -1,7 +1,12 @@
 //! HTTPRoutes and GRPCRoutes of the Gateway API.
 
 use http::Method;
+use model::Key;
+use model::registry::{MESH_EXTERNAL_SERVICE, MESH_HTTP_ROUTE, MESH_MULTI_ZONE_SERVICE, MESH_SERVICE};
+use policy::backend::{Referrer, list_in_policy};
+use policy::{Policy, PolicyTargets};
 use serde_json::{Value, json};
+use store::Store;
 use test_cluster::{SharedCluster, TestCluster};
 use test_support::eventually;
 
@@ -28,6 +33,7 @@ fn http_routes_are_reconciled() {
     shared.run(a_parent_whose_route_cannot_be_written_keeps_no_other_back);
     shared.run(crate::gateway_api::a_gateway_is_run_with_its_certificate_and_its_routes);
     shared.run(crate::gateway_api::without_the_rights_for_gateways_the_routes_of_services_work);
+    shared.run(a_resolved_backend_of_any_kind_is_the_one_that_proxies_find);
     // Last, because it changes a CRD.
     shared.run(a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused);
 }
@@ -74,6 +80,52 @@ async fn a_parent_whose_route_cannot_be_written_keeps_no_other_back(cluster: &Te
     let path = format!("/apis/gateway.networking.k8s.io/v1beta1/namespaces/shop/httproutes/{name}");
     until(cluster, &path, "/status/parents/0/conditions/0/reason", json!("Pending")).await;
     until(cluster, &path, "/status/parents/1/conditions/0/reason", json!("Accepted")).await;
+}
+
+async fn a_resolved_backend_of_any_kind_is_the_one_that_proxies_find(cluster: &TestCluster) {
+    let (store, _running) = start(cluster).await;
+    let service = json!({"metadata": {"name": "web"}, "spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "appProtocol": "http"}]}});
+    request(cluster, Method::POST, "/api/v1/namespaces/shop/services", service).await;
+    let version = "gateway.networking.k8s.io/v1beta1";
+    let ports = json!({"selector": {"meshService": {}}, "ports": [{"port": 8080, "appProtocol": "http"}]});
+    let external = json!({"match": {"type": "HostnameGenerator", "port": 8080, "protocol": "http"}});
+    let copies = [
+        (MESH_SERVICE, json!({"kuma.io/zone": "vms"}), json!({"ports": ports["ports"]})),
+        (MESH_MULTI_ZONE_SERVICE, json!({}), ports),
+        (MESH_EXTERNAL_SERVICE, json!({}), external),
+    ];
+    let to = Vec::from_iter(copies.iter().map(|(kind, ..)| json!({"group": "kuma.io", "kind": kind.name})));
+    let grant = json!({"apiVersion": version, "kind": "ReferenceGrant", "metadata": {"name": "copies"},
+        "spec": {"from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}], "to": to}});
+    request(cluster, Method::POST, &format!("/apis/{version}/namespaces/kuma-system/referencegrants"), grant).await;
+    for (kind, mut labels, spec) in copies {
+        let name = kind.name.to_lowercase();
+        let backend = json!({"group": "kuma.io", "kind": kind.name, "namespace": "kuma-system", "name": "ledger-x1", "port": 8080});
+        let route = json!({"apiVersion": version, "kind": "HTTPRoute", "metadata": {"name": name},
+            "spec": {"parentRefs": [{"group": "", "kind": "Service", "name": "web"}], "rules": [{"backendRefs": [backend]}]}});
+        let routes = format!("/apis/{version}/namespaces/shop/httproutes");
+        request(cluster, Method::POST, &routes, route).await;
+        let resolved = "/status/parents/0/conditions/1/reason";
+        until(cluster, &format!("{routes}/{name}"), resolved, json!("BackendNotFound")).await;
+
+        labels["kuma.io/origin"] = json!("global");
+        labels["kuma.io/mesh"] = json!("default");
+        let metadata =
+            json!({"name": "ledger-x1", "labels": labels, "annotations": {"kuma.io/display-name": "ledger"}});
+        let copy = json!({"apiVersion": "kuma.io/v1alpha1", "kind": kind.name, "metadata": metadata, "spec": spec});
+        request(cluster, Method::POST, &format!("/apis/kuma.io/v1alpha1/namespaces/kuma-system/{name}s"), copy).await;
+        until(cluster, &format!("{routes}/{name}"), resolved, json!("ResolvedRefs")).await;
+        let find_destination = || {
+            let state = store.snapshot();
+            let key = Key::new(MESH_HTTP_ROUTE, "default", &format!("{name}-shop-web.shop.kuma-system"));
+            let route = Policy::read(state.get(&key)?).ok()?;
+            let referrer = Referrer { namespace: &route.kri.namespace, ..Referrer::default() };
+            let found =
+                referrer.resolve(&list_in_policy(&route).next()?, &PolicyTargets::new(state.list_kind(kind))).ok()?;
+            found.destination.port_of_backend(&found.kri.section).map(|port| port.number)
+        };
+        eventually("proxies find the backend", async || find_destination() == Some(8080)).await.unwrap();
+    }
 }
 
 async fn a_route_follows_its_grant_and_is_deleted_if_its_update_is_refused(cluster: &TestCluster) {

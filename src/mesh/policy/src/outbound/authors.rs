@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use model::labels::{DISPLAY_NAME, NAMESPACE};
+use model::labels::NAMESPACE;
 use model::registry;
 use serde_json::Value;
 
@@ -48,7 +48,7 @@ fn keep_logs(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
     }
 }
 
-/// The backends of a producer stay in his namespace, and his rules change no request that others lead elsewhere.
+/// The rules of a producer change no request that others lead elsewhere.
 fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
     // By the matches of a rule: the backends that count, and whose they are.
     let mut routed = BTreeMap::new();
@@ -61,9 +61,6 @@ fn separate_routes(items: &[RuleOrigin], confs: &mut [Cow<'_, Value>]) {
     }
     for (RuleOrigin { policy, .. }, conf) in items.iter().zip(confs) {
         let Some((_, namespace)) = policy.producer() else { continue };
-        if !namespace.is_empty() {
-            name_namespace(conf.to_mut(), namespace);
-        }
         for rule in conf.to_mut().get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten() {
             let leads_elsewhere = routed.get(&rule["matches"].to_string()).is_some_and(|(author, backends)| {
                 *author != policy.author() && !backends.iter().all(|backend| is_own(policy, namespace, backend))
@@ -81,19 +78,4 @@ fn is_own(producer: &Policy, namespace: &str, backend: &Value) -> bool {
     producer.origin != PolicyOrigin::Global
         && backend["kind"] == "MeshService"
         && backend["labels"][NAMESPACE] == namespace
-}
-
-/// Writes the namespace into all backends that have none. After merging, that of another policy would count.
-fn name_namespace(value: &mut Value, namespace: &str) {
-    if let Some(Value::Object(labels)) = value.get_mut("labels") {
-        if labels.contains_key(DISPLAY_NAME) && labels.get(NAMESPACE).is_none_or(|named| named == "") {
-            labels.insert(NAMESPACE.to_owned(), namespace.into());
-        }
-        return;
-    }
-    match value {
-        Value::Object(fields) => fields.values_mut().for_each(|field| name_namespace(field, namespace)),
-        Value::Array(items) => items.iter_mut().for_each(|item| name_namespace(item, namespace)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }

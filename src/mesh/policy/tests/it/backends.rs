@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use model::Kri;
 use model::{Resource, Timestamp, registry};
-use policy::PolicyTargets;
-use policy::backend::{Referrer, Unresolved};
+use policy::backend::{Referrer, Unresolved, list_in_policy};
+use policy::{Policy, PolicyTargets};
 use serde_json::{Value, json};
 
 use crate::fixtures::{resource, service};
@@ -110,5 +110,38 @@ fn no_other_namespace_or_zone_takes_a_reference() {
         };
         assert_eq!(error(false), (!is_meant).then_some(Unresolved::OnlyElsewhere), "{place:?} {named:?}");
         assert_eq!(error(true), None);
+    }
+}
+
+#[test]
+fn each_origin_of_a_route_reaches_each_kind_of_destination() {
+    let destinations = [
+        (registry::MESH_SERVICE, "a machine of this zone", &["zone=east"][..], json!({})),
+        (registry::MESH_SERVICE, "a machine", &["origin=global", "zone=vms"], json!({"kuma.io/zone": "vms"})),
+        (registry::MESH_SERVICE, "a Service", &["ns=bank"], json!({"k8s.kuma.io/namespace": "bank"})),
+        (registry::MESH_MULTI_ZONE_SERVICE, "of the global control plane", &["origin=global"], json!({})),
+        (registry::MESH_EXTERNAL_SERVICE, "of the global control plane", &["origin=global"], json!({})),
+        (registry::MESH_EXTERNAL_SERVICE, "of the cluster", &["ns=kuma-system"], json!({})),
+    ];
+    let origins: [(&[&str], bool); 5] = [
+        (&[], false),
+        (&["origin=global"], false),
+        (&["ns=kuma-system", "role=system"], false),
+        (&["ns=shop", "role=consumer"], false),
+        (&["ns=shop", "role=producer"], true),
+    ];
+    for (kind, what, place, mut labels) in destinations {
+        let all = PolicyTargets::new([&resource(kind, "ledger-x1", &[place, &["display=ledger"]].concat(), json!({}))]);
+        labels["kuma.io/display-name"] = json!("ledger");
+        let rule = json!({"matches": [{}], "default": {"backendRefs": [{"kind": kind.name, "labels": labels}]}});
+        let spec = json!({"to": [{"targetRef": {"kind": "MeshService", "labels": {"app": "web"}}, "rules": [rule]}]});
+        for (origin, is_producer) in origins {
+            let route = Policy::read(&resource(registry::MESH_HTTP_ROUTE, "r", origin, spec.clone())).expect("a route");
+            let backend = list_in_policy(&route).next().expect("a backend");
+            let found = Referrer { namespace: &route.kri.namespace, ..Referrer::default() }.resolve(&backend, &all);
+            // A producer that names another namespace is confined to its own clients.
+            let expected = !is_producer || route.is_confined && what == "a Service";
+            assert_eq!(found.is_ok(), expected, "{origin:?} to {kind} {what}");
+        }
     }
 }

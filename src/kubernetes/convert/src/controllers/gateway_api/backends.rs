@@ -1,17 +1,17 @@
-//! Destinations of rules: Services and MeshServices, as far as the route may use them.
+//! Destinations of rules: Services and the services of the mesh, as far as the route may use them.
 
 use std::sync::Arc;
 
 use model::kinds::protocol::Protocol;
-use model::labels;
+use model::registry::MESH_SERVICE;
+use model::{Kind, labels};
 use serde_json::{Value, json};
 
 use super::conditions::ReferenceError;
+use super::destinations::{DESTINATION_KINDS, RouteDestination};
 use super::gateways::{BackendTlsPolicy, ListenerParent};
-use super::route_objects::{
-    BackendObject, HttpRouteView, KUMA_GROUP, MeshServiceView, ParentObject, ReferenceGrantView,
-};
-use crate::objects::{ObjectMeta, ServiceView};
+use super::route_objects::{BackendObject, HttpRouteView, KUMA_GROUP, ParentObject, ReferenceGrantView};
+use crate::objects::ServiceView;
 
 /// No MeshService has this name, because of its dot. Requests for it fail.
 const NO_BACKEND: &str = "see-the-status-of-the-route.invalid";
@@ -21,8 +21,8 @@ const NO_BACKEND: &str = "see-the-status-of-the-route.invalid";
 pub struct RouteFacts<'a> {
     /// Services.
     pub services: &'a [ServiceView],
-    /// The MeshServices of its mesh.
-    pub mesh_services: &'a [MeshServiceView],
+    /// The stored destinations of its mesh.
+    pub destinations: &'a [RouteDestination],
     /// The permissions of their namespaces for routes of other namespaces.
     pub grants: &'a [ReferenceGrantView],
     /// The names of all meshes.
@@ -58,40 +58,53 @@ impl RouteRole {
 
 /// A backend whose requests fail.
 pub(super) fn no_backend(route: &HttpRouteView) -> Value {
-    mesh_service_ref(NO_BACKEND, &route.metadata.namespace, None)
+    refer_to_service(&route.metadata.namespace, NO_BACKEND)
 }
 
-/// A reference to a MeshService by the labels that it has in every zone.
-pub(super) fn mesh_service_ref(name: &str, namespace: &str, section: Option<&str>) -> Value {
-    let mut reference =
-        json!({"kind": "MeshService", "labels": {labels::DISPLAY_NAME: name, labels::NAMESPACE: namespace}});
-    if let Some(section) = section {
-        reference["sectionName"] = section.into();
+/// A reference to the MeshService of a Service, by the labels that it has in every zone. It need not exist yet.
+pub(super) fn refer_to_service(namespace: &str, name: &str) -> Value {
+    json!({"kind": "MeshService", "labels": {labels::DISPLAY_NAME: name, labels::NAMESPACE: namespace}})
+}
+
+impl BackendObject {
+    /// The kind of the stored destination; `None` if the backend has a kind that is not supported.
+    pub(super) fn find_stored_kind(&self) -> Option<Kind> {
+        match (self.group.as_deref().unwrap_or_default(), self.kind.as_deref().unwrap_or("Service")) {
+            ("", "Service") => Some(MESH_SERVICE),
+            (KUMA_GROUP, name) => DESTINATION_KINDS.into_iter().find(|kind| kind.name == name),
+            _ => None,
+        }
     }
-    reference
 }
 
 impl<'a> RouteFacts<'a> {
     pub(super) fn service(&self, namespace: &str, name: &str) -> Option<&'a ServiceView> {
-        self.services.iter().find(|service| is_called(&service.metadata, namespace, name))
+        self.services.iter().find(|it| it.metadata.namespace == namespace && it.metadata.name == name)
     }
 
-    pub(super) fn mesh_service(&self, namespace: &str, name: &str) -> Option<&'a MeshServiceView> {
-        self.mesh_services.iter().find(|service| is_called(&service.metadata, namespace, name))
+    pub(super) fn destination(&self, kind: Kind, namespace: &str, name: &str) -> Option<&'a RouteDestination> {
+        self.destinations.iter().find(|it| it.kind == kind && it.namespace == namespace && it.name == name)
     }
 
-    /// The protocol that proxies use for a port of a Service or MeshService, or for its only port.
-    pub(super) fn protocol(&self, namespace: &str, name: &str, port: Option<u32>) -> Result<Protocol, ReferenceError> {
+    /// The protocol that proxies use for a port of a stored destination, or for its only port.
+    pub(super) fn protocol(
+        &self,
+        kind: Kind,
+        (namespace, name): (&str, &str),
+        port: Option<u32>,
+    ) -> Result<Protocol, ReferenceError> {
         let missing = |why: &str| ReferenceError::new("BackendNotFound", format!("\"{namespace}/{name}\" {why}"));
-        let Some(service) = self.mesh_service(namespace, name) else {
+        let Some(destination) = self.destination(kind, namespace, name) else {
             return Err(missing("has no MeshService: it needs a cluster IP, and must be in the mesh of the route"));
         };
-        let found = match (port, service.spec.ports.as_slice()) {
-            (Some(port), _) => service.spec.port_by_number(port),
-            (None, [only]) => Some(only),
-            (None, _) => None,
-        };
-        found.map(|port| port.protocol()).ok_or_else(|| missing("must be referred to with one of its TCP ports"))
+        if destination.is_hidden {
+            return Err(missing(&format!(
+                "gets no requests, because an older {kind} has its {}",
+                labels::DISPLAY_NAME
+            )));
+        }
+        let found = destination.find_port(port);
+        found.map(|port| port.protocol).ok_or_else(|| missing("must be referred to with one of its TCP ports"))
     }
 
     /// The destination of a rule, and what is wrong with it. Requests for a destination that cannot be used fail.
@@ -106,10 +119,10 @@ impl<'a> RouteFacts<'a> {
         let (group, kind) =
             (backend.group.as_deref().unwrap_or_default(), backend.kind.as_deref().unwrap_or("Service"));
         let nothing = |error| (no_backend(route), Some(error));
-        if !matches!((group, kind), ("", "Service") | (KUMA_GROUP, "MeshService")) {
-            let error = ReferenceError::new("InvalidKind", "backend reference must be Service or MeshService");
-            return nothing(error);
-        }
+        let Some(stored_kind) = backend.find_stored_kind() else {
+            let message = "backend reference must be Service, MeshService, MeshMultiZoneService or MeshExternalService";
+            return nothing(ReferenceError::new("InvalidKind", message));
+        };
         let name = format!("{namespace}/{}", backend.name);
         // A producer would call the backend with the identities of its clients. A consumer uses only its own.
         let is_granted = |grant: &ReferenceGrantView| {
@@ -124,29 +137,24 @@ impl<'a> RouteFacts<'a> {
             let message = format!("backend reference references a non-existent {kind} {name:?}");
             ReferenceError::new("BackendNotFound", message)
         };
-        let (display_name, section) = if kind == "Service" {
+        let port = backend.port.map(u32::from);
+        let (reference, has_port) = if kind == "Service" {
             let Some(port) = backend.port else {
                 let message = "backend reference to Service must include a port";
                 return nothing(ReferenceError::new("InvalidKind", message));
             };
             let Some(service) = self.service(namespace, &backend.name) else { return nothing(missing()) };
             let found = service.spec.ports.iter().find(|own| own.port == port);
-            (service.metadata.name.as_str(), found.map(|found| found.section_name()))
+            let mut reference = refer_to_service(namespace, &backend.name);
+            reference["sectionName"] = found.map_or_else(|| port.to_string(), |found| found.section_name()).into();
+            (reference, found.is_some())
         } else {
-            let Some(service) = self.mesh_service(namespace, &backend.name) else { return nothing(missing()) };
-            let Some(port) = backend.port else {
-                return (mesh_service_ref(service.display_name(), namespace, None), None);
+            let Some(found) = self.destination(stored_kind, namespace, &backend.name) else {
+                return nothing(missing());
             };
-            (service.display_name(), service.spec.port_by_number(port.into()).map(|found| found.section_name()))
+            (found.build_port_reference(port), found.find_port(port).is_some())
         };
-        let port = backend.port.unwrap_or_default();
-        let error = section
-            .is_none()
-            .then(|| ReferenceError::new("BackendNotFound", format!("{kind} {name:?} does not have a port {port}")));
-        (mesh_service_ref(display_name, namespace, Some(&section.unwrap_or_else(|| port.to_string()))), error)
+        let message = port.filter(|_| !has_port).map(|port| format!("{kind} {name:?} does not have a port {port}"));
+        (reference, message.map(|message| ReferenceError::new("BackendNotFound", message)))
     }
-}
-
-fn is_called(meta: &ObjectMeta, namespace: &str, name: &str) -> bool {
-    meta.namespace == namespace && meta.name == name
 }

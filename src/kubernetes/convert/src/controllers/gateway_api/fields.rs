@@ -4,7 +4,7 @@ use model::input::unknown_fields;
 use model::{DecodeError, Document, Kind, Labels, Violations, labels, registry};
 use serde_json::{Value, json};
 
-use super::backends::mesh_service_ref;
+use super::backends::refer_to_service;
 
 /// A copy of an object without its empty fields; an empty object for other values.
 pub(super) fn object(value: &Value) -> Value {
@@ -68,7 +68,7 @@ pub(super) fn build_gateway_spec(
 
 /// Validates one rule for a Service. The violations are relative to its field `part`.
 pub(super) fn validate(rule: &Value, part: &str) -> Violations {
-    let spec = json!({"to": [{"targetRef": mesh_service_ref("any", "any", None), "rules": [rule]}]});
+    let spec = json!({"to": [{"targetRef": refer_to_service("any", "any"), "rules": [rule]}]});
     make_relative(validate_spec(registry::MESH_HTTP_ROUTE, &spec), part)
 }
 

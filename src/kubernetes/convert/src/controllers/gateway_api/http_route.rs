@@ -6,7 +6,7 @@ use model::kinds::protocol::Protocol;
 use model::{Labels, Timestamp, labels};
 use serde_json::{Value, json};
 
-use super::backends::{RouteFacts, RouteRole, mesh_service_ref};
+use super::backends::{RouteFacts, RouteRole};
 use super::conditions::ReferenceError;
 use super::fields::{build_gateway_spec, validate_spec};
 use super::filters::set_redirect_ports;
@@ -244,7 +244,8 @@ impl Builder<'_> {
         let mut to =
             self.objects.get(&name).and_then(|object| object.spec["to"].as_array()).cloned().unwrap_or_default();
         for (number, section) in &parent.ports {
-            let target = mesh_service_ref(parent.display_name, parent.namespace, Some(section));
+            let mut target = parent.reference.clone();
+            target["sectionName"] = section.as_str().into();
             if !to.iter().any(|item| item["targetRef"] == target) {
                 let mut rules = rules.to_vec();
                 rules.iter_mut().for_each(|rule| set_redirect_ports(rule, *number));

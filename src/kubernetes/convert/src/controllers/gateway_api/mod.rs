@@ -2,6 +2,7 @@
 
 mod backends;
 mod conditions;
+mod destinations;
 mod fields;
 mod filters;
 pub mod gateways;
@@ -16,10 +17,11 @@ mod status;
 mod tests;
 
 pub use backends::RouteFacts;
+pub use destinations::{DESTINATION_KINDS, RouteDestination};
 pub use http_route::{HttpRouteOutcome, http_route, owner_label};
 pub use references::{RouteTarget, read_by_routes};
 pub use route_objects::{
-    BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, MeshServiceView,
-    ParentObject, ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,
+    BackendObject, GatewayRouteKind, HttpRouteRuleView, HttpRouteSpec, HttpRouteStatus, HttpRouteView, ParentObject,
+    ReferenceFrom, ReferenceGrantSpec, ReferenceGrantView, ReferenceTo,
 };
 pub use status::RouteReport;

@@ -1,18 +1,21 @@
 //! The destinations whose requests a route takes over.
 
 use model::kinds::protocol::Protocol;
+use model::registry::MESH_SERVICE;
+use serde_json::Value;
 
-use super::backends::{RouteFacts, RouteRole};
+use super::backends::{RouteFacts, RouteRole, refer_to_service};
 use super::conditions::{ReferenceError, refuse_fields};
-use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, MeshServiceView, ParentObject};
+use super::route_objects::{GATEWAY_GROUP, KUMA_GROUP, ParentObject};
 
 /// A parent that a route is attached to.
 pub(super) struct Attachment<'a> {
     /// Unique among the parents of a route.
     pub(super) id: String,
-    pub(super) namespace: &'a str,
+    namespace: &'a str,
     name: &'a str,
-    pub(super) display_name: &'a str,
+    /// The `targetRef` of its MeshService, without a port.
+    pub(super) reference: Value,
     pub(super) role: RouteRole,
     /// Number and name of the ports whose requests it takes over.
     pub(super) ports: Vec<(u32, String)>,
@@ -30,14 +33,14 @@ impl Attachment<'_> {
 
     /// The ports on which the route has an effect, with their protocols. Fails if there is none.
     pub(super) fn http_ports(&self, facts: &RouteFacts<'_>) -> Result<Vec<(u32, Protocol)>, ReferenceError> {
-        if facts.mesh_service(self.namespace, self.name).is_some_and(MeshServiceView::is_only_for_gateways) {
+        if facts.destination(MESH_SERVICE, self.namespace, self.name).is_some_and(|it| it.is_only_for_gateways) {
             let message =
                 format!("\"{}/{}\" is not in the mesh, so only Gateways route to it", self.namespace, self.name);
             return Err(ReferenceError::new("NoMatchingParent", message));
         }
         let (mut found, mut error) = (Vec::new(), ReferenceError::not_http(self.namespace, self.name));
         for (number, _) in &self.ports {
-            match facts.protocol(self.namespace, self.name, Some(*number)) {
+            match facts.protocol(MESH_SERVICE, (self.namespace, self.name), Some(*number)) {
                 Ok(protocol) => found.extend(protocol.is_http().then_some((*number, protocol))),
                 Err(missing) => error = missing,
             }
@@ -56,7 +59,7 @@ pub(super) fn attach<'a>(
     let namespace = parent.namespace.as_deref().unwrap_or(route_namespace);
     let name = format!("{namespace}/{}", parent.name);
     let group = parent.group.as_deref().unwrap_or(GATEWAY_GROUP);
-    let (kind, ports, display_name) = match (group, parent.kind.as_deref()) {
+    let (kind, ports, reference) = match (group, parent.kind.as_deref()) {
         ("" | "core" | GATEWAY_GROUP, Some("Service")) => {
             let Some(service) = facts.service(namespace, &parent.name) else {
                 return refused(format!("Service {name:?} does not exist"));
@@ -65,14 +68,14 @@ pub(super) fn attach<'a>(
                 return refused(format!("Service {name:?} has no MeshService to attach to"));
             }
             let ports = service.spec.ports.iter().map(|port| (u32::from(port.port), port.section_name()));
-            ("Service", ports.collect::<Vec<_>>(), parent.name.as_str())
+            ("Service", ports.collect::<Vec<_>>(), refer_to_service(namespace, &parent.name))
         }
         (KUMA_GROUP, Some("MeshService")) => {
-            let Some(service) = facts.mesh_service(namespace, &parent.name) else {
+            let Some(service) = facts.destination(MESH_SERVICE, namespace, &parent.name) else {
                 return refused(format!("MeshService {name:?} does not exist"));
             };
-            let ports = service.spec.ports.iter().map(|port| (port.number(), port.section_name()));
-            ("MeshService", ports.collect(), service.display_name())
+            let ports = service.ports.iter().map(|port| (port.number, port.section.clone()));
+            ("MeshService", ports.collect(), service.build_reference())
         }
         _ => return None,
     };
@@ -90,5 +93,5 @@ pub(super) fn attach<'a>(
     let role = RouteRole::for_parent(parent, route_namespace);
     let infix = if kind == "Service" { "" } else { "meshservice-" };
     let id = format!("{infix}{}.{namespace}", parent.name);
-    Some(Ok(Attachment { id, namespace, name: &parent.name, display_name, role, ports }))
+    Some(Ok(Attachment { id, namespace, name: &parent.name, reference, role, ports }))
 }

@@ -3,34 +3,22 @@
 use std::collections::BTreeSet;
 
 use model::kinds::destination_ports::PORTS_MAX;
-use model::kinds::protocol::Protocol;
 
-use super::route_objects::{HttpRouteView, MeshServiceView};
+use super::route_objects::HttpRouteView;
 use crate::objects::{ObjectMeta, ServicePortView, ServiceSpec, ServiceView};
 
-/// What decides the outcome of routes that refer to a service. Its labels and its status change often, and do not.
+/// What decides the outcome of routes that refer to a Service. Its labels and its status change often, and do not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RouteTarget {
-    display_name: String,
     lacks_cluster_ip: bool,
-    /// Number and name of each port, and for a MeshService its protocol.
-    ports: Vec<(u32, String, Option<Protocol>)>,
+    /// Number and name of each port.
+    ports: Vec<(u16, String)>,
 }
 
 impl RouteTarget {
-    pub fn from_service(ServiceView { metadata, spec, .. }: &ServiceView) -> Self {
-        let ports = routed_ports(spec).map(|port| (port.port.into(), port.section_name(), None)).collect();
-        Self { display_name: metadata.name.clone(), lacks_cluster_ip: spec.cluster_ip == "None", ports }
-    }
-
-    pub fn from_mesh_service(service: &MeshServiceView) -> Self {
-        let ports =
-            service.spec.ports.iter().map(|port| (port.number(), port.section_name(), Some(port.protocol()))).collect();
-        Self {
-            display_name: service.display_name().to_owned(),
-            lacks_cluster_ip: service.is_only_for_gateways(),
-            ports,
-        }
+    pub fn from_service(ServiceView { spec, .. }: &ServiceView) -> Self {
+        let ports = routed_ports(spec).map(|port| (port.port, port.section_name())).collect();
+        Self { lacks_cluster_ip: spec.cluster_ip == "None", ports }
     }
 }
 

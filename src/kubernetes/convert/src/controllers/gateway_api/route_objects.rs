@@ -1,6 +1,5 @@
-//! The objects of the Gateway API that are read, and MeshServices as Kubernetes stores them.
+//! The objects of the Gateway API that are read.
 
-use model::kinds::mesh_service::MeshService;
 use model::{Kind, registry};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -241,25 +240,4 @@ pub struct ReferenceTo {
     pub kind: String,
     /// Only the one of this name.
     pub name: Option<String>,
-}
-
-/// A MeshService.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct MeshServiceView {
-    #[serde(deserialize_with = "or_default")]
-    pub metadata: ObjectMeta,
-    #[serde(deserialize_with = "or_default")]
-    pub spec: MeshService,
-}
-
-impl MeshServiceView {
-    pub(super) fn is_only_for_gateways(&self) -> bool {
-        self.metadata.labels.contains_key(crate::annotations::GATEWAY_BACKEND)
-    }
-
-    /// Its name in Kuma, which an annotation can change.
-    pub(super) fn display_name(&self) -> &str {
-        self.metadata.annotations.get(model::labels::DISPLAY_NAME).unwrap_or(&self.metadata.name)
-    }
 }

@@ -4,6 +4,7 @@
 use model::Violations;
 use model::labels::NAMESPACE;
 use model::producer::unsafe_headers;
+use model::registry::MESH_SERVICE;
 use serde_json::{Value, json};
 
 use super::backends::{RouteFacts, RouteRole, no_backend};
@@ -274,11 +275,13 @@ impl Translator<'_> {
         let exists = error.is_none();
         let at_path = |error: ReferenceError| ReferenceError::new(error.reason, format!("{path}: {}", error.message));
         let namespace = own.namespace.as_deref().unwrap_or(&self.route.metadata.namespace);
-        let protocol = error.map_or_else(|| self.facts.protocol(namespace, &own.name, own.port.map(u32::from)), Err);
+        let kind = own.find_stored_kind().unwrap_or(MESH_SERVICE);
+        let port = own.port.map(u32::from);
+        let protocol = error.map_or_else(|| self.facts.protocol(kind, (namespace, &own.name), port), Err);
         match protocol {
             Ok(protocol) if protocol.is_http() => {}
             Err(mut error) if exists && self.role == RouteRole::Gateway => {
-                if self.facts.mesh_service(namespace, &own.name).is_none() {
+                if self.facts.destination(kind, namespace, &own.name).is_none() {
                     let needs = "it must lead to Pods of its namespace, and be neither ignored nor in another mesh";
                     error.message = format!("\"{namespace}/{}\" has no MeshService yet: {needs}", own.name);
                 }
@@ -313,12 +316,12 @@ impl Translator<'_> {
     }
 }
 
-/// Whether translated rules send or mirror requests to another namespace.
+/// Whether translated rules send or mirror requests to another namespace, or to a destination outside namespaces.
 pub(super) fn leave_namespace(rules: &[Value], namespace: &str) -> bool {
     rules.iter().any(|rule| {
         let list = |field: &str| rule["default"][field].as_array().into_iter().flatten();
         let mut backends =
             list("filters").map(|filter| &filter["requestMirror"]["backendRef"]).chain(list("backendRefs"));
-        backends.any(|backend| backend["labels"][NAMESPACE].as_str().is_some_and(|other| other != namespace))
+        backends.any(|backend| !backend.is_null() && backend["labels"][NAMESPACE] != namespace)
     })
 }

@@ -3,7 +3,8 @@
 mod conditions;
 mod gateways;
 
-use model::{Document, Labels};
+use model::registry::MESH_SERVICE;
+use model::{Document, Key, Labels, Meta, Resource, Timestamp, labels};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -30,8 +31,16 @@ fn outcome(route: &Value) -> Converted {
 /// `others` has the Gateways and BackendTLSPolicies.
 fn convert_with(route: &Value, others: RouteFacts<'_>) -> Converted {
     let mesh_service = |name: &str, namespace: &str, protocol: &str| {
-        json!({"metadata": {"name": name, "namespace": namespace}, "spec": {"ports": [
-            {"name": "http", "port": 80, "appProtocol": protocol}, {"port": 81}, {"port": 90, "appProtocol": "http"}]}})
+        let ports = json!([{"name": "http", "port": 80, "appProtocol": protocol}, {"port": 81}, {"port": 90, "appProtocol": "http"}]);
+        let own = [(labels::DISPLAY_NAME, name), (labels::NAMESPACE, namespace)];
+        let labels = own.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let stored = Resource {
+            key: Key::new(MESH_SERVICE, "default", &format!("{name}.{namespace}")),
+            meta: Meta { labels, ..Meta::new(Timestamp::UNIX_EPOCH) },
+            spec: (MESH_SERVICE.codec.decode)(json!({"ports": ports})).unwrap(),
+            status: None,
+        };
+        RouteDestination::read(&stored).unwrap()
     };
     let service = |name: &str, namespace: &str, ip: &str| {
         json!({"metadata": {"name": name, "namespace": namespace},
@@ -48,14 +57,14 @@ fn convert_with(route: &Value, others: RouteFacts<'_>) -> Converted {
             service("outside", "shop", "10.0.0.7"),
             service("peers", "shop", "None"),
         ])),
-        mesh_services: &objects(json!([
+        destinations: &[
             mesh_service("ms", "shop", "http"),
             mesh_service("web", "shop", "http"),
             mesh_service("next", "shop", "http"),
             mesh_service("rpc", "shop", "grpc"),
             mesh_service("db", "bank", "http"),
             mesh_service("open", "bank", "http"),
-        ])),
+        ],
         grpc_parents: &objects(json!([{"group": "", "kind": "Service", "name": "taken"}])),
         grants: &objects(json!([{"metadata": {"namespace": "bank"}, "spec": {
             "from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
