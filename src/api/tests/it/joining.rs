@@ -31,7 +31,7 @@ impl JoinServer for Port {
         host == "10.0.0.1"
     }
 
-    fn missing_setting(&self) -> Option<String> {
+    fn explain_unusable_settings(&self) -> Option<String> {
         None
     }
 }

@@ -241,7 +241,7 @@ codes! {
         "security/teams.md";
     NO_PROXY_AUTHENTICATION = Warning "NoProxyAuthentication":
         "proxies need no token and can claim any name",
-        "set `dpServer.authn.dpProxy.type` to `dpToken`";
+        "remove the setting `dpServer.authn.dpProxy.type`";
     VOLATILE_STORE = Warning "VolatileStore":
         "all resources are lost when the control plane stops",
         "change `store.type` from `memory` to `raft`";

@@ -101,7 +101,8 @@ fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) 
         format!("other zones trust the CAs that it has published until you run `kumactl delete zone {zone}`")
     });
     let certified = matches!(member.grant, JoinGrant::Workload { .. } | JoinGrant::Gateway { .. }).then(|| {
-        "it can make calls until its certificate expires: if it was stolen, deny its SPIFFE ID too".to_owned()
+        let remedy = format!("kumactl rotate mesh-ca --mesh {}", member.grant.mesh());
+        format!("it can make calls until its certificate expires: if it was stolen, also run `{remedy}`")
     });
     let revoked = describe(member.grant.mesh(), &member.name);
     let warnings = warning.into_iter().chain(trusted).chain(certified).collect();

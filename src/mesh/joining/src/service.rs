@@ -23,8 +23,8 @@ pub trait JoinServer: Send + Sync + 'static {
     /// Whether its certificate is valid for a name or IP address.
     fn is_valid_for(&self, host: &str) -> bool;
 
-    /// A setting, as `key: value`, without which it cannot issue or accept the tokens of members.
-    fn missing_setting(&self) -> Option<String>;
+    /// Why its settings do not let it issue or accept the tokens of members, with the remedy.
+    fn explain_unusable_settings(&self) -> Option<String>;
 }
 
 /// Creates join tokens, and answers the requests of members.

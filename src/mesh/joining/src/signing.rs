@@ -55,8 +55,8 @@ pub(crate) fn find_issuer_key(
     state: &State,
     grant: &JoinGrant,
 ) -> Result<SigningKey, JoinRefusal> {
-    if let Some(setting) = server.missing_setting() {
-        return Err(JoinRefusal::Invalid(format!("joining needs the setting {setting} on the control plane")));
+    if let Some(why) = server.explain_unusable_settings() {
+        return Err(JoinRefusal::Invalid(why));
     }
     find_signing_key(state, &key_ring(grant)).map_err(unavailable)
 }

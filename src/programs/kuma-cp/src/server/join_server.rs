@@ -67,14 +67,20 @@ impl JoinServer for MemberPort {
         ServerNames::from_pem(&self.certificate.pem()).hold_for(host)
     }
 
-    fn missing_setting(&self) -> Option<String> {
+    fn explain_unusable_settings(&self) -> Option<String> {
+        let ask_for = |setting: String| format!("joining needs the setting {setting} on the control plane");
         let needed = match self.settings.mode {
             Mode::Global => [keys::ZONE_TOKEN_ENABLE_ISSUER, keys::ZONE_TOKEN_USE_SECRETS],
             Mode::Zone { .. } if self.settings.dp_server.authentication == "dpToken" => {
                 [keys::DP_TOKEN_ENABLE_ISSUER, keys::DP_TOKEN_USE_SECRETS]
             }
-            Mode::Zone { .. } => return Some(format!("{}: dpToken", keys::DP_AUTHN_TYPE)),
+            // A zone authenticates all proxies in one way, so another setting would disconnect every Pod.
+            Mode::Zone { .. } if self.settings.tree.is_on_kubernetes() => return Some(MACHINES_NEED_ZONE.to_owned()),
+            Mode::Zone { .. } => return Some(ask_for(format!("{}: dpToken", keys::DP_AUTHN_TYPE))),
         };
-        needed.into_iter().find(|key| !self.settings.tree.get(*key)).map(|key| format!("{key}: true"))
+        needed.into_iter().find(|key| !self.settings.tree.get(*key)).map(|key| ask_for(format!("{key}: true")))
     }
 }
+
+const MACHINES_NEED_ZONE: &str = "machines cannot join a zone on Kubernetes: run a control plane for them as a zone of their own, \
+    and connect both zones to a global control plane (see docs/operate/zones.md)";
