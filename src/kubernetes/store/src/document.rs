@@ -9,14 +9,14 @@ use crate::location::{GLOBAL_SECRET_TYPE, SECRET_TYPE, is_builtin};
 
 /// What the API server has to know of an owner.
 pub(crate) fn owner_reference(kind: Kind, name: &str, uid: &str) -> Value {
-    let (version, kind) = type_of(kind);
+    let (version, kind) = name_object_type(kind);
     json!({"apiVersion": version, "kind": kind, "name": name, "uid": uid})
 }
 
 /// The object of a new resource.
 pub(crate) fn new_object(resource: &Resource, name: &str, owner: Option<Value>) -> Value {
     let kind = resource.key.kind;
-    let (version, object_kind) = type_of(kind);
+    let (version, object_kind) = name_object_type(kind);
     let (labels, annotations) = split_labels(resource);
     let mut metadata = json!({"name": name, "labels": labels, "annotations": annotations});
     if let Some(owner) = owner {
@@ -85,11 +85,12 @@ fn annotation_path(key: &str) -> String {
     format!("/metadata/annotations/{}", key.replace('/', "~1"))
 }
 
-fn type_of(kind: Kind) -> (String, &'static str) {
+/// The `apiVersion` and `kind` of the objects that store a kind of resource.
+fn name_object_type(kind: Kind) -> (&'static str, &'static str) {
     match kind {
-        kind if kind == CONFIG => ("v1".to_owned(), "ConfigMap"),
-        kind if is_builtin(kind) => ("v1".to_owned(), "Secret"),
-        kind => (API_VERSION.to_owned(), kind.name),
+        kind if kind == CONFIG => ("v1", "ConfigMap"),
+        kind if is_builtin(kind) => ("v1", "Secret"),
+        kind => (API_VERSION, kind.name),
     }
 }
 

@@ -66,7 +66,7 @@ pub(super) fn add_for_inbounds(job: &mut ResourceJob<'_>, kind: Kind, conf: &Val
     let (policy, mut callers) = (ConnectionPolicy::read(job.old)?, Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
         let field = format!("sources[{i}]");
-        callers.extend(job.callers_in(&field, RuleEffect::Other).read_tags(&source.tags)?);
+        callers.extend(job.read_callers(&field, RuleEffect::Other).read_tags(&source.tags)?);
     }
     let rule = json!({"matches": matches(job, "sources", &callers)?, "default": conf});
     for (i, destination) in policy.destinations.iter().enumerate() {

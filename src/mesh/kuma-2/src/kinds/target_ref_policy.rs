@@ -80,7 +80,7 @@ fn rules_of_from(job: &mut ResourceJob<'_>, from: Vec<FromItem>) -> Result<Vec<V
     let (old, mut rules, mut earlier) = (job.old, Vec::new(), Vec::<CallerSet>::new());
     for (i, item) in from.into_iter().enumerate() {
         let field = format!("spec.from[{i}]");
-        let callers = job.callers_in(&field, RuleEffect::Other).read_reference(old, &item.target_ref)?;
+        let callers = job.read_callers(&field, RuleEffect::Other).read_reference(old, &item.target_ref)?;
         if callers.iter().any(|set| earlier.iter().any(|other| set != other && set.covers(other))) {
             return refuse(
                 &field,

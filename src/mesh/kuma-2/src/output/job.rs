@@ -99,7 +99,7 @@ impl<'a> ResourceJob<'a> {
         Ok(sidecars.then_some(top))
     }
 
-    pub(crate) fn callers_in<'b>(&'b mut self, field: &'b str, effect: RuleEffect) -> CallerReader<'b, 'a> {
+    pub(crate) fn read_callers<'b>(&'b mut self, field: &'b str, effect: RuleEffect) -> CallerReader<'b, 'a> {
         CallerReader { inventory: self.inventory, acceptance: &mut self.acceptance, field, effect }
     }
 }

@@ -147,7 +147,7 @@ fn by_selectors(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     move_all("conf", policy.conf, &[])?;
     let (mut items, mut blocks) = (Vec::new(), Vec::new());
     for (i, source) in policy.sources.iter().enumerate() {
-        match job.callers_in(&format!("sources[{i}]"), RuleEffect::Allow).read_tags(&source.tags) {
+        match job.read_callers(&format!("sources[{i}]"), RuleEffect::Allow).read_tags(&source.tags) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, Decided::Allow))),
             Err(why) => job.omitted.push(why),
         }
@@ -199,7 +199,7 @@ fn by_reference(job: &mut ResourceJob<'_>) -> Result<Vec<Block>> {
     for (i, item) in permission.from.iter().enumerate() {
         let field = format!("spec.from[{i}]");
         let effect = if item.default.action == Decided::Deny { RuleEffect::Other } else { RuleEffect::Allow };
-        match job.callers_in(&field, effect).read_reference(old, &item.target_ref) {
+        match job.read_callers(&field, effect).read_reference(old, &item.target_ref) {
             Ok(sets) => items.extend(sets.into_iter().map(|set| (set, item.default.action))),
             Err(why) if item.default.action == Decided::Deny => return Err(why),
             Err(why) => job.omitted.push(why),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use http::StatusCode;
 use model::kinds::mesh_gateway::GATEWAY_LISTENER;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -186,18 +187,48 @@ async fn observe(state: &StateDir, proxy: &JoinedProxy) -> Result<EnvoyFacts> {
     Ok(EnvoyFacts { listeners, gateway_ports, spiffe_id, limits, is_application_up })
 }
 
+/// Envoy's dump of its routes, as far as it is read here. Envoy omits empty lists.
+#[derive(Deserialize)]
+struct RouteDump {
+    #[serde(default)]
+    configs: Vec<DumpedRoutes>,
+}
+
+#[derive(Deserialize)]
+struct DumpedRoutes {
+    route_config: RouteConfig,
+}
+
+#[derive(Deserialize)]
+struct RouteConfig {
+    #[serde(default)]
+    virtual_hosts: Vec<VirtualHost>,
+}
+
+#[derive(Deserialize)]
+struct VirtualHost {
+    #[serde(default)]
+    routes: Vec<Route>,
+}
+
+#[derive(Deserialize)]
+struct Route {
+    direct_response: Option<DirectResponse>,
+}
+
+#[derive(Deserialize)]
+struct DirectResponse {
+    status: u16,
+}
+
 async fn find_gateway_fault(admin: &AdminClient) -> Result<Option<&'static str>> {
-    fn list(array: &Value) -> &[Value] {
-        array.as_array().map_or(&[], Vec::as_slice)
-    }
     if statistic(admin, "listener_manager.lds.update_rejected").await? > 0 {
         return Ok(Some("Envoy has refused another port"));
     }
-    let dump: Value = admin.get("/config_dump?resource=dynamic_route_configs").await?.json().await?;
-    let hosts = list(&dump["configs"]).iter().flat_map(|it| list(&it["route_config"]["virtual_hosts"]));
-    let mut statuses =
-        hosts.flat_map(|it| list(&it["routes"])).filter_map(|it| it["direct_response"]["status"].as_u64());
-    Ok(statuses.any(|status| status >= 500).then_some("a route fails because it has no backend"))
+    let dump: RouteDump = admin.get("/config_dump?resource=dynamic_route_configs").await?.json().await?;
+    let hosts = dump.configs.iter().flat_map(|dumped| &dumped.route_config.virtual_hosts);
+    let mut responses = hosts.flat_map(|host| &host.routes).filter_map(|route| route.direct_response.as_ref());
+    Ok(responses.any(|response| response.status >= 500).then_some("a route fails because it has no backend"))
 }
 
 /// The value of a counter or gauge; 0 if Envoy has none of this name.
