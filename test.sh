@@ -91,7 +91,8 @@ install_tools() {
     elif ! command -v cargo-nextest >/dev/null; then
         cargo install --quiet --locked --debug --root "$target/tools" cargo-nextest@0.9.132 || return
     fi
-    install_packages chromium curl faketime fonts-inter iproute2 iptables openssl pebble procps python3-aiohttp python3-grpcio strace &&
+    install_packages chromium curl faketime firefox-esr fonts-inter iproute2 iptables libnss3-tools openssl pebble procps \
+        python3-aiohttp python3-grpcio python3-websockets strace &&
         unpack_promtool
 }
 

@@ -1,7 +1,10 @@
 //! Commits the write of a user. What its checks have read must still be true when it is applied.
 
+use std::sync::Arc;
+
 use model::registry::grants_access;
-use model::{Key, Timestamp, registry};
+use model::{Key, Resource, Timestamp, registry};
+use policy::selection::protection::{self, KINDS_WITH_PORTS};
 use store::{CommitError, DraftState, GuardFailure, Revision, Snapshot, Txn};
 
 use crate::request::call::Call;
@@ -41,10 +44,11 @@ where
         checked.warnings.extend(rollouts.warn_of_superseded(key));
         let superseding = rollouts.supersede(std::slice::from_ref(key), checked.txn);
         checked.txn = superseding.map_err(|error| Problem::internal(checked.title, error))?;
-        if grants_access(key.kind) {
+        if grants_access(key.kind) || KINDS_WITH_PORTS.contains(&key.kind) {
             let mut draft = DraftState::new(state.clone(), Timestamp::now());
             draft.apply(&checked.txn).map_err(|error| Problem::refused(checked.title, error))?;
             call.check_roles_after(draft.state(), key, checked.title)?;
+            check_protection(&draft, key, checked.title)?;
         }
         call.api.settings.quotas.check(&state, &checked.txn).map_err(|error| Problem::quota_exceeded(&error))?;
         let mut txn = Txn::new().require_as_in(&state, key.clone());
@@ -66,6 +70,19 @@ where
             Err(error) => return Err(Problem::from_commit(checked.title, key, &error).into_precondition(expected)),
         }
     }
+}
+
+/// Refuses a change that takes a protecting policy from a port, unless the draft also changes or deletes that policy.
+pub(crate) fn check_protection(draft: &DraftState, key: &Key, title: &str) -> Result<(), Problem> {
+    let versions = draft.base().get(key).zip(draft.state().get(key)).filter(|_| KINDS_WITH_PORTS.contains(&key.kind));
+    let Some((before, after)) = versions else { return Ok(()) };
+    let is_unchanged = |resource: &&Arc<Resource>| {
+        let stored = draft.base().get(&resource.key);
+        stored.is_some_and(|stored| stored.spec == resource.spec && stored.meta.labels == resource.meta.labels)
+    };
+    let unchanged = |kind| draft.state().in_mesh(kind, &key.mesh).filter(is_unchanged);
+    let violations = protection::check_change([before, after], unchanged);
+    violations.into_result().map_err(|violations| Problem::invalid(title, violations))
 }
 
 /// Refuses to write what belongs to the control plane.

@@ -16,7 +16,7 @@ use super::apply_set;
 use super::unchanged::is_unchanged;
 use crate::request::call::Call;
 use crate::resources::writable::{elsewhere, is_read_only};
-use crate::resources::write::{Checked, check_not_internal};
+use crate::resources::write::{Checked, check_not_internal, check_protection};
 use crate::resources::{admission, delete, put, sources};
 use crate::response::errors::Problem;
 use crate::state::preview::{ObjectAdmission, ObjectRefusal};
@@ -87,7 +87,7 @@ impl<'a> DraftWrites<'a> {
         if let Some(set) = request.set.as_ref().filter(|set| set.prune) {
             writes.prune(set).await;
         }
-        writes.check_roles();
+        writes.check_together();
         writes.warn_of_policies().await;
         // With stages, asking for the stored version again is how a pipeline takes a change back.
         let rollouts = call.rollouts(writes.draft.base());
@@ -122,13 +122,18 @@ impl<'a> DraftWrites<'a> {
         self.write_all(Verb::Delete, &Vec::from_iter(pruned.iter().map(|key| json!(NamedResource::from(key))))).await;
     }
 
-    /// Roles and bindings are checked together at the end, so their order does not matter.
-    fn check_roles(&mut self) {
+    /// Roles with their bindings, and ports with their policies, are checked at the end, so their order does not matter.
+    fn check_together(&mut self) {
         for outcome in
             self.outcomes.iter_mut().filter(|it| ![WriteAction::Refused, WriteAction::Unchanged].contains(&it.action))
         {
             let Some(key) = outcome.resource.key() else { continue };
-            if let Err(problem) = self.call.check_roles_after(self.draft.state(), &key, admission::TITLE) {
+            let mut result = self.call.check_roles_after(self.draft.state(), &key, admission::TITLE);
+            // Kubernetes writes one object at a time, so its webhook cannot refuse this.
+            if self.objects.is_none() {
+                result = result.and_then(|()| check_protection(&self.draft, &key, admission::TITLE));
+            }
+            if let Err(problem) = result {
                 self.refused.push((outcome.resource.clone(), problem.clone()));
                 *outcome = refused_outcome(outcome.resource.clone(), problem);
             }

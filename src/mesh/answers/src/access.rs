@@ -51,6 +51,8 @@ pub struct InboundAccess {
     /// The rules of MeshExternalAuthorizations, each with whether it fails all requests.
     authorizers: Vec<(PolicyField, bool)>,
     is_http: bool,
+    /// The rules for tokens or authorization services that name this TCP port, and so close it.
+    closing: Option<Arc<InboundRules>>,
     /// Whether permissions with a `sectionName` are left out.
     skips_sections: bool,
 }
@@ -88,6 +90,11 @@ impl InboundAccess {
                 .map(|rules| list_authorizers(view, entry, key.port, rules))
                 .unwrap_or_default(),
             is_http: is_http(key),
+            closing: [&authentication, &authorization]
+                .into_iter()
+                .filter_map(|all| all.get(key).filter(|_| !is_http(key) && !is(ListenerType::ZoneEgress, key)))
+                .find(|rules| rules.find_naming_port().is_some())
+                .cloned(),
             skips_sections: false,
         };
         let keys = entry.subject.inbounds().map(|(key, _)| key).filter(|key| !is(ListenerType::ZoneIngress, key));
@@ -96,7 +103,14 @@ impl InboundAccess {
 
     /// Who may call the ports of the same Pod that have no inbound, with mTLS.
     pub(crate) fn for_other_ports(self) -> Self {
-        Self { skips_sections: true, is_http: false, authentication: None, authorizers: Vec::new(), ..self }
+        Self {
+            skips_sections: true,
+            is_http: false,
+            closing: None,
+            authentication: None,
+            authorizers: Vec::new(),
+            ..self
+        }
     }
 
     /// Who may call a service here. A zone egress has the protocol of each external service.
@@ -106,12 +120,12 @@ impl InboundAccess {
     }
 
     /// Inbounds of the same class decide alike. It is valid as long as the view exists.
-    pub fn class(&self) -> (bool, bool, [usize; 3], Vec<(PolicyField, bool)>) {
+    pub fn class(&self) -> (bool, bool, [usize; 4], Vec<(PolicyField, bool)>) {
         let address = |rules: &Option<Arc<InboundRules>>| rules.as_ref().map_or(0, |it| Arc::as_ptr(it).addr());
         (
             self.has_identity,
             self.is_http,
-            [&self.tls, &self.permissions, &self.authentication].map(address),
+            [&self.tls, &self.permissions, &self.authentication, &self.closing].map(address),
             self.authorizers.clone(),
         )
     }
@@ -179,6 +193,9 @@ impl InboundAccess {
     }
 
     fn evaluate(&self, caller: CallerIdentity<'_>, request: Option<&ArrivingRequest>) -> (AccessReason, Deciding<'_>) {
+        if let Some(rule) = self.closing.as_ref().and_then(|rules| rules.find_naming_port()) {
+            return (AccessReason::NotHttp, Some((rule, "", None)));
+        }
         let claims = request.filter(|_| self.list_authentications().next().is_some()).and_then(|it| it.parse_claims());
         let permission = match caller.spiffe_id {
             _ if !self.has_identity => (AccessReason::NotEnforced, None),

@@ -75,6 +75,10 @@ reasons! {
         "proxies cannot ask the service of a MeshExternalAuthorization",
         "fix `backendRef`, start the service, or let the selected workloads call it with a MeshTrafficPermission",
         "tasks/external-authorization.md";
+    NotEnforced:
+        "a policy for tokens or authorization services names a TCP port, which is then closed, or selects only TCP ports",
+        "set the protocol of the port to `http`, `http2` or `grpc`, or select other ports",
+        "reference/request-permissions.md#tcp-ports";
     NoIssuerKeys:
         "the keys of an issuer have never been fetched, so its tokens are refused",
         "fix `issuer`, `jwksUri` or `caCert`, or let the control plane reach the issuer",

@@ -78,6 +78,11 @@ impl InboundRules {
         })
     }
 
+    /// The first rule whose policy names this inbound in its `sectionName`.
+    pub fn find_naming_port(&self) -> Option<&InboundRule> {
+        self.rules.iter().find(|rule| rule.origin.policy.spec.target_ref.section().is_some())
+    }
+
     /// A hash of the rules. Only the first call computes it.
     pub fn digest(&self, compute: impl FnOnce(&[InboundRule]) -> u128) -> u128 {
         *self.digest.get_or_init(|| compute(&self.rules))

@@ -4,6 +4,7 @@ mod by_inbound;
 pub mod gateway_routes;
 pub(crate) mod index;
 pub mod plaintext;
+pub mod protection;
 
 pub use by_inbound::ByInbound;
 
@@ -157,24 +158,32 @@ impl Selection {
 /// A dataplane without inbounds is selected too, so that policies for its outgoing traffic apply. (In Kuma
 /// no policy selects it.)
 pub fn select(policy: &Policy, subject: &ProxySubject) -> Selection {
-    if !zone_allows(policy, subject) || !namespace_allows(policy, subject) {
+    if !matches_labels(policy, subject) {
         return Selection::None;
     }
     let target = &policy.spec.target_ref;
+    match target.section().filter(|_| target.kind == RefKind::Dataplane) {
+        None => Selection::All,
+        Some(section) if subject.has_section(section) => Selection::Section(section.into()),
+        Some(_) => Selection::None,
+    }
+}
+
+/// Whether `policy` would select the dataplane if it had no `sectionName`.
+pub fn matches_labels(policy: &Policy, subject: &ProxySubject) -> bool {
+    if !zone_allows(policy, subject) || !namespace_allows(policy, subject) {
+        return false;
+    }
+    let target = &policy.spec.target_ref;
     match target.kind {
-        RefKind::Mesh => Selection::All,
-        RefKind::Dataplane => match (&target.labels, target.section()) {
-            (Some(wanted), _) if !includes(&subject.labels, wanted) => Selection::None,
-            (_, None) => Selection::All,
-            (_, Some(section)) if subject.has_section(section) => Selection::Section(section.into()),
-            (_, Some(_)) => Selection::None,
-        },
+        RefKind::Mesh => true,
+        RefKind::Dataplane => target.labels.as_ref().is_none_or(|wanted| includes(&subject.labels, wanted)),
         RefKind::MeshGateway
         | RefKind::MeshService
         | RefKind::MeshExternalService
         | RefKind::MeshMultiZoneService
         | RefKind::MeshHttpRoute
-        | RefKind::Unknown(_) => Selection::None,
+        | RefKind::Unknown(_) => false,
     }
 }
 

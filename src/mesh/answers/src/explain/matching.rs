@@ -115,8 +115,10 @@ impl SampleRequest {
     }
 
     fn has_header(&self, wanted: &Value, regexes: &Regexes) -> Option<bool> {
-        let (value, is_inverted) =
-            (self.headers.get(&text(&wanted["name"]).to_ascii_lowercase()), wanted["invertMatch"] == true);
+        let name = text(&wanted["name"]).to_ascii_lowercase();
+        let target = if self.query.is_empty() { self.path.clone() } else { format!("{}?{}", self.path, self.query) };
+        let value = if name == ":path" { Some(&target) } else { self.headers.get(&name) };
+        let is_inverted = wanted["invertMatch"] == true;
         if let Some(present) = wanted["presentMatch"].as_bool() {
             return Some((value.is_some() == present) != is_inverted);
         }
@@ -171,7 +173,8 @@ pub(super) struct Regexes(RefCell<BTreeMap<String, Option<regex::Regex>>>);
 impl Regexes {
     fn is_full_match(&self, matcher: &Value, value: &str) -> Option<bool> {
         let mut known = self.0.borrow_mut();
-        let compile = |pattern: &String| regex::Regex::new(&format!(r"\A(?:{pattern})\z")).ok();
+        // Only RE2 knows `\C`, which matches any byte.
+        let compile = |pattern: &String| regex::Regex::new(&format!(r"\A(?:{})\z", pattern.replace(r"\C*", ".*"))).ok();
         Some(known.entry(text(&matcher["regex"]).to_owned()).or_insert_with_key(compile).as_ref()?.is_match(value))
     }
 }

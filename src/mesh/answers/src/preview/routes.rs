@@ -6,6 +6,7 @@ use api_types::FieldChange;
 use model::Kri;
 use serde_json::Value;
 use xds::Redactor;
+use xds::generators::gateway::AMBIGUOUS_SPELLING;
 use xds::names::port_of_cluster;
 
 use super::fields::{redacted, shortened_value};
@@ -34,7 +35,7 @@ pub(super) fn take_unpaired(pair: [&mut Value; 2], secrets: &[Redactor], found: 
 
 fn take_from_lists(
     field: &str,
-    lists: [&mut Vec<Value>; 2],
+    mut lists: [&mut Vec<Value>; 2],
     secrets: &[Redactor],
     found: &mut Vec<(String, FieldChange)>,
 ) {
@@ -44,6 +45,8 @@ fn take_from_lists(
         "filterChains" => ("filter chain", filter_chain),
         _ => return,
     };
+    // These routes follow from the `externalAuth` of others, which is shown.
+    lists.iter_mut().for_each(|list| list.retain(|item| item["name"] != AMBIGUOUS_SPELLING));
     let texts = lists.each_ref().map(|list| {
         let described = ["match", "route", "directResponse", "filterChainMatch", "domains"];
         let part = |item: &Value| described.into_iter().map(|name| (name, redacted(&item[name], secrets))).collect();

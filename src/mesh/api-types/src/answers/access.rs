@@ -49,6 +49,8 @@ pub enum AccessReason {
     InvalidToken,
     /// The server cannot ask the service of a MeshExternalAuthorization.
     NoAuthorizationService,
+    /// A policy for tokens or authorization services names a TCP port, and so closes it.
+    NotHttp,
     /// An invalid permission denies all callers.
     InvalidPermission,
     /// The call is in plaintext and the inbound is strict.
@@ -104,6 +106,7 @@ impl fmt::Display for AccessDecision {
             AccessReason::Denied => write!(f, "denied by {rule}"),
             AccessReason::NoPermission => f.write_str("denied: no MeshTrafficPermission allows the caller"),
             AccessReason::InvalidPermission => write!(f, "denied: {rule} is invalid and denies all callers"),
+            AccessReason::NotHttp => write!(f, "denied: {rule} names a TCP port, on which it cannot check requests"),
             AccessReason::MtlsRequired => write!(f, "denied: the call is in plaintext, and mTLS is required by {rule}"),
             AccessReason::NoAuthorizationService => write!(
                 f,

@@ -106,8 +106,9 @@ pub struct Neighbor {
 impl Neighbor {
     /// Sums up the decisions.
     pub fn new(party: CallParty, decisions: BTreeSet<PortDecision>) -> Self {
-        let is_by_rule =
-            |it: &PortDecision| matches!(it.access.reason, AccessReason::Denied | AccessReason::InvalidPermission);
+        let is_by_rule = |it: &PortDecision| {
+            matches!(it.access.reason, AccessReason::Denied | AccessReason::NotHttp | AccessReason::InvalidPermission)
+        };
         let access = match decisions.iter().filter(|it| it.access.allowed).count() {
             _ if decisions.is_empty() => CallAccess::Unknown,
             0 if decisions.iter().any(is_by_rule) => CallAccess::Denied,

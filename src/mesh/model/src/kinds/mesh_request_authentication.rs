@@ -24,8 +24,6 @@ pub const BEARER: &str = "Bearer ";
 /// The claims that are lists separated by spaces (RFC 8693, section 4.2).
 pub const SPACE_DELIMITED_CLAIMS: [&str; 2] = ["scope", "scp"];
 
-/// Each one doubles the number of aliases.
-const HEADER_DASHES_MAX: usize = 5;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
@@ -95,18 +93,6 @@ pub struct ClaimHeader {
     pub header: String,
     /// The name of the claim.
     pub claim: String,
-}
-
-impl ClaimHeader {
-    /// The names with underscores for dashes, which CGI and WSGI servers take for the same header.
-    pub fn list_aliases(&self) -> impl Iterator<Item = String> {
-        let mut words = self.header.splitn(HEADER_DASHES_MAX + 1, '-');
-        let first = Vec::from_iter(words.next().map(str::to_owned));
-        let append = |names: Vec<String>, word| {
-            names.iter().flat_map(|name| ['-', '_'].map(|separator| format!("{name}{separator}{word}"))).collect()
-        };
-        words.fold(first, append).into_iter().skip(1)
-    }
 }
 
 /// The keys that the leader of this zone has fetched.
@@ -218,10 +204,6 @@ impl JwtRule {
             let is_reserved = ["", "authorization", "host"].iter().any(|it| it.eq_ignore_ascii_case(header));
             if is_reserved || !header.chars().all(|it| it.is_ascii_alphanumeric() || it == '-') {
                 violations.add(format!("outputClaimToHeaders[{i}].header"), "must be a custom header such as x-user");
-            }
-            if header.matches('-').count() > HEADER_DASHES_MAX {
-                let why = format!("must have at most {HEADER_DASHES_MAX} dashes");
-                violations.add(format!("outputClaimToHeaders[{i}].header"), why);
             }
             if claim.is_empty() {
                 violations.add(format!("outputClaimToHeaders[{i}].claim"), MUST_NOT_BE_EMPTY);

@@ -7,7 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::entry::{GrpcCondition, JwtCondition, PermissionEntry, RequestConditions};
-pub use self::path::{ANY_PATH, PathCondition, PathConditionType, PermissionEffect, build_dot_segment_regex};
+pub use self::path::{
+    ANY_PATH, PathCondition, PathConditionType, PermissionEffect, build_dot_segment_regex, build_escaped_text_regex,
+    build_method_regex,
+};
 use super::registered::{SpecType, plain};
 use super::target_ref::{self, TargetRef};
 use crate::codec::Codec;

@@ -56,6 +56,8 @@ reasons! {
     NoIssuerKeys,
     /// Proxies cannot ask the service of a MeshExternalAuthorization.
     NoAuthorizationService,
+    /// A policy for tokens or authorization services names a TCP port, or selects no HTTP port.
+    NotEnforced,
     /// A zone does not trust the CA of another one, so calls between them fail.
     MissingTrust,
     /// A proxy gets no configuration until it has a certificate.

@@ -14,6 +14,7 @@ use model::{Kind, Resource, input, shortened, sni};
 
 use super::selects;
 use crate::policy::Policy;
+use crate::selection::protection::checks_requests;
 use crate::selection::{ProxySubject, select};
 
 /// A warning about the first TCP port that a policy for requests selects. `in_mesh` lists the resources of a kind.
@@ -22,7 +23,9 @@ where
     I: Iterator<Item = &'a Arc<Resource>>,
 {
     let kind = policy.resource.key.kind;
-    let effect = if kind == MESH_REQUEST_AUTHENTICATION {
+    let effect = if checks_requests(kind) && policy.spec.target_ref.section().is_some() {
+        "all connections are closed"
+    } else if kind == MESH_REQUEST_AUTHENTICATION {
         "no token is checked"
     } else if kind == MESH_EXTERNAL_AUTHORIZATION {
         "no authorization service is asked"

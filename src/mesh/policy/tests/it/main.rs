@@ -5,5 +5,6 @@ mod backends;
 mod fixtures;
 mod inbound;
 mod outbound;
+mod protection;
 mod selection;
 mod sharing;

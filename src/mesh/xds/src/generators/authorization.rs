@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use envoy_types::pb::envoy::config::common::mutation_rules::v3 as mutation;
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use model::kinds::mesh_external_authorization::{AuthorizationProtocol, ExternalAuthorizationConf};
 
-use super::envoy_builders::{match_header, mutation_filter, remove_headers, static_cluster, workload_http_options};
+use super::envoy_builders::{match_header, static_cluster, workload_http_options};
 use crate::envoy::core::grpc_service::{EnvoyGrpc, TargetSpecifier};
 use crate::envoy::core::http_uri::HttpUpstreamType;
 use crate::envoy::core::retry_policy::{RetryHostPredicate, retry_host_predicate};
@@ -38,15 +37,15 @@ const CALLER_HEADER: (&str, &str) = ("x-kuma-caller-id", "%DOWNSTREAM_PEER_URI_S
 /// The HTTP filters, in order, that ask the service in each of these clusters. `names_caller` must be false where client
 /// certificates are not those of the mesh.
 pub(crate) fn build_filters(services: &[(Arc<ExternalAuthorizationConf>, String)], names_caller: bool) -> Vec<Any> {
-    if services.is_empty() {
-        return Vec::new();
-    }
-    let protected = services.iter().flat_map(|(conf, _)| conf.list_protected_headers()).map(String::as_str);
-    let removals = protected.chain([CALLER_HEADER.0, traffic::FAIL_OPEN_HEADER]).map(remove_spellings);
-    let mut filters = vec![mutation_filter(removals.collect())];
-    filters.extend(services.iter().any(|(conf, _)| conf.forward_body.is_some()).then(refuse_upgrades_with_body));
+    let forwards_body = services.iter().any(|(conf, _)| conf.forward_body.is_some());
+    let mut filters = Vec::from_iter(forwards_body.then(refuse_upgrades_with_body));
     filters.extend(services.iter().map(|(conf, cluster)| pack(&build_check(conf, cluster, names_caller))));
     filters
+}
+
+/// The headers that only this service, or the filter that asks it, may set.
+pub(crate) fn list_protected_headers(conf: &ExternalAuthorizationConf) -> impl Iterator<Item = &str> {
+    conf.list_protected_headers().map(String::as_str).chain([CALLER_HEADER.0, traffic::FAIL_OPEN_HEADER])
 }
 
 /// Envoy sends no body of such a request to the service, but the application would read it.
@@ -168,9 +167,4 @@ fn match_names<'a>(names: impl Iterator<Item = &'a String>) -> Option<ListString
     let exact =
         |name: &String| StringMatcher { match_pattern: Some(MatchPattern::Exact(name.clone())), ignore_case: true };
     Some(ListStringMatcher { patterns: names.map(exact).collect() }).filter(|list| !list.patterns.is_empty())
-}
-
-/// CGI, WSGI and PHP servers take `x_user` or `x.user` for `x-user`.
-fn remove_spellings(name: &str) -> mutation::HeaderMutation {
-    remove_headers(name.to_ascii_lowercase().replace(['-', '_'], r"[\W_]"))
 }

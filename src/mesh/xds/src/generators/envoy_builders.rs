@@ -1,11 +1,11 @@
 //! Builders for filters, clusters and listener metadata that generators and policies share.
 
 pub(crate) mod predicate;
+pub(crate) mod protected_headers;
 mod workload_http;
 
 use std::net::IpAddr;
 
-use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::{FilterStateValue, filter_state_value};
 use model::Labels;
 
@@ -171,30 +171,12 @@ pub fn added_header(name: &str, value: &str) -> HeaderValueOption {
     header_option(name, value, HeaderAppendAction::AppendIfExistsOrAdd)
 }
 
-/// Removes the headers whose whole name, in lower case, matches an expression.
-pub(crate) fn remove_headers(regex: String) -> HeaderMutation {
-    let key_matcher = Some(match_regex(regex));
-    HeaderMutation {
-        action: Some(header_mutation::Action::RemoveOnMatch(header_mutation::RemoveOnMatch { key_matcher })),
-    }
-}
-
-/// An HTTP filter that changes the headers of requests.
-pub(crate) fn mutation_filter(request_mutations: Vec<HeaderMutation>) -> Any {
-    use crate::envoy::http::header_mutation::v3::{HeaderMutation as Filter, Mutations};
-    pack(&Filter { mutations: Some(Mutations { request_mutations, ..Default::default() }), ..Default::default() })
-}
-
 /// Matches a header whose whole value matches an expression.
 pub(crate) fn match_header(name: &str, regex: &str) -> HeaderMatcher {
-    let header_match_specifier = Some(HeaderMatchSpecifier::StringMatch(match_regex(regex.to_owned())));
-    HeaderMatcher { name: name.to_owned(), header_match_specifier, ..Default::default() }
-}
-
-fn match_regex(regex: String) -> matcher::StringMatcher {
-    let pattern =
-        matcher::string_matcher::MatchPattern::SafeRegex(matcher::RegexMatcher { regex, ..Default::default() });
-    matcher::StringMatcher { match_pattern: Some(pattern), ..Default::default() }
+    let regex = matcher::RegexMatcher { regex: regex.to_owned(), ..Default::default() };
+    let match_pattern = Some(matcher::string_matcher::MatchPattern::SafeRegex(regex));
+    let specifier = HeaderMatchSpecifier::StringMatch(matcher::StringMatcher { match_pattern, ..Default::default() });
+    HeaderMatcher { name: name.to_owned(), header_match_specifier: Some(specifier), ..Default::default() }
 }
 
 /// Matches all paths with this prefix.

@@ -31,10 +31,14 @@ const STREAM_IDLE_TIMEOUT_S: i64 = 3600;
 const CONNECT_TIMEOUT_S: i64 = 10;
 /// Internal header with the tags of the caller. It is removed before the workload.
 const KUMA_TAGS_HEADER: &str = "x-kuma-tags";
+/// Envoy puts the SPIFFE ID of the caller into this header.
+pub(crate) const CALLER_IDENTITY_HEADER: &str = "x-forwarded-client-cert";
+/// The header with the address that the proxy of the server has seen.
+pub(crate) const CALLER_ADDRESS_HEADER: &str = "x-kuma-caller-address";
 /// The headers with the address of the caller. An `x-forwarded-for` of the caller stays, because applications count its entries.
 const CALLER_HEADERS: [(&str, HeaderAppendAction); 2] = [
     ("x-forwarded-for", HeaderAppendAction::AddIfAbsent),
-    ("x-kuma-caller-address", HeaderAppendAction::OverwriteIfExistsOrAdd),
+    (CALLER_ADDRESS_HEADER, HeaderAppendAction::OverwriteIfExistsOrAdd),
 ];
 const CALLER_ADDRESS: &str = "%DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT%";
 

@@ -51,6 +51,8 @@ pub struct ProxyTraits<'a> {
     pub passthrough: Option<&'a transparent_proxy::TransparentProxyInputs>,
     /// Source addresses that count as internal.
     pub internal: &'a InternalAddresses,
+    /// See [`ProxyMetadata::has_old_envoy`]. Unlike the metadata, policies can read it in every part.
+    pub has_old_envoy: bool,
     /// The node metadata.
     pub metadata: &'a ProxyMetadata,
     /// The MeshOpenTelemetryBackends of the mesh.

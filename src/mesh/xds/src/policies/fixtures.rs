@@ -198,6 +198,7 @@ impl World {
             zone_origins: &shared.zone_origins,
             passthrough: Some(&shared.passthrough),
             internal: &shared.internal,
+            has_old_envoy: false,
             metadata: &shared.metadata,
             authorization_checks: &shared.authorization_checks,
             otel_backends: &shared.otel_backends,

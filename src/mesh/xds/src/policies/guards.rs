@@ -7,11 +7,8 @@ pub(crate) mod other_zones;
 pub(crate) mod out_of_scope;
 pub(crate) mod tls_sessions;
 
-use std::sync::LazyLock;
-
 use envoy_types::pb::envoy::extensions::common::matching::v3::ExtensionWithMatcher;
 use envoy_types::pb::envoy::extensions::filters::network::connection_limit::v3::ConnectionLimit;
-use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyMutation;
 use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 
@@ -21,8 +18,6 @@ use crate::envoy::cluster::circuit_breakers::Thresholds;
 use crate::envoy::core::address::Address;
 use crate::envoy::core::socket_option::SocketState;
 use crate::envoy::core::{TrafficDirection, TypedExtensionConfig};
-use crate::envoy::hcm::HttpConnectionManager;
-use crate::envoy::hcm::http_connection_manager::ForwardClientCertDetails;
 use crate::envoy::hcm::http_filter::ConfigType;
 use crate::envoy::matcher::{HttpResponseHeaderMatchInput, HttpResponseTrailerMatchInput};
 use crate::envoy::tcp_proxy::UpstreamConnectMode;
@@ -30,9 +25,11 @@ use crate::envoy::{UInt32Value, pack, seconds};
 use crate::generators::envoy_builders::predicate::{
     all_of, any_of, extension, not, regex_pattern, single, skip_filter_if,
 };
-use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, remove_headers, tcp_option};
+use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
+use crate::generators::envoy_builders::{GRPC_STATS, UPGRADES, tcp_option};
+use crate::generators::inbound::{CALLER_ADDRESS_HEADER, CALLER_IDENTITY_HEADER};
 use crate::generators::tls::MESH_ALPN;
-use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet, route_config_mut};
+use crate::resource_set::{Chain, ListenerResource, NetworkFilter, Origin, ResourceSet};
 
 const COUNTED_STATUS: &str = "[0-9]{1,3}";
 /// Matches every header that is present, also one that is not UTF-8.
@@ -51,14 +48,6 @@ const CONNECTION_LIMIT: &str = "envoy.filters.network.connection_limit";
 /// Answers with metrics are long. A client that does not read its answer keeps a connection to kuma-dp, and its buffers.
 const METRICS_CONNECTIONS_MAX: u32 = 256;
 const METRICS_BUFFER_BYTES: u32 = 32 << 10;
-/// `x-forwarded-client-cert` with any punctuation.
-const IDENTITY_HEADERS: &str = r"x[\W_]forwarded[\W_]client[\W_]cert";
-/// The same with other punctuation in the first, the second or the third place.
-const FORGED_IDENTITY_HEADERS: &str = concat!(
-    "x(?:[^a-z0-9-]forwarded[^a-z0-9]client[^a-z0-9]",
-    "|-forwarded[^a-z0-9-]client[^a-z0-9]",
-    "|-forwarded-client[^a-z0-9-])cert",
-);
 /// The number in Linux, from `netinet/tcp.h`.
 const TCP_DEFER_ACCEPT: i64 = 9;
 
@@ -114,41 +103,17 @@ pub(crate) fn pace_accepts(set: &mut ResourceSet) {
     }
 }
 
-/// Envoy replaces the header that names the caller. Servers in the style of CGI read `_` and `.` as `-`, and would take a
-/// forged one.
-pub(crate) fn remove_forged_identities(set: &mut ResourceSet) {
-    fn removal(names: &str) -> TypedExtensionConfig {
-        let mutations = vec![remove_headers(names.to_owned())];
-        let typed_config = Some(pack(&EarlyMutation { mutations }));
-        TypedExtensionConfig { name: "forged_identities".to_owned(), typed_config }
+/// Adds the filter for protected headers to the inbounds, and to the listeners of patches that name their callers.
+pub(crate) fn remove_forged_identities(has_old_envoy: bool, set: &mut ResourceSet) {
+    for listener in set.listeners.values_mut() {
+        let is_inbound = listener.origin == Origin::Inbound;
+        for hcm in listener.hcms_mut().filter(|hcm| is_inbound || hcm.set_current_client_cert_details.is_some()) {
+            let protected = ProtectedHeaders::new(has_old_envoy)
+                .with_replaced_name(CALLER_IDENTITY_HEADER)
+                .with_names([CALLER_ADDRESS_HEADER]);
+            hcm.http_filters.insert(0, protected.build_filter());
+        }
     }
-    static ALL: LazyLock<TypedExtensionConfig> = LazyLock::new(|| removal(IDENTITY_HEADERS));
-    for hcm in naming_callers(set) {
-        // A patch can have Envoy pass on the header of the caller. Only then the long expression is needed.
-        let replaces = hcm.forward_client_cert_details() == ForwardClientCertDetails::SanitizeSet;
-        hcm.early_header_mutation_extensions.push(if replaces {
-            ALL.clone()
-        } else {
-            removal(FORGED_IDENTITY_HEADERS)
-        });
-    }
-}
-
-/// The same for an Envoy that cannot remove headers by an expression: the spellings that such servers are known to confuse.
-pub(crate) fn remove_known_forged_identities(set: &mut ResourceSet) {
-    let spelling = |number: usize| {
-        let [a, b, c] = [1, 3, 9].map(|place| ['-', '_', '.'][number / place % 3]);
-        format!("x{a}forwarded{b}client{c}cert")
-    };
-    for routes in naming_callers(set).filter_map(route_config_mut) {
-        routes.request_headers_to_remove.extend((1..27).map(spelling));
-    }
-}
-
-/// The connection managers that tell their workload who calls it.
-fn naming_callers(set: &mut ResourceSet) -> impl Iterator<Item = &mut HttpConnectionManager> {
-    let hcms = set.listeners.values_mut().flat_map(ListenerResource::hcms_mut);
-    hcms.filter(|hcm| hcm.set_current_client_cert_details.is_some())
 }
 
 /// Only kuma-dp uses Envoy's sockets in its work directory. They would get the mode that the umask leaves.

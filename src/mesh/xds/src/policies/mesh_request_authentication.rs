@@ -1,16 +1,15 @@
 //! MeshRequestAuthentication: verifies JSON Web Tokens.
-//! Touches: the JWT filter and the removed headers of every HTTP filter chain of an inbound, also in plaintext.
+//! Touches: the JWT filter and the protected headers of every HTTP filter chain of an inbound, also in plaintext.
 //!
 //! The keys are part of the filter, so a proxy never calls an issuer. An invalid policy refuses all requests.
 
 use std::sync::Arc;
 
 use model::kinds::key_set::{JsonWebKey, JsonWebKeySet};
-use model::kinds::mesh_request_authentication::{
-    BEARER, ClaimHeader, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS,
-};
+use model::kinds::mesh_request_authentication::{BEARER, JwtRule, RequestAuthenticationConf, SPACE_DELIMITED_CLAIMS};
 use model::registry;
 
+use super::tcp_ports::close_named_tcp_ports;
 use super::{Edit, Part, PolicyPlugin, Reads};
 use crate::envoy::core::{DataSource, data_source::Specifier};
 use crate::envoy::http::jwt_authn::v3::jwt_provider::{JwksSourceSpecifier, NormalizePayload};
@@ -21,6 +20,7 @@ use crate::envoy::http::jwt_authn::v3::{
 };
 use crate::envoy::pack;
 use crate::envoy::route::{RouteMatch, route_match::PathSpecifier};
+use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::resource_set::{FilterStage, Origin, add_http_filter, route_config_mut};
 
 /// The key of the verified claims in the metadata of the filter.
@@ -36,6 +36,7 @@ pub(super) const POLICY: PolicyPlugin = PolicyPlugin {
 };
 
 fn edit(edit: &mut Edit<'_>) {
+    close_named_tcp_ports(edit);
     for listener in edit.set.listeners.values_mut().filter(|listener| listener.origin == Origin::Inbound) {
         let own = listener.address().and_then(|(address, port)| edit.rules.inbound(address, u32::from(port)));
         let Some(own) = own.filter(|own| !own.rules.is_empty()) else { continue };
@@ -43,11 +44,11 @@ fn edit(edit: &mut Edit<'_>) {
         let confs = confs.collect::<Option<Vec<_>>>().unwrap_or_default();
         let filter = pack(&build_filter(&confs));
         let headers = confs.iter().flat_map(|conf| &conf.jwt_rules).flat_map(|rule| &rule.output_claim_to_headers);
-        let aliases = Vec::from_iter(headers.flat_map(ClaimHeader::list_aliases));
+        let protected = ProtectedHeaders::new(edit.proxy.has_old_envoy).with_names(headers.map(|it| &*it.header));
         for hcm in listener.chains.iter_mut().filter_map(|chain| chain.hcm_mut()) {
             add_http_filter(hcm, FilterStage::Jwt, filter.clone());
             if let Some(routes) = route_config_mut(hcm) {
-                routes.request_headers_to_remove.extend_from_slice(&aliases);
+                protected.add_to_routes(&mut routes.typed_per_filter_config);
             }
         }
     }

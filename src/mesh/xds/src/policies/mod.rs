@@ -33,6 +33,7 @@ pub(crate) mod otel;
 pub(crate) mod pod_addresses;
 mod registry;
 mod scope;
+mod tcp_ports;
 pub(crate) mod validation;
 
 pub use edit::{Edit, ProxyTraits, UnappliedPolicies};

@@ -152,6 +152,7 @@ impl ProxyTraits<'_> {
             internal: self.internal,
             otel_backends: self.otel_backends,
             values: self.values,
+            has_old_envoy: self.has_old_envoy,
             name: "",
             address: "",
             labels: &NO_LABELS,

@@ -89,10 +89,8 @@ impl ProxyContext<'_> {
         guards::tls_sessions::restrict(self.view.settings().resumes_tls12_sessions, set);
         guards::health_checks::read_in_turns(set);
         guards::health_checks::forget_removed_endpoints(set);
-        if self.inputs.metadata.has_old_envoy() {
-            guards::remove_known_forged_identities(set);
-        } else {
-            guards::remove_forged_identities(set);
+        guards::remove_forged_identities(self.inputs.metadata.has_old_envoy(), set);
+        if !self.inputs.metadata.has_old_envoy() {
             guards::health_checks::keep_little_of_grpc_answers(set);
         }
         guards::limit_grpc_statistics(set);

@@ -179,6 +179,7 @@ impl<'a> ProxyContext<'a> {
             zone_origins: &self.zone_origins,
             passthrough: self.passthrough.as_ref(),
             internal: self.internal(),
+            has_old_envoy: self.inputs.metadata.has_old_envoy(),
             metadata: &self.inputs.metadata,
             otel_backends: &self.otel_backends,
         }

@@ -21,6 +21,8 @@ macro_rules! stages {
 }
 
 stages! {
+    /// Removes forged identities and addresses, before a later filter sets the true ones.
+    ProtectedHeaders = "kuma.filters.http.protected_headers",
     /// MeshRequestAuthentication. Permissions read the claims that it has verified.
     Jwt = "kuma.filters.http.jwt",
     /// MeshTrafficPermission. No later filter sees a denied request.

@@ -127,15 +127,24 @@ fn paced_accepts(_: &str, listener: &mut Value) {
     }
 }
 
-/// Some servers read `x_forwarded_client_cert` as the header that names the caller.
-fn forged_identities(_: &str, manager: &mut Value) {
-    if manager["setCurrentClientCertDetails"].is_object() {
-        let names = json!({"safeRegex": {"regex": r"x[\W_]forwarded[\W_]client[\W_]cert"}});
-        manager["earlyHeaderMutationExtensions"] = json!([{"name": "forged_identities", "typedConfig": {
-            "@type": format!("{EXTENSIONS}.http.early_header_mutation.header_mutation.v3.HeaderMutation"),
-            "mutations": [{"removeOnMatch": {"keyMatcher": names}}],
-        }}]);
-    }
+/// Some servers read `x_forwarded_client_cert`, or a trailer, as the header that names the caller.
+fn forged_identities(name: &str, manager: &mut Value) {
+    let is_protected = name.starts_with("self_inbound_") || manager["setCurrentClientCertDetails"].is_object();
+    let Some(Value::Array(filters)) = manager.get_mut("httpFilters").filter(|_| is_protected) else { return };
+    let remove = |names: &[&str]| {
+        let regex = names.join("|").replace('~', "[^a-z0-9]").replace('!', "[^a-z0-9-]");
+        json!([{"removeOnMatch": {"keyMatcher": {"safeRegex": {"regex": regex}}}}])
+    };
+    let address = "x~kuma~caller~address";
+    let headers = ["x-forwarded-client!cert", "x-forwarded!client~cert", "x!forwarded~client~cert", address];
+    let config = json!({
+        "@type": format!("{EXTENSIONS}.filters.http.header_mutation.v3.HeaderMutation"),
+        "mutations": {
+            "requestMutations": remove(&headers),
+            "requestTrailersMutations": remove(&["x~forwarded~client~cert", address]),
+        },
+    });
+    filters.insert(0, json!({"name": "kuma.filters.http.protected_headers", "typedConfig": config}));
 }
 
 /// A health check does not send the labels of its proxy to the server. So proxies also share their clusters.

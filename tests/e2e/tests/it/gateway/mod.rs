@@ -2,8 +2,10 @@
 
 mod acme;
 mod answers;
+mod browsers;
 mod certificates;
 mod changes;
 pub(crate) mod edge;
 mod policies;
+mod protection;
 mod routing;

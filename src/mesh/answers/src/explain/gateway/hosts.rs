@@ -21,16 +21,22 @@ pub(crate) fn list_hostnames(listener: &Value) -> BTreeSet<&str> {
 
 /// The TCP proxy for a server name, or its connection manager with only the virtual host for `host`. `None` if the connection is closed.
 pub(crate) fn read_host(listener: &Value, server_name: &str, host: &str) -> Option<Value> {
+    let mut narrowed = read_host_with_refusals(listener, server_name, host)?;
+    // `steps` explains the routes that refuse malformed requests.
+    if let Some(Value::Array(routes)) = narrowed.pointer_mut("/routeConfig/virtualHosts/0/routes") {
+        routes.retain(|route| route["directResponse"]["status"] != BAD_REQUEST);
+    }
+    Some(narrowed)
+}
+
+/// The same with the routes that refuse malformed requests.
+pub(super) fn read_host_with_refusals(listener: &Value, server_name: &str, host: &str) -> Option<Value> {
     let filter = terminal_filter(find_most_specific(&listener["filterChains"], SERVER_NAMES, server_name)?)?;
     let fields = filter.as_object()?.iter().filter(|(name, _)| *name != "routeConfig");
     let mut narrowed = Value::from_iter(fields.map(|(name, value)| (name.clone(), value.clone())));
     if is_http(filter) {
         let host = find_most_specific(&filter["routeConfig"]["virtualHosts"], DOMAINS, host);
         narrowed["routeConfig"] = json!({"virtualHosts": [host]});
-        // `steps::check_syntax` explains the routes that refuse malformed requests.
-        if let Some(Value::Array(routes)) = narrowed.pointer_mut("/routeConfig/virtualHosts/0/routes") {
-            routes.retain(|route| route["directResponse"]["status"] != BAD_REQUEST);
-        }
     }
     Some(narrowed)
 }

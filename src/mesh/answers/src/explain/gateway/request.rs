@@ -10,7 +10,7 @@ use policy::selection::gateway_routes::attach_routes;
 use xds::view::GatewayEntry;
 use xds::{ResourceType, names};
 
-use super::hosts::read_host;
+use super::hosts::{read_host, read_host_with_refusals};
 use super::steps::{self, build_step};
 use super::url::{GatewayUrl, list_urls};
 use crate::explain::endpoints::Backends;
@@ -48,6 +48,8 @@ pub(in crate::explain) fn explain(
             steps.extend(steps::check_syntax(&request).filter(|_| listener.is_http()));
             steps.extend(steps::check_access(proxy, listener, &mut request));
             let whole = proxy.resource(ResourceType::Listener, &names::gateway(url.port))?;
+            let with_refusals = read_host_with_refusals(&whole.json, &url.host, &host);
+            steps.extend(with_refusals.and_then(|filter| steps::check_spelling(&filter, &request)));
             let narrow = |json| read_host(json, &url.host, &host).unwrap_or_default();
             let filter = Fragment { json: narrow(&whole.json), unpatched: whole.unpatched.as_ref().map(narrow) };
             if is_http(&filter.json) {

@@ -6,13 +6,14 @@ use model::Timestamp;
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener};
 use model::registry::{MESH_FAULT_INJECTION, MESH_RATE_LIMIT};
 use policy::InboundKey;
-use xds::generators::gateway::AMBIGUOUS_PATH;
+use serde_json::Value;
+use xds::generators::gateway::{AMBIGUOUS_PATH, AMBIGUOUS_SPELLING};
 use xds::view::GatewayEntry;
 
 use super::certificates::check_certificates;
 use crate::access::{CallerIdentity, InboundAccess};
 use crate::explain::generated::Configured;
-use crate::explain::matching::SampleRequest;
+use crate::explain::matching::{Regexes, SampleRequest};
 use crate::explain::values::collect_for_inbound;
 
 pub(in crate::explain) fn build_step(label: &str, verdict: RequestVerdict, message: impl Into<String>) -> GatewayStep {
@@ -73,6 +74,14 @@ pub(super) fn check_syntax(request: &SampleRequest) -> Option<GatewayStep> {
     }
     let has_escaped_slash = ["%2F", "%5C"].iter().any(|it| request.path.to_ascii_uppercase().contains(it));
     has_escaped_slash.then(|| build_step("HTTP", Redirected, "the gateway redirects to the path without %2F and %5C"))
+}
+
+/// Whether the request is another spelling of one that needs authorization. `filter` is the connection manager for its host.
+pub(super) fn check_spelling(filter: &Value, request: &SampleRequest) -> Option<GatewayStep> {
+    let message =
+        "the gateway answers 400: a server could take the request for one whose rule has another externalAuth";
+    let selected = request.select(filter, &Regexes::default())?;
+    selected.iter().any(|(route, _)| route["name"] == AMBIGUOUS_SPELLING).then(|| build_step("HTTP", Failed, message))
 }
 
 /// Tokens and authorization services; `None` if the listener has neither. It removes the token that the gateway does not forward.

@@ -60,7 +60,7 @@ impl PathCondition {
         let gap = format!("(?:{SLASH}|{SEMICOLON}[^/?]*)");
         let spellings = || -> String {
             let segments = self.value.split('/').filter(|segment| !segment.is_empty());
-            segments.map(|segment| format!("{gap}+{}", String::from_iter(segment.chars().map(spell)))).collect()
+            segments.map(|segment| format!("{gap}+{}", build_escaped_text_regex(segment))).collect()
         };
         Some(match (effect, &self.kind) {
             (_, PathConditionType::Unknown(_)) => return None,
@@ -116,10 +116,21 @@ impl PathCondition {
     }
 }
 
-/// Matches a character and its escapes in both cases.
-fn spell(character: char) -> String {
-    let [lower, upper] = [character.to_ascii_lowercase(), character.to_ascii_uppercase()].map(u32::from);
-    format!("(?:{}|{ESCAPE}(?:{lower:x}|{upper:x}))", regex::escape(&character.to_string()))
+/// Matches a method. A deny ignores its case, because some servers take `delete` for `DELETE`.
+pub fn build_method_regex(method: &str, effect: PermissionEffect) -> String {
+    let flags = if effect == PermissionEffect::Deny { "(?i)" } else { "" };
+    format!("{flags}{}", regex::escape(method))
+}
+
+/// Matches a text in which any character may be percent-encoded. The expression around it must have the flag `(?i)`.
+pub fn build_escaped_text_regex(text: &str) -> String {
+    let encode =
+        |character: char| Vec::from_iter(character.to_string().bytes().map(|byte| format!("{byte:02x}"))).join(ESCAPE);
+    let spell = |character: char| {
+        let [lower, upper] = [character.to_ascii_lowercase(), character.to_ascii_uppercase()].map(encode);
+        format!("(?:{}|{ESCAPE}(?:{lower}|{upper}))", regex::escape(&character.to_string()))
+    };
+    text.chars().map(spell).collect()
 }
 
 #[cfg(test)]

@@ -16,14 +16,14 @@ use crate::envoy::hcm::http_connection_manager::PathWithEscapedSlashesAction;
 use crate::envoy::hcm::{HttpConnectionManager, HttpFilter, http_filter::ConfigType};
 use crate::envoy::http::cors::v3::Cors;
 use crate::envoy::http::filter_chain::v3::{FilterChain, FilterChainConfig, FilterChainConfigPerRoute};
+use crate::envoy::http::header_mutation::v3::{HeaderMutation as MutationFilter, Mutations};
 use crate::envoy::http::header_to_metadata::v3::{Config as HeaderToMetadata, config as to_metadata};
 use crate::envoy::http::local_ratelimit::v3::LocalRateLimit;
 use crate::envoy::http::router::v3::Router;
 use crate::envoy::route::{RouteConfiguration, VirtualHost};
 use crate::envoy::{Any, BoolValue, UInt32Value, pack, seconds};
-use crate::generators::envoy_builders::{
-    header_option, mutation_filter, remove_headers, route_configuration, workload_connection_manager,
-};
+use crate::generators::envoy_builders::protected_headers::{ProtectedHeaders, match_any_separator, remove_matching};
+use crate::generators::envoy_builders::{header_option, route_configuration, workload_connection_manager};
 use crate::generators::internal_addresses::InternalAddresses;
 use crate::names;
 use crate::resource_set::FilterStage;
@@ -41,15 +41,15 @@ const CONCURRENT_STREAMS: u32 = 100;
 const STREAM_WINDOW_BYTES: u32 = 64 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 
-/// The headers that control proxies, or that frameworks take for the client or the path. Servers in the style of CGI read any
-/// punctuation as `-`.
+/// The headers that control proxies, or that frameworks take for the client or the path. A dash stands for any separator.
 const UNTRUSTED_HEADERS: &str = concat!(
-    r"x\W(?:envoy|kuma)\W.*|(?:x\W)?forwarded|forwarded\Wfor|x\Woriginal\Wforwarded\Wfor|x\W(?:original|rewrite)\Wurl",
-    r"|(?:.*\W)?(?:real|client|connecting)\Wip|client\Wcert(?:\Wchain)?",
+    "x-(?:envoy|kuma)-.*|(?:x-)?forwarded|forwarded-for|x-original-forwarded-for|x-(?:original|rewrite)-url",
+    "|(?:.*-)?(?:real|client|connecting)-ip|client-cert(?:-chain)?",
 );
-const FORWARDED_HEADERS: &str = r"x\Wforwarded\W.*";
-/// The same without `x-forwarded-for` and `x-forwarded-proto`.
-const OTHER_FORWARDED_HEADERS: &str = r"x[^\w-]forwarded.*|x-forwarded(?:[^\w-]|-(?:[^fp]|p[^r]|pr[^o]|for.|proto.)).*";
+const FORWARDED_HEADERS: &str = "x-forwarded-.*";
+/// All spellings of the same, except for exactly `x-forwarded-for` and `x-forwarded-proto`.
+const OTHER_FORWARDED_HEADERS: &str =
+    "x[^a-z0-9-]forwarded.*|x-forwarded(?:[^a-z0-9-]|-(?:[^fp]|p[^r]|pr[^o]|for.|proto.)).*";
 const ADDRESS_HEADERS: [&str; 2] = ["x-forwarded-for", "x-real-ip"];
 /// `x-forwarded-client-cert` cannot name the client, because the sidecar of the application replaces it.
 const CERTIFICATE_HEADERS: [(&str, &str); 3] = [
@@ -89,7 +89,8 @@ pub(crate) fn build_connection_manager(
             ..Default::default()
         }),
         http2_protocol_options: Some(Http2ProtocolOptions {
-            allow_connect: true,
+            // Browsers then open WebSockets with HTTP/1.1. With HTTP/2 (RFC 8441) they send no `Sec-WebSocket-Key`, which servers require.
+            allow_connect: false,
             max_concurrent_streams: number(CONCURRENT_STREAMS),
             initial_stream_window_size: number(STREAM_WINDOW_BYTES),
             initial_connection_window_size: number(CONNECTION_WINDOW_BYTES),
@@ -111,9 +112,16 @@ pub(crate) fn build_checks(level: &str, filters: impl IntoIterator<Item = Any>) 
     (!filters.is_empty()).then(|| pack(&FilterChainConfigPerRoute { filter_chain: Some(FilterChain { filters }) }))
 }
 
+/// A regular expression for the names that a client must not send. A trusted proxy in front may set two of them.
+fn match_untrusted_names(has_trusted_proxy: bool) -> String {
+    let forwarded =
+        if has_trusted_proxy { OTHER_FORWARDED_HEADERS.to_owned() } else { match_any_separator(FORWARDED_HEADERS) };
+    format!("{}|{forwarded}", match_any_separator(UNTRUSTED_HEADERS))
+}
+
+/// Envoy reads some of these headers itself, so they are removed before any filter runs.
 fn replace_untrusted_headers(listener: &GatewayListener) -> TypedExtensionConfig {
-    let forwarded = if listener.trusted_hops == 0 { FORWARDED_HEADERS } else { OTHER_FORWARDED_HEADERS };
-    let mut mutations = vec![remove_headers(format!("{UNTRUSTED_HEADERS}|{forwarded}"))];
+    let mut mutations = vec![remove_matching(match_untrusted_names(listener.trusted_hops > 0))];
     let validation = listener.tls.as_ref().and_then(|tls| tls.client_validation.as_ref());
     if validation.is_some_and(|it| it.mode != Some(ClientValidationMode::InsecureAllowAny)) {
         mutations.extend(CERTIFICATE_HEADERS.map(|(name, value)| set_header(name, value)));
@@ -143,8 +151,10 @@ fn build_filters() -> Vec<HttpFilter> {
         ..Default::default()
     };
     let addresses = ADDRESS_HEADERS.map(|name| set_header(name, "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"));
+    let mutations = Some(Mutations { request_mutations: addresses.into(), ..Default::default() });
     vec![
-        named("kuma.filters.http.client_address", mutation_filter(addresses.into())),
+        ProtectedHeaders::default().with_trailers(match_untrusted_names(false)).build_filter(),
+        named("kuma.filters.http.client_address", pack(&MutationFilter { mutations, ..Default::default() })),
         named(
             "envoy.filters.http.header_to_metadata",
             pack(&HeaderToMetadata { response_rules: vec![hide_failure], ..Default::default() }),

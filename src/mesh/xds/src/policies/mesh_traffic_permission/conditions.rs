@@ -8,6 +8,7 @@ use envoy_types::pb::envoy::extensions::matching::input_matchers::metadata::v3::
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 use model::kinds::mesh_traffic_permission::{
     ANY_PATH, JwtCondition, PathCondition, PermissionEffect, PermissionEntry, build_dot_segment_regex,
+    build_method_regex,
 };
 
 use crate::envoy::matcher::value_matcher::MatchPattern;
@@ -22,9 +23,7 @@ use crate::policies::mesh_request_authentication::{CLAIMS, METADATA_NAMESPACE};
 /// Matches the callers and their requests; `None` if the entry is empty, or its callers have an unknown type.
 pub(super) fn from_entry(entry: &PermissionEntry, effect: PermissionEffect) -> Option<Predicate> {
     let mut all = vec![from_match(entry.callers())?];
-    // Some servers take `delete` for `DELETE`.
-    let flags = if effect == PermissionEffect::Deny { "(?i)" } else { "" };
-    all.extend(entry.request.method.iter().map(|it| has_header(":method", &format!("{flags}{}", regex::escape(it)))));
+    all.extend(entry.request.method.iter().map(|it| has_header(":method", &build_method_regex(it, effect))));
     for path in entry.request.list_paths() {
         all.push(has_path(&path, effect)?);
     }

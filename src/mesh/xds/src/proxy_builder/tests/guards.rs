@@ -95,7 +95,7 @@ fn an_older_envoy_removes_the_usual_spellings_of_a_forged_identity() {
     let listeners = config.resources(ResourceType::Listener).iter();
     let text: String = listeners.map(|listener| String::from_utf8_lossy(&listener.bytes()).into_owned()).collect();
     assert!(text.contains("x_forwarded_client_cert") && text.contains("x-forwarded.client-cert"), "{text}");
-    assert!(!text.contains("x-forwarded-client-cert") && !text.contains("header_mutation"), "{text}");
+    assert!(!text.contains("[^a-z0-9]"), "{text}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod gateways;
 mod passthrough;
 mod plaintext;
 mod policies;
+mod protection;
 mod resources;
 mod scopes;
 mod services;

@@ -46,6 +46,9 @@ pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<
         let unknown = if policy.spec.rules.is_empty() { Vec::new() } else { workloads.find_unknown(policy) };
         let typos = unknown.into_iter().filter(|unknown| unknown.nearest_path.is_some());
         found.extend(typos.map(|typo| Unapplied::new(key, NoMatch, typo.to_string())));
+        let unprotected = super::protection::check(view, policy);
+        let is_explained = unprotected.is_some();
+        found.extend(unprotected);
         let mut selected = Touched::None;
         view.dataplanes.touch_selected(policy, &mut selected);
         if selected == Touched::None {
@@ -53,8 +56,9 @@ pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<
             if !policy.resource.is_local() {
                 continue;
             }
-            if policy.spec.target_ref.kind != RefKind::Mesh && policy.spec.target_ref.label(GATEWAY).is_none() {
-                let hint = typo_hint(&policy.spec.target_ref, view.list_kind(DATAPLANE));
+            let target = &policy.spec.target_ref;
+            if target.kind != RefKind::Mesh && target.label(GATEWAY).is_none() && !is_explained {
+                let hint = typo_hint(target, view.list_kind(DATAPLANE));
                 found.push(Unapplied::new(key, NoMatch, format!("spec.targetRef selects no Dataplane{hint}")));
             }
         }
@@ -72,7 +76,11 @@ pub(super) fn check(view: &MeshView, policies: &[&Arc<Policy>], found: &mut Vec<
         let unknown_ids = domains.iter().flat_map(|domains| domains.warnings(policy));
         found.extend(unknown_ids.map(|message| Unapplied::new(key, NoMatch, message)));
         found.extend(missing_telemetry_backend(view, policy));
-        check_requests(view, policy, &selected, found);
+        if !is_explained {
+            let tcp_port = find_tcp_port(policy, |kind| list_resources(view, kind, || view.list_touched(&selected)));
+            found.extend(tcp_port.map(|message| Unapplied::new(key, NotHttp, message)));
+        }
+        check_issuers(view, policy, found);
         check_targets(view, policy, found);
     }
 }
@@ -122,12 +130,9 @@ fn missing_telemetry_backend(view: &MeshView, policy: &Policy) -> Option<Unappli
         .then(|| Unapplied::new(&stored.key, UnresolvedReference, &resolved.message))
 }
 
-/// Checks the ports and the issuers of a policy for requests.
-fn check_requests(view: &MeshView, policy: &Policy, selected: &Touched, found: &mut Vec<Unapplied>) {
+/// Checks the token issuers that a policy names.
+fn check_issuers(view: &MeshView, policy: &Policy, found: &mut Vec<Unapplied>) {
     let mut add = |reason, message: String| found.push(Unapplied::new(&policy.resource.key, reason, message));
-    if let Some(message) = find_tcp_port(policy, |kind| list_resources(view, kind, || view.list_touched(selected))) {
-        add(NotHttp, message);
-    }
     if let Some(message) = find_unknown_issuer(policy, view.list_kind(MESH_REQUEST_AUTHENTICATION)) {
         add(NoMatch, message);
     }
@@ -177,6 +182,10 @@ fn unresolved(view: &MeshView, route: &Policy, called: Option<&Kri>, backend: &B
         Err(Unresolved::NoMatch) => {
             let labels = backend.target.labels.clone().unwrap_or_default();
             let kind = backend.target.kind.to_string();
+            let destinations = view.policies().destinations();
+            if by_name(&kind).is_some_and(|kind| !destinations.select(kind, &labels).is_empty()) {
+                return Some(Unresolved::OnlyElsewhere.to_string());
+            }
             let typo = typo_hint(&backend.target, by_name(&kind).into_iter().flat_map(|kind| view.list_kind(kind)));
             Some(format!("no {kind} has the labels {labels:?}{}{typo}", label_hint(&labels)))
         }

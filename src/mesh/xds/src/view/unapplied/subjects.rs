@@ -11,6 +11,8 @@ use model::registry::{DATAPLANE, MESH_EXTERNAL_SERVICE, MESH_REQUEST_AUTHENTICAT
 use model::{Key, Kind, Labels, Resource};
 use policy::backend::list_in_policy;
 use policy::outbound::targets::targets_of;
+use policy::selection::matches_labels;
+use policy::selection::protection::is_protecting;
 use policy::{Policy, PolicyTargets, Shadow};
 
 use super::policies::read_workloads;
@@ -198,5 +200,9 @@ fn list_all_policies(view: &MeshView) -> impl Iterator<Item = &Arc<Policy>> {
 fn list_selecting(view: &MeshView, entry: &DataplaneEntry) -> Vec<Key> {
     let all = view.policies.kinds().filter_map(|kind| view.policies.rules_for(kind));
     let policies = all.flat_map(|rules| rules.rules(&entry.subject, Shadow::Included).policies.to_vec());
-    policies.map(|policy| policy.resource.key.clone()).collect()
+    let selecting = policies.map(|policy| policy.resource.key.clone());
+    // A policy that names a port also reports the Dataplanes that lack it.
+    let naming_port = list_all_policies(view).filter(|policy| policy.spec.target_ref.section().is_some());
+    let protecting = naming_port.filter(|policy| matches_labels(policy, &entry.subject) && is_protecting(policy));
+    selecting.chain(protecting.map(|policy| policy.resource.key.clone())).collect()
 }

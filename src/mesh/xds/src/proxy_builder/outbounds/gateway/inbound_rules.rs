@@ -26,7 +26,8 @@ pub(super) struct ListenerRules {
     pub(super) network_filters: Vec<NetworkFilter>,
     /// For each virtual host, by the name of an HTTP filter.
     pub(super) filter_configs: HashMap<String, Any>,
-    pub(super) removed_headers: Vec<String>,
+    /// Whether a policy closes this TCP listener.
+    pub(super) is_closed: bool,
     pub(super) loggers: Vec<AccessLog>,
     pub(super) tracing: Option<Tracing>,
 }
@@ -47,8 +48,10 @@ impl ProxyContext<'_> {
         // Without an identity, the inbound gets neither the mTLS nor the permissions of the mesh.
         let proxy = ProxyTraits { inbounds, authorization_checks, identity: None, ..self.traits() };
         policies::apply(Part::Inbounds, &self.rules, &proxy, &mut set, unapplied);
-        let mut rules = ListenerRules::default();
-        for filter in set.listeners.into_values().flat_map(|it| it.chains).flat_map(|chain| chain.filters) {
+        let filters =
+            Vec::from_iter(set.listeners.into_values().flat_map(|it| it.chains).flat_map(|chain| chain.filters));
+        let mut rules = ListenerRules { is_closed: filters.is_empty(), ..ListenerRules::default() };
+        for filter in filters {
             match filter {
                 NetworkFilter::Hcm(hcm) => rules.take_http(*hcm),
                 NetworkFilter::TcpProxy(proxy) => rules.loggers = proxy.access_log,
@@ -76,8 +79,8 @@ impl ListenerRules {
         // Routes for particular workloads come first, and match no client of a gateway.
         self.filter_configs
             .extend(routes_mut(&mut hcm).last().into_iter().flat_map(|it| it.typed_per_filter_config.drain()));
-        self.removed_headers
-            .extend(route_config_mut(&mut hcm).into_iter().flat_map(|it| it.request_headers_to_remove.drain(..)));
+        self.filter_configs
+            .extend(route_config_mut(&mut hcm).into_iter().flat_map(|it| it.typed_per_filter_config.drain()));
         let checks = build_checks("host", hcm.http_filters.into_iter().filter_map(take_check));
         self.filter_configs.extend(checks.map(|checks| (CHECKS_FILTER.to_owned(), checks)));
         (self.loggers, self.tracing) = (hcm.access_log, hcm.tracing);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::kinds::mesh_gateway::{ClientValidationMode, GatewayListener, GatewayProtocol, GatewayTls, hostname};
+use model::kinds::mesh_http_route::RouteMatch;
 use model::{Key, Unapplied};
 use policy::selection::gateway_routes::attach_routes;
 use policy::{Policy, RuleOrigin};
@@ -15,7 +16,7 @@ use crate::envoy::accesslog::AccessLog;
 use crate::envoy::route::{Route, VirtualHost};
 use crate::generators::gateway::{
     ServerTls, build_challenge_route, build_connection_manager, build_host, build_listener, build_misdirected_host,
-    match_server_name, name_host,
+    match_server_name, name_host, refuse_other_spellings,
 };
 use crate::generators::identity::certificate_secret;
 use crate::names::{self, BACKEND_CERTIFICATE, part_of};
@@ -181,18 +182,18 @@ impl Section<'_> {
         wildcards.sort_by_key(|(name, _)| Reverse(hostname::rank(name)));
         self.hosts.iter().map(move |(name, own)| {
             let covering = wildcards.iter().filter(|(other, _)| *other != name && hostname::covers(other, name));
-            let routes =
-                [own].into_iter().chain(covering.map(|(_, items)| *items)).flat_map(|items| sort_routes(items));
+            let rules =
+                [own].into_iter().chain(covering.map(|(_, items)| *items)).flat_map(|items| sort_matches(items));
             VirtualHost {
                 typed_per_filter_config: self.rules.filter_configs.clone(),
-                request_headers_to_remove: self.rules.removed_headers.clone(),
-                ..build_host(self.listener, name, routes.collect())
+                ..build_host(self.listener, name, refuse_other_spellings(&Vec::from_iter(rules)))
             }
         })
     }
 
     fn build_tcp_chain(&self, items: &[&RouteItem]) -> Chain {
-        let Some(mut proxy) = items.first().and_then(|item| item.tcp.clone()) else { return Chain::default() };
+        let route = items.first().filter(|_| !self.rules.is_closed);
+        let Some(mut proxy) = route.and_then(|item| item.tcp.clone()) else { return Chain::default() };
         call_log::add_user_loggers(&mut proxy, self.rules.loggers.clone());
         self.build_chain(NetworkFilter::TcpProxy(proxy))
     }
@@ -207,8 +208,8 @@ impl Section<'_> {
 }
 
 /// The most specific match comes first, and of equal ones that of the first item.
-fn sort_routes(items: &[&RouteItem]) -> impl Iterator<Item = Route> {
+fn sort_matches<'a>(items: &[&'a RouteItem]) -> Vec<&'a (RouteMatch, Vec<Route>)> {
     let mut matches = Vec::from_iter(items.iter().flat_map(|item| &item.http));
     matches.sort_by(|(a, _), (b, _)| compare_with_catch_all_last(a, b));
-    matches.into_iter().flat_map(|(_, routes)| routes).cloned()
+    matches
 }

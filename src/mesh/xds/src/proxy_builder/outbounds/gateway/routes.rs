@@ -1,5 +1,6 @@
 //! The Envoy routes and clusters of one route of a gateway. They do not depend on its listeners, or on other routes.
 
+use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use policy::backend::list_in_policy;
 use crate::envoy::route::{Route, route::Action};
 use crate::envoy::tcp_proxy::TcpProxy;
 use crate::envoy::{Any, duration, seconds};
-use crate::generators::authorization::{build_failing_filter, build_filters};
+use crate::generators::authorization::{build_failing_filter, build_filters, list_protected_headers};
+use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::gateway::{BackendClient, CHECKS_FILTER, build_checks};
 use crate::names::port_of_cluster;
 use crate::policies::destinations::{Destinations, OutboundInputs};
@@ -120,10 +122,15 @@ impl ProxyContext<'_> {
                         format!("spec.to[{item}]: requests fail: {why}"),
                     )
                 }));
-                let filters = rule.default.external_auth.as_ref().map(|conf| self.authorize(policy, conf, &mut all));
-                let checks =
-                    build_checks("route", filters.unwrap_or_default()).map(|it| (CHECKS_FILTER.to_owned(), it));
-                listener.routes_mut().for_each(|route| route.typed_per_filter_config.extend(checks.clone()));
+                if let Some(conf) = &rule.default.external_auth {
+                    let checks = build_checks("route", self.authorize(policy, conf, &mut all));
+                    let mut filter_configs = HashMap::from_iter(checks.map(|it| (CHECKS_FILTER.to_owned(), it)));
+                    let protected = ProtectedHeaders::default().with_names(list_protected_headers(conf));
+                    protected.add_to_routes(&mut filter_configs);
+                    listener
+                        .routes_mut()
+                        .for_each(|route| route.typed_per_filter_config.extend(filter_configs.clone()));
+                }
                 all.add(item, &rule.matches, listener);
             }
         }

@@ -1,0 +1,174 @@
+//! Refuses the requests that avoid the `externalAuth` of a rule by another spelling.
+//!
+//! Routes compare exactly, but servers take `/%61dmin` for `/admin`, and `delete` for `DELETE`. Such a request would miss its rule,
+//! and a later one would forward it without the check. So the rule is followed by a route that refuses all its other spellings.
+//! These are the spellings that a `deny` of a permission matches, and none of them relies on a normalized path.
+
+use model::kinds::mesh_http_route::{
+    HeaderMatch, HeaderMatchType, PathMatch, PathMatchType, QueryParamMatch, QueryParamMatchType, RouteMatch,
+};
+use model::kinds::mesh_traffic_permission::PermissionEffect::Deny;
+use model::kinds::mesh_traffic_permission::{
+    ANY_PATH, PathCondition, PathConditionType, build_dot_segment_regex, build_escaped_text_regex, build_method_regex,
+};
+use percent_encoding::percent_decode_str;
+use regex_syntax::hir::literal::Extractor;
+
+use super::http::CHECKS_FILTER;
+use crate::envoy::Any;
+use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
+use crate::envoy::route::route::Action;
+use crate::envoy::route::{DirectResponseAction, HeaderMatcher, Route, RouteMatch as EnvoyMatch};
+use crate::generators::envoy_builders::{match_header, prefix_match};
+use crate::generators::tls::inline_bytes;
+
+/// The name of the routes that refuse other spellings.
+pub const AMBIGUOUS_SPELLING: &str = "ambiguous_spelling";
+
+const BAD_REQUEST: u32 = 400;
+const BODY: &[u8] = b"The spelling of this path, method, query or header is ambiguous.\n";
+
+/// Matches a path that a server may read differently: it has an escaped ASCII character other than a space, `//`, `;` or `\`.
+const UNUSUAL_PATH: &str = r"(?i)[^?]*(?:%2[1-9a-f]|%[3-7][0-9a-f]|%00|//|[;\\]).*";
+/// Matches the path, and the query up to the start of any of its parameters.
+const BEFORE_PARAMETER: &str = r"(?i)[^?]*\?(?:.*[&;])?";
+const AFTER_PARAMETER: &str = "(?:[&;#].*)?";
+
+/// The routes of a host in their order, with the refusals between them. `rules` has the routes of each match.
+///
+/// A host on which all rules have the same authorization gets no refusals.
+pub(crate) fn refuse_other_spellings(rules: &[&(RouteMatch, Vec<Route>)]) -> Vec<Route> {
+    let last_checks = rules.last().and_then(|(_, routes)| find_checks(routes));
+    // The rules after this position all have the same authorization, so it does not matter which of them gets a request.
+    let last_different = rules.iter().rposition(|(_, routes)| find_checks(routes) != last_checks);
+    let mut all = Vec::new();
+    if last_different.is_some() {
+        all.push(build_refusal(vec![match_header(":path", &build_dot_segment_regex())]));
+        all.push(build_refusal(vec![HeaderMatcher { invert_match: true, ..match_header(":path", ANY_PATH) }]));
+    }
+    for (position, (matched, routes)) in rules.iter().enumerate() {
+        let decides_access = last_different.is_some_and(|last| position <= last);
+        if decides_access {
+            all.extend(refuse_repeated_parameters(matched));
+        }
+        all.extend_from_slice(routes);
+        if decides_access && find_checks(routes).is_some() {
+            all.extend(build_refusal_for(matched, matched.query_params.iter().flatten().map(match_parameter)));
+        }
+    }
+    all
+}
+
+fn find_checks(routes: &[Route]) -> Option<&Any> {
+    routes.first()?.typed_per_filter_config.get(CHECKS_FILTER)
+}
+
+/// Envoy reads the first value of a parameter, and many servers read the last one.
+fn refuse_repeated_parameters(matched: &RouteMatch) -> impl Iterator<Item = Route> {
+    matched.query_params.iter().flatten().filter_map(|parameter| {
+        let name = spell_in_query(&parameter.name);
+        let regex = format!("{BEFORE_PARAMETER}{name}(?:=.*)?[&;]{name}(?:[=&;#].*)?");
+        build_refusal_for(matched, [match_header(":path", &regex)])
+    })
+}
+
+/// Refuses the requests with the path, method and headers of a match in any spelling, if they also meet the conditions `of_query`.
+/// `None` for a match of an unknown type, which has no routes either.
+fn build_refusal_for(matched: &RouteMatch, of_query: impl IntoIterator<Item = HeaderMatcher>) -> Option<Route> {
+    let mut conditions = Vec::from_iter(of_query);
+    if let Some(path) = &matched.path {
+        conditions.extend(match_path(path)?);
+    }
+    conditions.extend(matched.method.as_deref().map(match_method));
+    // As in the routes, only the first match of each header counts.
+    for header in matched.headers.iter().flatten() {
+        if !conditions.iter().any(|it| it.name.eq_ignore_ascii_case(&header.name)) {
+            conditions.push(match_header_value(header)?);
+        }
+    }
+    Some(build_refusal(conditions))
+}
+
+fn match_path(PathMatch { kind, value }: &PathMatch) -> Option<Vec<HeaderMatcher>> {
+    let spell = |kind, path: &str| {
+        let value = percent_decode_str(path).decode_utf8_lossy().into_owned();
+        PathCondition { kind, value }.build_regex(Deny)
+    };
+    let regexes = match kind {
+        PathMatchType::Exact => vec![spell(PathConditionType::Exact, value)?],
+        PathMatchType::PathPrefix => vec![spell(PathConditionType::Prefix, value)?],
+        // An expression has no list of spellings, so each unusual path that it could mean is refused.
+        PathMatchType::RegularExpression => vec![
+            spell(PathConditionType::Prefix, &find_literal_directory(value))?,
+            format!(r"(?i)(?:{})/?(?:[?#].*)?|{UNUSUAL_PATH}", remove_anchors(value)),
+        ],
+        PathMatchType::Unknown(_) => return None,
+    };
+    Some(regexes.iter().map(|regex| match_header(":path", regex)).collect())
+}
+
+/// The whole segments with which all paths of a regular expression start.
+fn find_literal_directory(regex: &str) -> String {
+    let starts = regex_syntax::parse(regex).map(|parsed| Extractor::new().extract(&parsed)).ok();
+    let common = String::from_utf8_lossy(starts.as_ref().and_then(|it| it.longest_common_prefix()).unwrap_or_default());
+    common.rsplit_once('/').map_or("", |(directory, _)| directory).to_owned()
+}
+
+/// Most frameworks run the handler of `GET` for `HEAD` too.
+fn match_method(method: &str) -> HeaderMatcher {
+    let head = if method == "GET" { "|HEAD" } else { "" };
+    match_header(":method", &(build_method_regex(method, Deny) + head))
+}
+
+/// Matches the value in any case, among repeated headers, and before a parameter or a port.
+fn match_header_value(header: &HeaderMatch) -> Option<HeaderMatcher> {
+    let presence = |is_present| HeaderMatcher {
+        name: header.name.clone(),
+        header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(is_present)),
+        ..Default::default()
+    };
+    let value = match header.match_type() {
+        HeaderMatchType::Present => return Some(presence(true)),
+        HeaderMatchType::Absent => return Some(presence(false)),
+        HeaderMatchType::Exact => regex::escape(&header.value),
+        HeaderMatchType::Prefix => regex::escape(&header.value) + r"\C*",
+        HeaderMatchType::RegularExpression => remove_anchors(&header.value).to_owned(),
+        HeaderMatchType::Unknown(_) => return None,
+    };
+    Some(match_header(&header.name, &format!(r"(?i)(?:\C*,\s*)?(?:{value})\.?(?:\s*[,;:]\C*)?")))
+}
+
+fn match_parameter(parameter: &QueryParamMatch) -> HeaderMatcher {
+    let value = match parameter.kind {
+        QueryParamMatchType::RegularExpression => format!("{}|[^&]*[%+][^&]*", remove_anchors(&parameter.value)),
+        QueryParamMatchType::Exact | QueryParamMatchType::Unknown(_) => spell_in_query(&parameter.value),
+    };
+    let name = spell_in_query(&parameter.name);
+    match_header(":path", &format!("{BEFORE_PARAMETER}{name}=(?:{value}){AFTER_PARAMETER}"))
+}
+
+/// In a query, `+` is another spelling of a space.
+fn spell_in_query(text: &str) -> String {
+    let decoded = percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
+    let space = format!(r"(?:\+|{})", build_escaped_text_regex(" "));
+    Vec::from_iter(decoded.split(' ').map(build_escaped_text_regex)).join(&space)
+}
+
+/// A route matches a whole value anyway. Within a longer expression, these anchors would never match.
+fn remove_anchors(regex: &str) -> &str {
+    let regex = regex.strip_prefix('^').unwrap_or(regex);
+    regex.strip_suffix('$').filter(|rest| !rest.ends_with('\\')).unwrap_or(regex)
+}
+
+fn build_refusal(headers: Vec<HeaderMatcher>) -> Route {
+    let response = DirectResponseAction { status: BAD_REQUEST, body: Some(inline_bytes(BODY)), ..Default::default() };
+    Route {
+        name: AMBIGUOUS_SPELLING.to_owned(),
+        r#match: Some(EnvoyMatch { headers, ..prefix_match("/") }),
+        action: Some(Action::DirectResponse(response)),
+        ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,86 @@
+//! The refusals for requests that reach Envoy's routes unchanged.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::envoy::matcher::string_matcher::MatchPattern;
+
+fn build_rule(matched: Value, authorizer: Option<&str>) -> (RouteMatch, Vec<Route>) {
+    let checks = authorizer.map(|name| (CHECKS_FILTER.to_owned(), Any { type_url: name.into(), value: Vec::new() }));
+    let route = Route { typed_per_filter_config: checks.into_iter().collect(), ..Default::default() };
+    (serde_json::from_value(matched).unwrap(), vec![route])
+}
+
+fn match_path_by(kind: &str, value: &str) -> Value {
+    json!({"path": {"type": kind, "value": value}})
+}
+
+/// Whether any refusal matches a request such as `GET /a?b x-version: 2`.
+fn is_refused(routes: &[Route], request: &str) -> bool {
+    let words = Vec::from_iter(request.splitn(3, ' '));
+    let holds = |condition: &HeaderMatcher| {
+        let value = match &*condition.name {
+            ":method" => Some(words[0]),
+            ":path" => Some(words[1]),
+            name => words.get(2).and_then(|header| header.strip_prefix(name)?.strip_prefix(": ")),
+        };
+        let Some(HeaderMatchSpecifier::StringMatch(text)) = &condition.header_match_specifier else { panic!() };
+        let Some(MatchPattern::SafeRegex(pattern)) = &text.match_pattern else { panic!() };
+        let regex = regex::Regex::new(&format!("^(?:{})$", pattern.regex.replace(r"\C*", ".*"))).unwrap();
+        value.is_some_and(|value| regex.is_match(value) != condition.invert_match)
+    };
+    let mut refusals = routes.iter().filter(|route| route.name == AMBIGUOUS_SPELLING);
+    refusals.any(|route| route.r#match.as_ref().unwrap().headers.iter().all(holds))
+}
+
+#[test]
+fn other_spellings_of_a_protected_rule_are_refused() {
+    let query = |kind, value| json!({"queryParams": [{"type": kind, "name": "do", "value": value}]});
+    let header = |kind, value| json!({"headers": [{"type": kind, "name": "x-version", "value": value}]});
+    let cases: [(Value, &[&str], &[&str]); 11] = [
+        (
+            match_path_by("PathPrefix", "/@admin"),
+            &["GET /%40admin/a", "GET /@Admin", "GET //@admin", "GET /;a/@admin", "GET /a/../b", "GET /a/%252e%252e/b"],
+            &["GET /@administrator", "GET /a%2Fb", "GET /a//b", "GET /a;b", "GET /a?/@admin"],
+        ),
+        (match_path_by("Exact", "/a:b"), &["GET /a%3Ab", "GET /a:b/", "GET /a%253ab?c"], &["GET /a:b/c"]),
+        (match_path_by("Exact", "/a%3Ab"), &["GET /a:b", "GET /a%3ab"], &["GET /a"]),
+        (match_path_by("PathPrefix", "/caf%C3%A9"), &["GET /caf%c3%a9", "GET /café"], &["GET /cafe"]),
+        (
+            match_path_by("RegularExpression", "^/users/[0-9]+/keys$"),
+            &["GET /users/%31/keys", "GET /%75sers/1/keys", "GET /Users/1/KEYS?a", "GET /users/1/keys/"],
+            &["GET /users/1", "GET /users/a%20b", "GET /blog/a%40b"],
+        ),
+        (json!({"method": "DELETE"}), &["delete /"], &["GET /"]),
+        (json!({"method": "GET"}), &["get /", "HEAD /"], &["POST /"]),
+        (
+            query("Exact", "drop+all"),
+            &["GET /?%64o=drop%20all", "GET /?a&do=DROP+all", "GET /?do=a&do=b"],
+            &["GET /?do=drop", "GET /?undo=drop+all"],
+        ),
+        (query("RegularExpression", "^drop.*$"), &["GET /?do=%64rop", "GET /?%64o=drop&a"], &["GET /?do=a&b=%20"]),
+        (header("Exact", "v2"), &["GET / x-version: V2", "GET / x-version: v2,v2"], &["GET / x-version: v2.1"]),
+        (header("Prefix", "v2"), &["GET / x-version: v1, V2.1"], &["GET /", "GET / x-version: v1"]),
+    ];
+    for (matched, refused, forwarded) in cases {
+        let routes = refuse_other_spellings(&[&build_rule(matched.clone(), Some("a")), &build_rule(json!({}), None)]);
+        for request in refused.iter().chain(forwarded) {
+            assert_eq!(is_refused(&routes, request), refused.contains(request), "{matched}: {request}");
+        }
+    }
+}
+
+#[test]
+fn nothing_is_refused_unless_a_later_rule_has_another_authorization() {
+    for (of_admin, of_others, refused) in [
+        (None, None, [false, false]),
+        (Some("a"), Some("a"), [false, false]),
+        (Some("a"), Some("b"), [true, true]),
+        (None, Some("b"), [false, true]),
+    ] {
+        let admin = build_rule(match_path_by("PathPrefix", "/admin"), of_admin);
+        let routes = refuse_other_spellings(&[&admin, &build_rule(json!({}), of_others)]);
+        let requests = ["GET /%61dmin", "GET /admin/%2e%2e/a"];
+        assert_eq!(requests.map(|it| is_refused(&routes, it)), refused, "{of_admin:?} {of_others:?}");
+    }
+}
