@@ -250,7 +250,8 @@ async fn only_administrators_have_the_control_plane_read_files_and_secrets() {
     assert_eq!(denied.status, 403, "{}", denied.text);
     let mut egress = crate::server::dataplane("default", "egress");
     let request = "PUT /meshes/default/dataplanes/egress";
-    assert_eq!(server.remote(request, Some(egress.clone()), &john).await.status, 201);
+    assert_eq!(server.local(request, Some(egress.clone())).await.status, 201);
+    assert_eq!(server.remote(request, Some(egress.clone()), &john).await.status, 200);
     egress["networking"]["listeners"] = json!([{ "type": "ZoneEgress", "address": "10.0.0.1", "port": 10002 }]);
     let denied = server.remote(request, Some(egress.clone()), &john).await;
     assert_eq!(denied.status, 403, "a zone egress is sent the keys of external services: {}", denied.text);

@@ -104,8 +104,12 @@ fn revoke_member(state: &State, member: &JoinedMember) -> (RevokeResponse, Txn) 
         let remedy = format!("kumactl rotate mesh-ca --mesh {}", member.grant.mesh());
         format!("it can make calls until its certificate expires: if it was stolen, also run `{remedy}`")
     });
+    let of_gateway = matches!(member.grant, JoinGrant::Gateway { .. }).then(|| {
+        "its disk has the private keys of the gateway: if it was stolen, replace and revoke these certificates"
+            .to_owned()
+    });
     let revoked = describe(member.grant.mesh(), &member.name);
-    let warnings = warning.into_iter().chain(trusted).chain(certified).collect();
+    let warnings = warning.into_iter().chain(trusted).chain(certified).chain(of_gateway).collect();
     (RevokeResponse { revoked, warnings }, records::removal(state, member))
 }
 

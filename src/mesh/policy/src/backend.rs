@@ -112,21 +112,6 @@ impl Referrer<'_> {
     }
 }
 
-/// Writes a namespace into all backends in a conf that have a name, but no namespace.
-pub(crate) fn name_namespace(conf: &mut Value, namespace: &str) {
-    if let Some(Value::Object(labels)) = conf.get_mut("labels") {
-        if labels.contains_key(DISPLAY_NAME) && labels.get(NAMESPACE).is_none_or(|named| named == "") {
-            labels.insert(NAMESPACE.to_owned(), namespace.into());
-        }
-        return;
-    }
-    match conf {
-        Value::Object(fields) => fields.values_mut().for_each(|field| name_namespace(field, namespace)),
-        Value::Array(items) => items.iter_mut().for_each(|item| name_namespace(item, namespace)),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
-}
-
 /// Of the destinations that match `labels`, those that some referrer would choose.
 fn candidates(mut matching: Vec<Arc<PolicyTarget>>, labels: &Labels, is_scoped: bool) -> Candidates {
     matching.sort_by(|a, b| (!a.is_local(), age(a)).cmp(&(!b.is_local(), age(b))));

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use model::kinds::mesh_request_authentication::MeshRequestAuthentication;
 use model::kinds::target_ref::RefKind;
-use model::labels::{NAMESPACE, ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
+use model::labels::{DISPLAY_NAME, NAMESPACE, ROUTE_CREATION_TIME, gateway_route, namespace_of_http_route};
 use model::{Key, Resource, producer, registry};
+use serde_json::Value;
 
-use crate::backend::name_namespace;
 use crate::policy_spec::{PolicySpec, PolicySpecError};
 use crate::target_ref::rank;
 use model::kri::{Kri, display_name};
@@ -239,5 +239,20 @@ impl Policy {
             .then(section)
             .then_with(|| self.tail().cmp(&other.tail()))
             .then(item.cmp(&other_item))
+    }
+}
+
+/// Writes a namespace into all backends in a conf that have a name, but no namespace.
+fn name_namespace(conf: &mut Value, namespace: &str) {
+    if let Some(Value::Object(labels)) = conf.get_mut("labels") {
+        if labels.contains_key(DISPLAY_NAME) && labels.get(NAMESPACE).is_none_or(|named| named == "") {
+            labels.insert(NAMESPACE.to_owned(), namespace.into());
+        }
+        return;
+    }
+    match conf {
+        Value::Object(fields) => fields.values_mut().for_each(|field| name_namespace(field, namespace)),
+        Value::Array(items) => items.iter_mut().for_each(|item| name_namespace(item, namespace)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }

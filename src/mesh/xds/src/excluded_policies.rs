@@ -209,15 +209,15 @@ impl ExcludedPolicies {
         Some(reduced)
     }
 
+    /// Only a search that has found nothing to leave out shows that no other policy is the cause.
     fn record_rejected_patches(&mut self, view: &MeshView, whole: &ProxyConfig) {
-        for refusal in self.refusals.iter().filter(|refusal| refusal.is_in(whole)) {
-            if let [only] = &*refusal.causes
-                && only.kind == registry::MESH_PROXY_PATCH
-                && let Some(patch) = view.resource(only).filter(|patch| !may_be_left_out(patch))
-            {
-                self.rejected_patches.insert(only.clone(), patch.meta.version);
-            }
+        if self.searched_for.is_none() || !self.excluded.is_empty() {
+            return;
         }
+        let causes = self.refusals.iter().filter(|refusal| refusal.is_in(whole)).flat_map(|it| it.causes.iter());
+        let patches = causes.filter(|key| key.kind == registry::MESH_PROXY_PATCH).filter_map(|key| view.resource(key));
+        let kept = patches.filter(|patch| !may_be_left_out(patch));
+        self.rejected_patches.extend(kept.map(|patch| (patch.key.clone(), patch.meta.version)));
     }
 
     /// The rejections of the configuration with all policies, for which some are left out. A policy that only turned out to be

@@ -73,7 +73,10 @@ pub fn causes(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, 
     }
     let mut found = match changed {
         Some(changed) => among(view, inputs, refused, changed),
-        None => latest(view, inputs, refused).into_iter().chain(list_suspect_patches(view, inputs, refused)).collect(),
+        None => {
+            let patches = list_suspect_patches(view, inputs, refused);
+            latest(view, inputs, refused, !patches.is_empty()).into_iter().chain(patches).collect()
+        }
     };
     let producers = by_producer(view, inputs);
     let with = version(view, inputs, refused);
@@ -132,7 +135,8 @@ pub fn older_cause(
         return None;
     }
     let mut policies = in_force(view, inputs);
-    policies.retain(|policy| may_be_left_out(&policy.resource));
+    let suspects_patch = found.iter().any(|key| key.kind == registry::MESH_PROXY_PATCH);
+    policies.retain(|it| may_be_left_out(&it.resource) && (!suspects_patch || is_often_rejected(&it.resource)));
     policies.sort_by_cached_key(|policy| {
         let Resource { key, meta, .. } = &*policy.resource;
         (
@@ -209,9 +213,10 @@ fn among(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, chang
 
 /// The cause when the changes are unknown: of the policies that affect the rejected resource one that today's
 /// validation would refuse, or else the most recently written one. Older policies affected resources that the
-/// proxy accepted.
-fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>) -> Option<Key> {
+/// proxy accepted, unless a patch is a suspect: then only policies that Envoy is known to reject count.
+fn latest(view: &MeshView, inputs: &ProxyInputs, refused: RejectedName<'_>, suspects_patch: bool) -> Option<Key> {
     let mut in_force = in_force(view, inputs);
+    in_force.retain(|policy| !suspects_patch || is_often_rejected(&policy.resource));
     in_force.sort_by_cached_key(|policy| (is_valid(&policy.resource), Reverse(policy.resource.meta.version)));
     first_that_affects(view, inputs, refused, &in_force)
 }
@@ -232,6 +237,11 @@ fn first_that_affects(
     let with = version(view, inputs, refused);
     let mut tried = policies.iter().take(TRIED_LEN_MAX).map(|policy| &policy.resource.key);
     tried.find(|key| differs(view, inputs, refused, with, from_ref(key))).cloned()
+}
+
+/// Whether validation cannot tell that Envoy accepts a policy: it is a patch, or names files on the machine of the proxy.
+fn is_often_rejected(policy: &Resource) -> bool {
+    [registry::MESH_ACCESS_LOG, registry::MESH_PROXY_PATCH].contains(&policy.key.kind) || !is_valid(policy)
 }
 
 /// Whether validation would accept the resource if it were written today.
@@ -364,10 +374,10 @@ mod tests {
         let (mut world, inputs) = world(&[timeout("t", "1s")]);
         world.put_version(&patch("p", "added"), 7);
         world.put_version(&timeout("other", "2s"), 8);
-        assert_eq!(latest(&world.view, &inputs, ADDED), Some(key(registry::MESH_PROXY_PATCH, "p")));
-        assert_eq!(latest(&world.view, &inputs, BACKEND), Some(key(registry::MESH_TIMEOUT, "other")));
+        assert_eq!(latest(&world.view, &inputs, ADDED, false), Some(key(registry::MESH_PROXY_PATCH, "p")));
+        assert_eq!(latest(&world.view, &inputs, BACKEND, false), Some(key(registry::MESH_TIMEOUT, "other")));
         let unknown = RejectedName::new(ResourceType::Listener, "unknown");
-        assert_eq!(latest(&world.view, &inputs, unknown), None);
+        assert_eq!(latest(&world.view, &inputs, unknown, false), None);
     }
 
     #[test]

@@ -4,10 +4,12 @@ use anyhow::{Context, Result, ensure};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
+use sandbox::{Proxy, free_port};
 use serde_json::{Value, json};
-use test_support::{poll, short_or_long};
+use test_support::{poll, short_or_long, until};
 
 use crate::application::Application;
+use crate::gateway::edge::start_gateway;
 use crate::request_permissions::rules;
 use crate::services::Services;
 use crate::status::resource;
@@ -20,8 +22,9 @@ const INVALID_LUA: &str = "function envoy_on_request(handle)";
 fn add_lua(code: &str, origin: Option<&str>) -> Value {
     let filter = json!({"name": "own", "typedConfig": {
         "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua", "defaultSourceCode": {"inlineString": code}}});
-    let modification = json!({"httpFilter": {"operation": "AddBefore", "value": filter.to_string(),
-        "match": {"name": "envoy.filters.http.router", "origin": origin}}});
+    let mut matched = json!({"name": "envoy.filters.http.router"});
+    origin.into_iter().for_each(|origin| matched["origin"] = origin.into());
+    let modification = json!({"httpFilter": {"operation": "AddBefore", "value": filter.to_string(), "match": matched}});
     resource("MeshProxyPatch", "lua", json!({"default": {"appendModifications": [modification]}}))
 }
 
@@ -71,6 +74,26 @@ async fn restart_control_plane(mesh: &mut Services) -> Result<()> {
     mesh.control_plane.until("/propagation", SOON, |propagation| propagation["concerned"] == 2).await.map(drop)
 }
 
+/// A new Envoy has no last good listener.
+async fn expect_no_readiness_after_restart(proxy: &mut Proxy) -> Result<()> {
+    proxy.process().stop().await?;
+    proxy.process().respawn(&[])?;
+    let is_rejected = |(status, text): &(u16, String)| *status == 503 && text.contains("Envoy has rejected");
+    until("the proxy says why it is not ready", async || proxy.ask_readiness().await, is_rejected).await.map(drop)
+}
+
+#[tokio::test]
+async fn a_gateway_that_starts_without_its_listener_is_not_ready() -> Result<()> {
+    let application = Application::start("app", None).await?;
+    let mut mesh = Services::start(&[("app", &application)]).await?;
+    start_gateway(&mut mesh, &json!([{"port": free_port()?, "protocol": "HTTP"}])).await?;
+    write(&mesh, &add_lua(INVALID_LUA, Some("gateway"))).await?;
+    mesh.proxies[1].ready().await?;
+    expect_no_readiness_after_restart(&mut mesh.proxies[1]).await?;
+    mesh.control_plane.delete("/meshes/default/meshproxypatches/lua").await?;
+    mesh.proxies[1].ready().await
+}
+
 #[tokio::test]
 async fn a_rejected_patch_keeps_the_whole_listener_and_permissions_still_arrive() -> Result<()> {
     let application = Application::start("app", None).await?;
@@ -91,14 +114,9 @@ async fn a_rejected_patch_keeps_the_whole_listener_and_permissions_still_arrive(
     restart_control_plane(&mut mesh).await?;
     expect_new_denial(&mesh, "/after-restart").await?;
     expect_calls_to_work(&mesh).await?;
-    mesh.control_plane.until(faults, SOON, |all| all.to_string().contains("MeshProxyPatch")).await?;
+    mesh.control_plane.until(faults, SOON, blames_only_patch).await?;
 
-    // A new Envoy has no last good listener.
-    let server = &mut mesh.proxies[0];
-    server.process().stop().await?;
-    server.process().respawn(&[])?;
-    let is_rejected = |(status, text): &(u16, String)| *status == 503 && text.contains("has rejected the filter");
-    poll("the proxy says why it is not ready", SOON, async || server.ask_readiness().await, is_rejected).await?;
+    expect_no_readiness_after_restart(&mut mesh.proxies[0]).await?;
     mesh.control_plane.apply(&add_lua(VALID_LUA, None)).await?;
     mesh.proxies[0].ready().await?;
     mesh.client.call_until(SOON, |status, _| status == 200).await?;
@@ -113,6 +131,8 @@ fn choose_change(random: &mut StdRng) -> Option<Value> {
     let origin = *[None, Some("inbound"), Some("outbound")].choose(random)?;
     let zipkin = json!({"type": "Zipkin", "zipkin": {"url": format!("http://127.0.0.1:1/{number}")}});
     let to_all = |conf: Value| json!({"to": [{"targetRef": {"kind": "Mesh"}, "default": conf}]});
+    let mut limit = rules(json!({"local": {"http": {"requestRate": {"num": number, "interval": "1s"}}}}));
+    limit["targetRef"] = json!({"kind": "Dataplane"});
     let changes = [
         add_lua(INVALID_LUA, origin),
         add_lua(&format!("{INVALID_LUA} -- {number}"), None),
@@ -124,11 +144,7 @@ fn choose_change(random: &mut StdRng) -> Option<Value> {
         resource("MeshTimeout", "in", rules(json!({"http": {"streamIdleTimeout": format!("{number}s")}}))),
         resource("MeshTimeout", "out", to_all(json!({"http": {"requestTimeout": format!("{number}s")}}))),
         resource("MeshAccessLog", "log", rules(log(["/dev/null", "/nonexistent/log"].choose(random)?))),
-        resource(
-            "MeshRateLimit",
-            "limit",
-            rules(json!({"local": {"http": {"requestRate": {"num": number, "interval": "1s"}}}})),
-        ),
+        resource("MeshRateLimit", "limit", limit),
     ];
     changes.choose(random).cloned()
 }

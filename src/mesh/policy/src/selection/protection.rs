@@ -76,9 +76,11 @@ where
             [None, _] => find_detached_inbound(&policy, versions),
         };
         if let Some((field, port)) = detached {
-            let remedy =
-                "keep its name, protocol and labels, or change or delete the policy in the same 'kumactl apply'";
-            violations.add(field, format!("{port} would lose the protection of {}: {remedy}", policy.resource.key));
+            let remedy = "undo this change, or change or delete the policy in the same 'kumactl apply'";
+            violations.add(
+                field,
+                format!("requests to {port} would lose the protection of {}: {remedy}", policy.resource.key),
+            );
         }
     }
     violations
@@ -123,15 +125,19 @@ fn selects_gateway<'a>(
 fn find_detached_listener(policy: &Arc<Policy>, before: &GatewayConf, after: &GatewayConf) -> Option<Detached> {
     let lost = before.listeners.iter().find(|old| {
         let same_name = after.listeners.iter().find(|new| new.section_name() == old.section_name());
-        list_protected_hostnames(policy, before, old).into_iter().any(|name| {
-            match after.find_listener(old.port, name).or(same_name) {
-                Some(successor) => {
-                    let kept = list_protected_hostnames(policy, after, successor);
-                    let served = hostname::intersect(name, successor.hostname());
-                    !kept.iter().any(|it| served.is_none_or(|served| hostname::covers(it, served)))
-                }
-                None => policy.spec.target_ref.section().is_some(),
+        let protected = list_protected_hostnames(policy, before, old);
+        // A new listener with a more specific hostname takes over some of the requests.
+        let others = after.listeners.iter().filter(|new| new.port == old.port);
+        let taken =
+            others.flat_map(|new| protected.iter().filter_map(|name| hostname::intersect(name, new.hostname())));
+        let taken = taken.filter(|name| before.find_listener(old.port, name) == Some(old));
+        protected.iter().copied().chain(taken).any(|name| match after.find_listener(old.port, name).or(same_name) {
+            Some(successor) => {
+                let kept = list_protected_hostnames(policy, after, successor);
+                let served = hostname::intersect(name, successor.hostname());
+                !kept.iter().any(|it| served.is_none_or(|served| hostname::covers(it, served)))
             }
+            None => policy.spec.target_ref.section().is_some(),
         })
     })?;
     Some(("spec.conf.listeners", format!("the listener {}", lost.section_name())))

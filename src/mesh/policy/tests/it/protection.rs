@@ -5,7 +5,8 @@ use std::sync::Arc;
 use model::{Key, Meta, Resource, Timestamp, registry};
 use policy::selection::protection::check_change;
 
-const TOKENS: &str = "rules: [{default: {}}]";
+const TOKENS: &str = "rules: [{default: {jwtRules: []}}]";
+const AUTHORIZER: &str = "rules: [{default: {protocol: GRPC, localPort: 1}}]";
 const DENY: &str = "rules: [{default: {deny: [{method: PUT}]}}]";
 const ALLOW: &str = "rules: [{default: {allow: [{method: PUT}]}}]";
 const AUTHORIZED: &str = "to: [{targetRef: {kind: Mesh}, hostnames: [a.test], rules: [{matches: [{}],
@@ -37,7 +38,7 @@ fn a_port_keeps_its_protection() {
     let named = "kind: Dataplane, labels: {app: web}, sectionName: api";
     let policies = [
         ("MeshRequestAuthentication", named, TOKENS),
-        ("MeshExternalAuthorization", whole, TOKENS),
+        ("MeshExternalAuthorization", whole, AUTHORIZER),
         ("MeshTrafficPermission", named, DENY),
         ("MeshTrafficPermission", named, ALLOW),
     ];
@@ -66,7 +67,7 @@ fn a_listener_keeps_its_protection() {
     let policies = [
         ("MeshRequestAuthentication", &*named, TOKENS),
         ("MeshRequestAuthentication", "kind: Dataplane, labels: {tier: edge}, sectionName: api", TOKENS),
-        ("MeshExternalAuthorization", whole, TOKENS),
+        ("MeshExternalAuthorization", whole, AUTHORIZER),
         ("MeshHTTPRoute", &named, AUTHORIZED),
         ("MeshRequestAuthentication", "kind: Mesh", TOKENS),
     ];
@@ -75,6 +76,14 @@ fn a_listener_keeps_its_protection() {
         ("name: api, port: 80, protocol: HTTP, hostname: a.test", [false, false, false, false, false]),
         ("name: public, port: 80, protocol: HTTP", [true, true, false, true, false]),
         ("name: public, port: 81, protocol: HTTP", [true, true, false, true, false]),
+        (
+            "name: api, port: 80, protocol: HTTP}, {name: a, port: 80, protocol: HTTP, hostname: a.test",
+            [true, true, false, true, false],
+        ),
+        (
+            "name: api, port: 80, protocol: HTTP}, {name: a, port: 81, protocol: HTTP",
+            [false, false, false, false, false],
+        ),
         ("name: api, port: 80, protocol: TCP", [true, true, true, true, false]),
     ] {
         let after = gateway(listener);

@@ -109,7 +109,7 @@ pub(crate) fn remove_forged_identities(has_old_envoy: bool, set: &mut ResourceSe
         let is_inbound = listener.origin == Origin::Inbound;
         for hcm in listener.hcms_mut().filter(|hcm| is_inbound || hcm.set_current_client_cert_details.is_some()) {
             let protected = ProtectedHeaders::new(has_old_envoy)
-                .with_replaced_name(CALLER_IDENTITY_HEADER)
+                .with_other_spellings(CALLER_IDENTITY_HEADER)
                 .with_names([CALLER_ADDRESS_HEADER]);
             hcm.http_filters.insert(0, protected.build_filter());
         }

@@ -10,8 +10,10 @@ use super::messages::{CLUSTERS, DiscoveryRequest, DiscoveryResponse, ENDPOINTS, 
 
 /// Starts the names of the filters with the addresses of Pods.
 const POD_TABLE: &str = "self_pod_addresses_";
-/// Starts the names of the filters of inbounds.
-const INBOUND: &str = "self_inbound_";
+/// Start the names of the listeners that take calls from other machines. The name of a filter is `LISTENER/…`.
+const SERVING_LISTENERS: [&str; 2] = ["self_inbound_", "self_gateway_"];
+/// Envoy's error for an address that another program has. That passes without any change, and has its own report.
+const BIND_ERROR: &str = ": cannot bind";
 
 /// How soon a change must be on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,8 +94,8 @@ impl ConfigRecorder {
             let response = record.unanswered.remove(at);
             let has_changed = !response.resources.is_empty() || !response.removed.is_empty();
             let change = has_changed.then(|| urgency(&response));
-            if request.error.is_some() {
-                record.note_rejection(&response);
+            if let Some(error) = &request.error {
+                record.note_rejection(&response, &String::from_utf8_lossy(error));
             }
             record.apply(response, request.error.is_none());
             // The file may have been deleted since the last stream.
@@ -103,20 +105,27 @@ impl ConfigRecorder {
             self.is_interrupted = false;
         }
         record.update_subscription(request);
-        self.has_served = self.has_served || self.is_complete() && self.find_fallback().is_none();
+        self.has_served = self.has_served || self.is_complete() && self.find_blocking_rejection().is_none();
     }
 
-    /// A rejected filter for which Envoy has no last good version, if the proxy is useless without it: a filter of an inbound, or at
-    /// the start all HTTP connection managers. Envoy then fails every call there.
-    pub(crate) fn find_fallback(&self) -> Option<&str> {
-        let filters = self.types.get(FILTERS)?;
+    /// A rejected listener or filter of which Envoy has no last good version, if the proxy must not be ready because of it.
+    ///
+    /// A starting proxy needs all its inbounds and gateway ports, so that it replaces no instance that works. A running proxy needs
+    /// only one of them, or a new port could take all instances out of service. A proxy without any needs an HTTP outbound that works.
+    pub(crate) fn find_blocking_rejection(&self) -> Option<&str> {
+        let listeners = self.types.get(LISTENERS)?;
+        let filters = self.types.get(FILTERS);
+        let rejected = || listeners.never_accepted.iter().chain(filters.into_iter().flat_map(|it| &it.never_accepted));
+        rejected().next()?;
+        let is_serving = |name: &&String| SERVING_LISTENERS.iter().any(|prefix| name.starts_with(prefix));
+        let is_broken = |listener: &String| rejected().any(|name| name.split('/').next() == Some(listener));
+        let serves_calls = listeners.accepted.keys().filter(is_serving).any(|listener| !is_broken(listener));
+        if let Some(name) = rejected().find(is_serving) {
+            return (!self.has_served || !serves_calls).then_some(name);
+        }
         let is_http = |name: &&String| name.rsplit_once('/').is_some_and(|(_, role)| role.starts_with("http"));
-        let of_inbound = filters.never_accepted.iter().find(|name| name.starts_with(INBOUND));
-        let of_others = || {
-            let rejected = filters.never_accepted.iter().find(is_http).filter(|_| !self.has_served)?;
-            filters.accepted.keys().find(is_http).is_none().then_some(rejected)
-        };
-        of_inbound.or_else(of_others).map(String::as_str)
+        let makes_calls = filters?.accepted.keys().any(|name| is_http(&name));
+        rejected().find(is_http).filter(|_| !self.has_served && !serves_calls && !makes_calls).map(String::as_str)
     }
 
     /// Records the end of a stream. Envoy still applies the responses that it has not answered.
@@ -206,10 +215,16 @@ impl TypeRecord {
         self.missing.remove(name);
     }
 
-    fn note_rejection(&mut self, response: &DiscoveryResponse) {
-        let names = response.resources.iter().map(|resource| ResourceId::read(resource).name);
-        let is_subscribed = |name: &String| self.subscribed.as_ref().is_some_and(|all| all.contains(name));
-        self.never_accepted.extend(names.filter(|name| is_subscribed(name) && !self.accepted.contains_key(name)));
+    fn note_rejection(&mut self, response: &DiscoveryResponse, error: &str) {
+        for name in response.resources.iter().map(|resource| ResourceId::read(resource).name) {
+            if error.contains(&format!("{name}{BIND_ERROR}")) {
+                self.never_accepted.remove(&name);
+            } else if self.subscribed.as_ref().is_none_or(|all| all.contains(&name))
+                && !self.accepted.contains_key(&name)
+            {
+                self.never_accepted.insert(name);
+            }
+        }
     }
 
     fn apply(&mut self, response: DiscoveryResponse, is_accepted: bool) {

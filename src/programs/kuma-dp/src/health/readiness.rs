@@ -55,7 +55,7 @@ pub(crate) struct Readiness {
     outage: watch::Sender<Option<String>>,
     /// Says that the configuration is from the cache.
     cached: watch::Sender<Option<String>>,
-    /// Says which filter Envoy has rejected, while it fails calls because of that.
+    /// Says which listener or filter Envoy has rejected, while it fails calls because of that.
     rejection: watch::Sender<Option<String>>,
 }
 
@@ -111,10 +111,10 @@ impl Readiness {
         self.outage.send_replace(why);
     }
 
-    /// The proxy is not ready while Envoy has only the fallback for a filter that it needs.
-    pub(crate) fn set_rejected_filter(&self, name: Option<&str>) {
+    /// The proxy is not ready while Envoy has no working version of a listener or filter that it needs.
+    pub(crate) fn set_rejection(&self, name: Option<&str>) {
         let describe =
-            |name| format!("Envoy has rejected the filter {name}, and has no previous one; see `kumactl check`");
+            |name| format!("Envoy has rejected {name}, and has no previous version of it; see `kumactl check`");
         self.rejection.send_replace(name.map(describe));
     }
 

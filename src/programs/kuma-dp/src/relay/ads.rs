@@ -181,7 +181,7 @@ impl AdsRelay {
     fn note_request(&mut self, request: &DiscoveryRequest) {
         self.edits.check_request(request);
         self.recorder.record_request(request);
-        self.readiness.set_rejected_filter(self.recorder.find_fallback());
+        self.readiness.set_rejection(self.recorder.find_blocking_rejection());
     }
 
     fn remove_gate(&mut self, call: &AdsCall) {

@@ -98,6 +98,7 @@ async fn kumactl_explains_previews_and_checks_a_gateway() -> Result<()> {
     run(kumactl, "apply --wait -f -", &[allow_only("app")], &["exit 0"]).await?;
     run(kumactl, "check", &[], &["calls of the gateway", "exit 1"]).await?;
     run(kumactl, "apply --wait -f -", &[shop("/")], &["calls of the gateway", "exit 2"]).await?;
+    run(kumactl, "delete meshrequestauthentication edge", &[], &["exit 0"]).await?;
     let taken = gateway(&json!([{"port": application.port(), "protocol": "HTTP"}]));
     run(kumactl, "apply -f -", &[taken], &["exit 0"]).await?;
     let is_blamed = |it: &Value| it["reason"] == "RejectedByEnvoy" && it["origins"][0]["type"] == "MeshGateway";

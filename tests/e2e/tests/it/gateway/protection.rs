@@ -6,9 +6,12 @@ use axum::extract::Request;
 use http_body_util::BodyExt;
 use sandbox::free_ports;
 use serde_json::{Value, json};
+use test_support::poll;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
 use super::edge::{forward, route, rule, start_gateway, target};
-use crate::application::{Application, exchange, request, start_router};
+use crate::application::{Application, exchange, read_head, request, start_router};
 use crate::external_authorization::start_authorizer;
 use crate::kumactl::Kumactl;
 use crate::request_permissions::Issuer;
@@ -48,6 +51,8 @@ async fn no_spelling_of_a_request_avoids_the_authorization_of_its_route() -> Res
         protect(json!({"path": {"type": "PathPrefix", "value": "/@admin"}})),
         protect(json!({"path": {"type": "RegularExpression", "value": "/users/[a-z@]+/keys"}})),
         protect(json!({"path": {"type": "PathPrefix", "value": "/orders"}, "method": "DELETE"})),
+        protect(json!({"path": {"type": "PathPrefix", "value": "/reports"}, "method": "GET"})),
+        protect(json!({"headers": [{"type": "Exact", "name": "x-mode", "value": "admin"}]})),
         protect(json!({"queryParams": [{"type": "Exact", "name": "do", "value": "drop"}]})),
     ];
     mesh.apply("MeshHTTPRoute", "app", route(&[], &rules)).await?;
@@ -56,16 +61,25 @@ async fn no_spelling_of_a_request_avoids_the_authorization_of_its_route() -> Res
         (403, "DELETE", "/orders/1"),
         (400, "GET", "/%40admin /@Admin /%2540admin/a /users/a%40b/keys /users/a/keys/ /?%64o=drop /?do=a&do=drop"),
         (400, "delete", "/orders/1"),
-        (200, "GET", "/ /@administrator /a%40b /orders/1 /users/a /?do=list"),
+        (200, "GET", "/ /@administrator /a%40b /orders/1 /users/a /users/a%40b/profile /?do=list"),
     ];
     for (status, method, paths) in cases {
         for path in paths.split(' ') {
             expect_status(port, method, path, status).await?;
         }
     }
+    let mut upgrade = TcpStream::connect(("127.0.0.1", port)).await?;
+    upgrade
+        .write_all(b"OPTIONS /reports HTTP/1.1\r\nhost: app\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")
+        .await?;
+    let head = read_head(&mut upgrade).await?;
+    ensure!(head.starts_with("HTTP/1.1 400"), "the application would get a GET: {head}");
+    exchange(port, &request("GET", "/", "x.mode: admin\r\n")).await?;
+    ensure!(!application.last_request().contains("admin"), "PHP reads x.mode as x-mode");
+
     let kumactl = Kumactl::for_control_plane(&mesh.sandbox, &mesh.control_plane).await?;
     let url = format!("http://shop.test:{port}/%40admin");
-    let (_, explanation, error) = kumactl.run(&["explain", "edge", &url], "").await?;
+    let (_, explanation, error) = kumactl.run(&["explain", "request", &url], "").await?;
     ensure!(explanation.contains("answers 400"), "{explanation}{error}");
     Ok(())
 }
@@ -127,10 +141,11 @@ async fn a_token_policy_that_protects_nothing_is_an_error_and_closes_the_tcp_por
         (sandbox::INBOUND, "all its connections are closed", false),
         ("", "selects only TCP ports", true),
     ] {
-        mesh.apply(AUTHENTICATION, "login", require_tokens(select_app(section), false)?).await?;
-        mesh.control_plane.until("/faults", SOON, |faults| faults.to_string().contains(message)).await?;
+        let policy = resource(AUTHENTICATION, "login", require_tokens(select_app(section), false)?);
+        expect(&kumactl, &["apply", "--wait", "-f", "-"], &policy, 2, message).await?;
         expect(&kumactl, &["check"], &Value::Null, 1, message).await?;
-        assert_eq!(mesh.client.call("/").await.is_ok(), is_open, "{section}");
+        let call = async || Ok(mesh.client.call("/").await.is_ok());
+        poll(message, SOON, call, |works| *works == is_open).await?;
         let explained = mesh.control_plane.get("/meshes/default/dataplanes/client/_explain/request?to=app").await?;
         assert_eq!(explained["verdict"] == "Allowed", is_open, "{explained}");
     }

@@ -50,9 +50,9 @@ impl ProtectedHeaders {
         self
     }
 
-    /// Adds a name with dashes whose header Envoy has replaced before the filter runs. That header stays.
+    /// Adds a name with dashes whose header stays, because Envoy has replaced or checked it. Only its other spellings and its trailers are removed.
     #[must_use]
-    pub(crate) fn with_replaced_name(mut self, name: &str) -> Self {
+    pub(crate) fn with_other_spellings(mut self, name: &str) -> Self {
         let spellings = self.list_spellings(name);
         if self.has_old_envoy {
             self.in_headers.extend(spellings.iter().filter(|spelling| *spelling != name).cloned());
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn every_spelling_is_removed_except_the_header_that_envoy_has_set() {
         for has_old_envoy in [false, true] {
-            let protected = ProtectedHeaders::new(has_old_envoy).with_names(["X-User"]).with_replaced_name("x-a-b");
+            let protected = ProtectedHeaders::new(has_old_envoy).with_names(["X-User"]).with_other_spellings("x-a-b");
             let is_removed = |spellings: &BTreeSet<String>, name: &str| {
                 let is_match = |regex| regex::Regex::new(&format!("^(?:{regex})$")).unwrap().is_match(name);
                 if has_old_envoy { spellings.contains(name) } else { spellings.iter().any(is_match) }

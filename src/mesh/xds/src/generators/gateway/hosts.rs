@@ -40,7 +40,11 @@ pub(crate) fn build_host(listener: &GatewayListener, hostname: &str, mut routes:
     let malformed_host =
         hostname.starts_with('*').then(|| HeaderMatcher { invert_match: true, ..match_header(":authority", HOST) });
     let ambiguous = malformed_host.into_iter().chain([match_header(":path", &format!(r"{AMBIGUOUS_PATH}\C*"))]);
-    routes.splice(..0, ambiguous.map(|header| build_refusal(BAD_REQUEST, vec![header])));
+    // On its way over HTTP/2, every upgrade becomes a `GET`. With another method, it would be routed and authorized as that method.
+    let other_method = HeaderMatcher { invert_match: true, ..match_header(":method", "GET") };
+    let malformed_upgrade = vec![match_header("upgrade", r"\C*"), other_method];
+    let refused = ambiguous.map(|header| vec![header]).chain([malformed_upgrade]);
+    routes.splice(..0, refused.map(|headers| build_refusal(BAD_REQUEST, headers)));
     VirtualHost {
         name: name_host(listener, hostname),
         domains: vec![hostname.to_owned()],

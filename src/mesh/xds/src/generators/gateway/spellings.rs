@@ -12,13 +12,14 @@ use model::kinds::mesh_traffic_permission::{
     ANY_PATH, PathCondition, PathConditionType, build_dot_segment_regex, build_escaped_text_regex, build_method_regex,
 };
 use percent_encoding::percent_decode_str;
-use regex_syntax::hir::literal::Extractor;
+use regex_syntax::hir::literal::{ExtractKind, Extractor};
 
 use super::http::CHECKS_FILTER;
 use crate::envoy::Any;
 use crate::envoy::route::header_matcher::HeaderMatchSpecifier;
 use crate::envoy::route::route::Action;
 use crate::envoy::route::{DirectResponseAction, HeaderMatcher, Route, RouteMatch as EnvoyMatch};
+use crate::generators::envoy_builders::protected_headers::ProtectedHeaders;
 use crate::generators::envoy_builders::{match_header, prefix_match};
 use crate::generators::tls::inline_bytes;
 
@@ -42,6 +43,7 @@ pub(crate) fn refuse_other_spellings(rules: &[&(RouteMatch, Vec<Route>)]) -> Vec
     // The rules after this position all have the same authorization, so it does not matter which of them gets a request.
     let last_different = rules.iter().rposition(|(_, routes)| find_checks(routes) != last_checks);
     let mut all = Vec::new();
+    let mut header_names = Vec::new();
     if last_different.is_some() {
         all.push(build_refusal(vec![match_header(":path", &build_dot_segment_regex())]));
         all.push(build_refusal(vec![HeaderMatcher { invert_match: true, ..match_header(":path", ANY_PATH) }]));
@@ -54,8 +56,13 @@ pub(crate) fn refuse_other_spellings(rules: &[&(RouteMatch, Vec<Route>)]) -> Vec
         all.extend_from_slice(routes);
         if decides_access && find_checks(routes).is_some() {
             all.extend(build_refusal_for(matched, matched.query_params.iter().flatten().map(match_parameter)));
+            header_names.extend(matched.headers.iter().flatten().map(|header| header.name.to_ascii_lowercase()));
         }
     }
+    // A route cannot match all spellings of a header's name, such as `x.mode` for `x-mode`. So these headers are removed.
+    header_names.retain(|name| name.contains('-') && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-'));
+    let protected = header_names.iter().fold(ProtectedHeaders::default(), |all, name| all.with_other_spellings(name));
+    all.iter_mut().for_each(|route| protected.add_to_routes(&mut route.typed_per_filter_config));
     all
 }
 
@@ -66,7 +73,7 @@ fn find_checks(routes: &[Route]) -> Option<&Any> {
 /// Envoy reads the first value of a parameter, and many servers read the last one.
 fn refuse_repeated_parameters(matched: &RouteMatch) -> impl Iterator<Item = Route> {
     matched.query_params.iter().flatten().filter_map(|parameter| {
-        let name = spell_in_query(&parameter.name);
+        let name = spell_parameter_name(&parameter.name);
         let regex = format!("{BEFORE_PARAMETER}{name}(?:=.*)?[&;]{name}(?:[=&;#].*)?");
         build_refusal_for(matched, [match_header(":path", &regex)])
     })
@@ -101,6 +108,7 @@ fn match_path(PathMatch { kind, value }: &PathMatch) -> Option<Vec<HeaderMatcher
         PathMatchType::RegularExpression => vec![
             spell(PathConditionType::Prefix, &find_literal_directory(value))?,
             format!(r"(?i)(?:{})/?(?:[?#].*)?|{UNUSUAL_PATH}", remove_anchors(value)),
+            format!(r"(?i)[^?]*{}.*", build_escaped_text_regex(&find_literal_end(value))),
         ],
         PathMatchType::Unknown(_) => return None,
     };
@@ -112,6 +120,15 @@ fn find_literal_directory(regex: &str) -> String {
     let starts = regex_syntax::parse(regex).map(|parsed| Extractor::new().extract(&parsed)).ok();
     let common = String::from_utf8_lossy(starts.as_ref().and_then(|it| it.longest_common_prefix()).unwrap_or_default());
     common.rsplit_once('/').map_or("", |(directory, _)| directory).to_owned()
+}
+
+/// The text with which all paths of a regular expression end, without slashes and escapes.
+fn find_literal_end(regex: &str) -> String {
+    let ends =
+        regex_syntax::parse(regex).map(|parsed| Extractor::new().kind(ExtractKind::Suffix).extract(&parsed)).ok();
+    let common = String::from_utf8_lossy(ends.as_ref().and_then(|it| it.longest_common_suffix()).unwrap_or_default());
+    let is_plain = |text: &&str| text.is_ascii() && !text.contains('%');
+    common.rsplit('/').next().filter(is_plain).unwrap_or_default().to_owned()
 }
 
 /// Most frameworks run the handler of `GET` for `HEAD` too.
@@ -143,8 +160,15 @@ fn match_parameter(parameter: &QueryParamMatch) -> HeaderMatcher {
         QueryParamMatchType::RegularExpression => format!("{}|[^&]*[%+][^&]*", remove_anchors(&parameter.value)),
         QueryParamMatchType::Exact | QueryParamMatchType::Unknown(_) => spell_in_query(&parameter.value),
     };
-    let name = spell_in_query(&parameter.name);
+    let name = spell_parameter_name(&parameter.name);
     match_header(":path", &format!("{BEFORE_PARAMETER}{name}=(?:{value}){AFTER_PARAMETER}"))
+}
+
+/// PHP reads `.`, `[` and a space in a name as `_`. It ignores spaces before the name, and what follows a null byte.
+fn spell_parameter_name(name: &str) -> String {
+    let separators = Vec::from_iter(["_", ".", "[", " "].map(spell_in_query)).join("|");
+    let words = Vec::from_iter(name.split(['_', '.']).map(spell_in_query)).join(&format!("(?:{separators})"));
+    format!(r"(?:\+|%20)*{words}(?:%00[^=&]*)?")
 }
 
 /// In a query, `+` is another spelling of a space.

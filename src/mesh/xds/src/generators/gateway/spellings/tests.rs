@@ -37,7 +37,17 @@ fn is_refused(routes: &[Route], request: &str) -> bool {
 fn other_spellings_of_a_protected_rule_are_refused() {
     let query = |kind, value| json!({"queryParams": [{"type": kind, "name": "do", "value": value}]});
     let header = |kind, value| json!({"headers": [{"type": kind, "name": "x-version", "value": value}]});
-    let cases: [(Value, &[&str], &[&str]); 11] = [
+    let cases: [(Value, &[&str], &[&str]); 13] = [
+        (
+            match_path_by("RegularExpression", r".*\.pdf"),
+            &["GET /a%2Epdf", "GET /a.PDF", "GET /a.pdf;b"],
+            &["GET /a%40b"],
+        ),
+        (
+            json!({"queryParams": [{"type": "Exact", "name": "a_b", "value": "1"}]}),
+            &["GET /?a.b=1", "GET /?a+b=1", "GET /?a[b=1", "GET /?+a_b=1", "GET /?a_b%00c=1"],
+            &["GET /?ab=1", "GET /?a.b=2"],
+        ),
         (
             match_path_by("PathPrefix", "/@admin"),
             &["GET /%40admin/a", "GET /@Admin", "GET //@admin", "GET /;a/@admin", "GET /a/../b", "GET /a/%252e%252e/b"],
