@@ -2,8 +2,12 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use store::CommitError;
 
 use crate::format::codec::CodecError;
+use crate::format::raft_types::ReplicaId;
 
 /// Why a backup failed.
 #[derive(Debug, thiserror::Error)]
@@ -113,6 +117,31 @@ impl OpenError {
                 Self::Corrupted { path, detail: error.to_string() }
             }
             _ => Self::Unreadable { path, file: file.to_owned(), source: error },
+        }
+    }
+}
+
+/// Why a transaction was not committed by this replica, or why that is unknown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ProposeError {
+    /// This replica does not lead; nothing was written.
+    NotLeader(Option<ReplicaId>),
+    /// No majority confirmed it in time.
+    Unknown,
+    Stopped(String),
+    TooLarge(String),
+}
+
+impl ProposeError {
+    /// The error for the client if no other replica can commit the transaction.
+    pub(crate) fn commit_error(self, waited: Duration) -> CommitError {
+        match self {
+            Self::NotLeader(_) => {
+                CommitError::NoLeader { waited_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX) }
+            }
+            Self::Unknown => CommitError::Unknown,
+            Self::Stopped(why) => CommitError::Stopped(why),
+            Self::TooLarge(why) => CommitError::Refused(why),
         }
     }
 }

@@ -25,6 +25,7 @@ mod health;
 mod latency;
 mod membership;
 mod open;
+mod pipeline;
 mod rpc;
 mod runtime;
 mod security;

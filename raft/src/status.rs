@@ -1,8 +1,8 @@
 //! The status of a replica, from openraft's metrics.
 
 use openraft::{Membership, ServerState};
+use tokio::time::Instant;
 
-use crate::election::leadership::Contact;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::latency::Percentiles;
 use crate::storage::data_dir::NON_VOTING;
@@ -62,6 +62,23 @@ pub struct Status {
     pub commit: Percentiles,
     /// How long its disk takes to sync the log.
     pub fsync: Percentiles,
+}
+
+/// The leader as this replica knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Contact {
+    /// The leader. A replica names itself only while a majority answers it, and another one only while it hears it.
+    pub(crate) leader: Option<ReplicaId>,
+    /// Since when `leader` has this value.
+    pub(crate) since: Instant,
+    /// This replica was elected but no majority answers it. The outcome of its proposals is unknown.
+    pub(crate) lost_quorum: bool,
+}
+
+impl Contact {
+    pub(crate) fn none() -> Self {
+        Self { leader: None, since: Instant::now(), lost_quorum: false }
+    }
 }
 
 pub(crate) fn collect(

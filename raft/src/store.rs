@@ -9,23 +9,23 @@ use async_trait::async_trait;
 use store::{CommitError, Committed, Feed, KindFilter, Leadership, ReadError, Revision, Snapshot, Store, Txn, Watch};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::consensus::proposer::{Proposal, ProposeError};
-use crate::election::leadership::Contact;
+use crate::consensus::proposer::Proposal;
 use crate::election::reelection::LastGrantedVote;
 use crate::election::timeouts::ElectionTimeouts;
+use crate::errors::ProposeError;
 use crate::format::raft_types::{Outcome, Raft, ReplicaId};
 use crate::format::secret_encryption::Keyring;
 use crate::health::{DISK_FREE_BYTES_MIN, HealthTracker, ReplicaProblem};
 use crate::latency::Latency;
-use crate::membership::removed::Removed;
 use crate::rpc::certificate_renewal::Certificates;
 use crate::rpc::client::{CallError, Peers};
 use crate::rpc::gossip::AppExchange;
 use crate::rpc::message::{Reply, Request};
 use crate::security::key_file::ClusterKeys;
 use crate::security::trust::Pki;
-use crate::status::{self, Status};
+use crate::status::{self, Contact, Status};
 use crate::storage::data_dir::DataDir;
+use crate::storage::removed::Removed;
 
 /// A [`Store`] that a group of replicas shares. Clones use the same replica.
 #[derive(Clone, Debug)]

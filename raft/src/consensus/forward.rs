@@ -10,12 +10,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::RaftStore;
-use crate::consensus::proposer::{ProposeError, TXN_BYTES_MAX};
-use crate::election::leadership::Contact;
+use crate::consensus::proposer::TXN_BYTES_MAX;
+use crate::errors::ProposeError;
 use crate::format::raft_types::ReplicaId;
 use crate::format::record;
 use crate::rpc::client::CallError;
 use crate::rpc::message::{Reply, Request};
+use crate::status::Contact;
 
 /// Pause before a retry when the leader was not reached.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

@@ -2,7 +2,8 @@
 
 pub(crate) mod compaction;
 pub(crate) mod forward;
-pub(crate) mod pipeline;
+#[cfg(test)]
+mod openraft_suite;
 pub(crate) mod proposer;
 pub(crate) mod raft_network;
 pub(crate) mod state_machine;

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use model::Timestamp;
 use openraft::error::{ClientWriteError, RaftError};
-use store::{CommitError, Txn};
+use store::Txn;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::election::leadership::Contact;
+use crate::errors::ProposeError;
 use crate::format::raft_types::{Command, Outcome, Raft, ReplicaId};
 use crate::latency::Latency;
+use crate::status::Contact;
 
 /// The most transactions in one entry.
 const ENTRY_TXNS_MAX: usize = 256;
@@ -36,31 +37,6 @@ pub(crate) struct Proposal {
     /// The decoded form, if this process made the transaction.
     pub(crate) typed: Option<Arc<Txn>>,
     pub(crate) reply: oneshot::Sender<Result<Outcome, ProposeError>>,
-}
-
-/// Why a transaction was not committed by this replica, or why that is unknown.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ProposeError {
-    /// This replica does not lead; nothing was written.
-    NotLeader(Option<ReplicaId>),
-    /// No majority confirmed it in time.
-    Unknown,
-    Stopped(String),
-    TooLarge(String),
-}
-
-impl ProposeError {
-    /// The error for the client if no other replica can commit the transaction.
-    pub(crate) fn commit_error(self, waited: Duration) -> CommitError {
-        match self {
-            Self::NotLeader(_) => {
-                CommitError::NoLeader { waited_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX) }
-            }
-            Self::Unknown => CommitError::Unknown,
-            Self::Stopped(why) => CommitError::Stopped(why),
-            Self::TooLarge(why) => CommitError::Refused(why),
-        }
-    }
 }
 
 /// The time source for entries.

@@ -11,10 +11,10 @@ use openraft::{OptionalSend, RaftNetwork, RaftNetworkFactory, Snapshot};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::consensus::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
 use crate::format::codec;
 use crate::format::raft_types::{Replica, ReplicaId, TypeConfig, Vote, log_id, vote, vote_record};
 use crate::format::snapshot_file::SnapshotFile;
+use crate::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
 use crate::rpc::client::{CallError, Peers};
 use crate::rpc::message::{Frame, Reply, Request, SnapshotHead};
 use crate::runtime::RPC_TIMEOUT;
@@ -29,7 +29,7 @@ const UNREACHABLE_WAIT: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     pub(crate) peers: Option<Peers>,
-    /// See [`crate::consensus::pipeline`].
+    /// See [`crate::pipeline`].
     pub(crate) notifier: AppendNotifier,
 }
 

@@ -18,11 +18,11 @@ use crate::format::raft_types::{
     Command, Entry, LogId, Membership, Outcome, Response, SnapshotMeta, StorageError, TypeConfig,
 };
 use crate::format::snapshot_file::{Contents, SnapshotFile};
-use crate::membership::removed::Removed;
 use crate::security::key_file::ClusterKeys;
 use crate::storage::fs::{self, invalid};
 use crate::storage::log::storage_error;
 use crate::storage::purge_gate::{PurgeGate, PurgeLimit};
+use crate::storage::removed::Removed;
 use crate::storage::snapshot::{self, SnapshotDir};
 
 type Current = Arc<Mutex<Option<(SnapshotMeta, SnapshotFile)>>>;

@@ -9,9 +9,10 @@ use tokio::time::Instant;
 
 use super::silent_leader;
 use super::timeouts::ElectionTimeouts;
-use crate::consensus::pipeline::AppendNotifier;
 use crate::format::raft_types::{Raft, Replica, ReplicaId};
 use crate::health::STALLED_AFTER;
+use crate::pipeline::AppendNotifier;
+use crate::status::Contact;
 
 /// Part of the quorum loss timeout that a leader gets to ask its followers again, in case this process
 /// itself was paused.
@@ -20,23 +21,6 @@ const GRACE_DIVISOR: u32 = 4;
 /// After a quorum loss the leader contacts its followers only once in this many timeouts. That is longer
 /// than an election takes to start, so followers that still hear it can elect another leader.
 const PROBE_FACTOR: u32 = 2;
-
-/// The leader as this replica knows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Contact {
-    /// The leader. A replica names itself only while a majority answers it, and another one only while it hears it.
-    pub(crate) leader: Option<ReplicaId>,
-    /// Since when `leader` has this value.
-    pub(crate) since: Instant,
-    /// This replica was elected but no majority answers it. The outcome of its proposals is unknown.
-    pub(crate) lost_quorum: bool,
-}
-
-impl Contact {
-    pub(crate) fn none() -> Self {
-        Self { leader: None, since: Instant::now(), lost_quorum: false }
-    }
-}
 
 /// The channels on which a replica publishes its leader.
 #[derive(Debug)]

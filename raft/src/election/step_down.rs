@@ -10,9 +10,9 @@ use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::RaftStore;
-use crate::election::leadership::Contact;
 use crate::format::raft_types::ReplicaId;
 use crate::rpc::gossip::ReplicaReport;
+use crate::status::Contact;
 
 /// How long the other followers have to start an election before the last one does.
 const PAUSE: Duration = Duration::from_millis(50);

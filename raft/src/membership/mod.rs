@@ -4,5 +4,4 @@ mod address_change;
 pub(crate) mod bootstrap;
 pub(crate) mod join;
 pub(crate) mod removal;
-pub(crate) mod removed;
 pub(crate) mod start_check;

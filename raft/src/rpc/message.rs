@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use store::{CommitError, GuardFailure};
 
-use crate::consensus::proposer::ProposeError;
+use crate::errors::ProposeError;
 use crate::format::codec::{self, CodecError};
 use crate::format::raft_types::{
     ReplicaId, SnapshotMeta, TypeConfig, entry, entry_record, log_id, log_id_record, membership, membership_record,

@@ -14,11 +14,12 @@ use super::machine::{self, Condition, Cursor, Machine, Running, TIMEOUT};
 use super::network::SimNetwork;
 use super::oracle::{Oracle, Told};
 use super::run::Bug;
-use crate::consensus::proposer::{Proposal, ProposeError};
-use crate::election::leadership::Contact;
+use crate::consensus::proposer::Proposal;
 use crate::election::step_down;
+use crate::errors::ProposeError;
 use crate::format::raft_types::{Raft, Replica, ReplicaId, encode_txn};
 use crate::format::secret_encryption::Keyring;
+use crate::status::Contact;
 
 /// The number of machines at the start.
 pub(crate) const FOUNDERS: usize = 3;

@@ -14,9 +14,9 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::watch;
 
-use crate::consensus::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
 use crate::election::reelection::LastGrantedVote;
 use crate::format::raft_types::{Raft, Replica, ReplicaId, TypeConfig, Vote};
+use crate::pipeline::{Answer, AppendNotifier, FollowerLink, Pipeline};
 
 #[derive(Debug, thiserror::Error)]
 #[error("message from {0} to {1} was lost")]

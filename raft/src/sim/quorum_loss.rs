@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::group::Group;
 use super::machine::{ELECTION_TIMEOUT_MIN, Running};
-use crate::consensus::proposer::{Proposal, ProposeError};
+use crate::consensus::proposer::Proposal;
+use crate::errors::ProposeError;
 use crate::format::raft_types::{Outcome, ReplicaId, encode_txn};
 use crate::format::secret_encryption::Keyring;
 

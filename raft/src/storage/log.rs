@@ -16,12 +16,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
-use crate::consensus::pipeline::AppendNotifier;
 use crate::format::codec::{self, CodecError};
 use crate::format::raft_types::{
     Entry, LogId, StorageError, TypeConfig, Vote, entry, entry_record, log_id, log_id_record, vote, vote_record,
 };
 use crate::format::record::{EntryRecord, LogIdRecord, VoteRecord};
+use crate::pipeline::AppendNotifier;
 use crate::storage::flusher::{Flusher, Job};
 use crate::storage::fs::{self, invalid};
 use crate::storage::purge_gate::PurgeGate;
