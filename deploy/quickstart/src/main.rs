@@ -1,4 +1,13 @@
-//! A mesh of real Envoys on this machine, from nothing to an answered request.
+//! The quickstart: starts a mesh with real Envoys on this machine, sends requests through it, and explains each step.
+//!
+//! There are two demonstrations: a single zone, and with `--zones 2` two zones under a global control plane.
+//!
+//! - `demo` runs a demonstration, and cleans up after it.
+//! - `one_zone` is the first demonstration. Its further steps are `gateway`, `incident` (a failing instance) and `bad_change`
+//!   (a rollout that is stopped in its first stage).
+//! - `two_zones` and `two_zones_steps` are the second demonstration.
+//! - `resources` has the resources that both use.
+//! - `explore` keeps requests flowing afterwards, and prints where to look at them.
 
 mod bad_change;
 mod demo;

@@ -1,7 +1,16 @@
-//! A mesh of real processes on this machine: control planes, agents with their Envoys, and the
-//! workloads behind them, all on loopback, all in one directory, all gone when it is dropped.
+//! Runs a mesh of real processes on this machine: control planes, `kuma-dp` agents with their Envoys, and the workloads
+//! behind them. Everything listens on loopback, keeps its files in one directory, and is stopped when the sandbox is dropped.
 //!
-//! The quickstart shows it to people; the end-to-end tests ask questions of it.
+//! The quickstart uses the sandbox for its demonstrations, and the end-to-end tests use it as their environment.
+//!
+//! - `control_plane` starts one control plane, and `replicas` a group of them. `load_balancer` spreads connections over them.
+//! - `proxy` starts an agent with its Envoy, and `envoy` finds the Envoy binary.
+//! - `workload` is a small HTTP service that reports its own name and its caller. `calls` sends requests to it.
+//! - `zone` starts a zone under a global control plane, and `two_zones` is a complete setup with two.
+//! - `postgres` starts a PostgreSQL server.
+//! - `process` manages one running program and its log, and `ports` reserves ports.
+//! - `resources` has the resources that most meshes need, and `manual` reads examples from the manual so that tests can run
+//!   them.
 
 mod calls;
 mod control_plane;

@@ -1,4 +1,5 @@
-//! The REST API: Kuma's paths, bodies, status codes and messages.
+//! The REST API of the control plane. It is compatible with Kuma's paths, bodies and status codes, and adds endpoints of its
+//! own.
 //!
 //! [`router`] is the whole API as one service. The binary adds listeners and TLS, and passes in what the API needs as
 //! [`ApiState`]. This crate only serves HTTP: the crates `status`, `inspection`, `history` and `joining` compute the answers, and
@@ -12,12 +13,12 @@
 //! | `state` | what all requests share: services, queues and the limits of streams |
 //! | `openapi` | the OpenAPI document, from the descriptions of routes and the schemas of kinds |
 //! | `resources` | read, list, write and delete resources |
-//! | `writes` | several writes at once: `/preview`, `/apply`, and the steering of rollouts |
+//! | `writes` | several writes at once: `/preview`, `/apply`, and the control of rollouts |
 //! | `streams` | watches of lists, and the live stream of the web interface |
 //! | `status` | `/faults`, `/propagation`, `/check`, `/replicas`, `_identity` and `/zones/_vitals` |
 //! | `inspect` | policies, rules, configuration and admin pages of a proxy; insights |
 //! | `inventory` | services and proxies with their health, who may call a service, and the search |
-//! | `explain`, `traffic`, `history` | the paths with these names |
+//! | `explain`, `traffic`, `history` | `_explain`, `_traffic` and `/history` |
 //! | `editing` | the states of policies, and the manifests and schemas for an editor |
 //! | `admin` | `/raft`, and the rotation of the CAs of meshes and of the control plane |
 //! | `tokens`, `joining` | tokens, their revocation, and the paths under `/join` on the ports for proxies and zones |

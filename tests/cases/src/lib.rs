@@ -1,7 +1,12 @@
-//! Runs Kuma's own data-driven cases against this project.
+//! Runs Kuma's own data-driven test cases against this project. The tests are in `tests`, with one file for each family of
+//! cases. This library finds the cases and counts the results.
 //!
-//! The cases are not part of the project: the variable `KUMA_CASES` says where they lie. Without it
-//! every family is skipped, and says so.
+//! The cases are not part of this repository: the variable `KUMA_CASES` names their directory. Without it, every family is
+//! reported as skipped.
+//!
+//! - `obsolete` lists the cases whose subject was removed or deliberately changed. They still run, and their results must
+//!   differ.
+//! - `removed_fields` strips the fields of Kuma 2.x from the inputs, because this project rejects them.
 
 mod obsolete;
 pub mod removed_fields;

@@ -1,4 +1,4 @@
-//! The long run: all faults once, and then as many more as are asked for.
+//! The long fault test. It injects every kind of fault once, and then as many further faults as requested.
 
 use anyhow::{Result, ensure};
 use clap::Parser;

@@ -1,8 +1,12 @@
-//! Every parser that anonymous clients reach, each behind a function that takes any bytes. They must neither panic nor
-//! take long, and what they accept must hold what the functions assert.
+//! Fuzz targets for every parser that anonymous clients can reach. Each target is a function that takes arbitrary bytes. It
+//! must neither panic nor take long, and input that the parser accepts must satisfy the target's assertions.
 //!
-//! `cargo run -p fuzz` changes the seeds at random; `cargo fuzz` runs the same functions and is guided by what
-//! they execute.
+//! `cargo run -p fuzz` mutates the seed inputs at random. `cargo fuzz` runs the same targets, guided by coverage.
+//!
+//! - `requests`, `resources` and `tokens` have the targets for the REST API.
+//! - `proxies`, `replicas`, `reviews` and `dns` have those for proxies, the port of replicas, admission reviews and DNS
+//!   queries.
+//! - `mutate` changes inputs at random, and `campaign` runs a target for some time and saves an input that makes it fail.
 
 mod campaign;
 mod dns;

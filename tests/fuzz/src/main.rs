@@ -1,5 +1,5 @@
-//! `cargo run -p fuzz`: gives changed seeds to every target for a time, and keeps an input that a target does not
-//! stand.
+//! `cargo run -p fuzz` feeds mutated seed inputs to every fuzz target for some time, and saves any input that makes a target
+//! fail.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

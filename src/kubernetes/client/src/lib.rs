@@ -1,6 +1,15 @@
-//! The API server of Kubernetes: requests, and collections that are followed by watches.
+//! A client for the Kubernetes API server. It sends requests, and follows collections of objects with watches.
 //!
-//! Objects are JSON. What they mean is not known here.
+//! Objects are handled as JSON. This crate does not interpret them; its users do.
+//!
+//! - `connection` holds the connection that all requests and watches share, and `server_verifier` verifies the server's
+//!   certificate.
+//! - `api` sends requests, and `retries` decides when one is repeated.
+//! - `collection` describes the objects of one kind. `watcher` lists them, and then reports every change.
+//! - `json_parts` splits a JSON text without parsing it. `lenient` parses objects so that an invalid one does not hide the
+//!   others.
+//! - `outage` tracks whether the API server and each watch are working, and logs an outage once.
+//! - `port_forward` connects to the port of a Pod through the API server.
 
 mod api;
 mod collection;

@@ -1,5 +1,19 @@
-//! Keeps the Kuma resources that stand for objects of a cluster: Dataplanes for Pods, MeshServices for Services, and
-//! others. What should exist is decided by the crate `kubernetes`; this one watches, compares and writes.
+//! The Kubernetes controllers, which keep Kuma's resources in sync with the objects of a cluster: Dataplanes for Pods,
+//! MeshServices for Services, and others. They run on the leader.
+//!
+//! The pure functions of the crate `kubernetes-convert` decide which resources should exist. This crate watches the cluster,
+//! compares their result with the store, and writes the difference.
+//!
+//! - `runner` is the main loop, which follows the cluster and the store.
+//! - `objects` lists the watched kinds, and `view` holds their objects by namespace.
+//! - `work` decides what must be reconciled when an object changes.
+//! - `plan` computes the writes for one piece of work, with `compare` to find the differences. `write` applies the plan.
+//! - `task` has the steps that must wait for the API server.
+//! - `actions` has the effects other than writing resources, such as marking objects and stopping sidecars.
+//! - `addresses` finds stored resources that still have an address which Kubernetes has released.
+//! - `events` writes the Events that `kubectl describe` shows.
+//! - `gateway_api` reconciles the Gateways and routes of the Gateway API.
+//! - `network_definitions` maintains the NetworkAttachmentDefinitions through which Multus calls the CNI plugin.
 
 mod actions;
 mod addresses;

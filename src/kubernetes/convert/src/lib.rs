@@ -1,12 +1,14 @@
-//! Kubernetes: which sidecar a Pod gets, and which Kuma resources its objects stand for.
+//! The decisions that the control plane makes on Kubernetes: which sidecar a Pod gets, which writes are admitted, and which
+//! Kuma resources represent the objects of a cluster.
 //!
-//! Everything here is a function of the objects that it is given: nothing asks an API server, and nothing keeps state.
-//! Objects are JSON documents, of which [`objects`] reads the fields that matter. So what a newer version of Kubernetes
-//! adds to a Pod is neither lost nor needed here.
+//! Everything here is a pure function of the given objects: nothing calls an API server or keeps state. Objects are JSON
+//! documents, from which [`objects`] reads only the fields that are needed. Fields that a newer Kubernetes adds to a Pod are
+//! therefore preserved.
 //!
 //! | directory | what it contains |
 //! |---|---|
-//! | `admission` | answers to admission reviews: permissions, default labels, owners, validation |
+//! | `admission` | responses to admission reviews: permissions, default labels, owners, validation |
+//! | `annotations`, `ignored_annotations` | the annotations and labels that configure Kuma, and those on a Pod that have no effect |
 //! | `controllers` | the Kuma resources for Pods, Services and zone ingresses: Dataplanes, MeshServices, Workloads, MeshZoneAddresses |
 //! | `controllers/endpoints` | from EndpointSlices to `status.endpoints` of a MeshService, and the handover to newly selected Pods |
 //! | `controllers/gateway_api` | converts the routes of the Gateway API to MeshHTTPRoutes and MeshTCPRoutes, and computes their status |

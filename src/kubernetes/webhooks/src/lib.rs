@@ -1,7 +1,17 @@
-//! The admission webhooks of Kubernetes: the API server asks them before it stores an object.
+//! Serves the admission webhooks, which the Kubernetes API server calls before it stores an object. They inject sidecars into
+//! Pods, and complete and validate Kuma's resources.
 //!
-//! [`kubernetes`] decides. This crate reads what a decision needs to know of the cluster, and serves the answers over
-//! HTTPS. Where nobody gives it a certificate, it keeps one in a Secret.
+//! The pure functions of the crate `kubernetes-convert` make the decisions. This crate reads their input from the cluster,
+//! and serves the responses over HTTPS.
+//!
+//! - `server` is the HTTPS server, `endpoints` handles the admission reviews, and `body` limits their size and duration.
+//! - `webhook` lists the webhooks and what each does with a request. `injection` handles new Pods.
+//! - `cluster` defines what the webhooks read from the cluster, and `api_server` reads it. `facts` collects only the parts
+//!   that one review needs.
+//! - `author_rights` checks that the author of a resource has the permissions that the control plane would use on their
+//!   behalf.
+//! - `certificate` keeps and renews the server's certificate in a Secret, if none is configured.
+//! - `settings` and `control_plane` set up the webhooks from the settings of a control plane.
 
 mod api_server;
 mod author_rights;

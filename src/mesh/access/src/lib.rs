@@ -10,7 +10,7 @@
 //! | `static_access` | the rules that the settings give |
 //! | `permissions` | all rules of one user, and the decisions |
 //! | `writes` | the rights that a write needs, so that nobody grants more than they have |
-//! | `filters` | what answers about several meshes may show |
+//! | `filters` | which parts of a response about several meshes a user may see |
 
 mod filters;
 mod permissions;

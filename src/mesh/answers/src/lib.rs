@@ -1,7 +1,8 @@
-//! Answers to the questions of operators: why is it so, and what would a write change?
+//! Computes the answers to operators' questions, such as why a proxy has a certain value, who may call a service, or what a
+//! write would change.
 //!
-//! They are computed from the view and the generated configuration that proxies are served from.
-//! This crate is pure: no I/O, no clock, no randomness.
+//! The answers come from the same view of the mesh and the same generated configuration that proxies get. This crate is pure:
+//! it does no I/O, and uses no clock and no randomness.
 //!
 //! | directory | what it contains |
 //! |---|---|
@@ -9,7 +10,7 @@
 //! | `explain` | where the values of a proxy come from, and what happens to a request |
 //! | `gateways` | the routes and instances of gateways, and the backends that deny them |
 //! | `neighbors` | who may call a service, and which services it may call |
-//! | `observed` | permissions from the callers that were seen, and who of them would be denied |
+//! | `observed` | derives permissions from the observed callers, and finds those that would be denied |
 //! | `preview` | what a write would change for the proxies of a mesh |
 //! | `search` | finds the names, addresses and identifiers in a text |
 //! | `traffic` | rates of calls, and which of them fail, where and why |

@@ -10,8 +10,9 @@
 //! | `answers` | explanations, previews, live traffic, the search, and the lists of services, proxies and policies |
 //! | `control_plane` | the identity of a control plane, its replicas, its Raft group, credentials and the rotation of CAs |
 //! | `history.rs` | the writes of users, and their rollbacks |
-//! | `status` | faults, the propagation of a write, checks, zones, and who did not answer |
+//! | `status` | faults, the propagation of a write, checks, zones, and the replicas and zones that did not answer |
 //! | `tokens.rs` | join tokens and revocation |
+//! | `writes.rs` | several writes in one transaction or in stages (`POST /apply`) |
 
 mod answers;
 mod control_plane;

@@ -9,6 +9,19 @@
 //! A pass handles only resources that a change can affect: they are in the [`WorkSet`], and an [`Index`]
 //! finds related resources. So the cost of a change does not depend on the size of the mesh. A test
 //! checks that the result is the same as with everything in the work set.
+//!
+//! The controllers are in these modules:
+//!
+//! - `services` generates MeshServices and hostnames, and computes the status of services. `hostname_claims` decides who gets
+//!   a hostname that several destinations claim.
+//! - `vips` assigns virtual IP addresses, and `workloads` generates Workloads.
+//! - `identities` creates the CAs and MeshTrusts of MeshIdentities.
+//! - `mesh_defaults` creates the default policies and the signing key of a new mesh.
+//! - `backend_refs` sets the conditions about OpenTelemetry backends.
+//! - `stale_insights` and `revoked_tokens` delete the dataplanes that are long offline, or were registered with a revoked
+//!   token.
+//!
+//! `reconcile` runs the controllers in order. `pass`, `work_set`, `index` and `selectors` provide their input.
 
 pub mod backend_refs;
 mod hostname_claims;

@@ -1,10 +1,10 @@
-//! Who changed what: the records of the writes of users, and the writes that roll them back.
+//! The history of changes. It records who changed which resource, and builds the writes that roll a change back.
 //!
 //! The crate knows neither HTTP nor permissions. Its caller decides what a user may see, and merges the pages of zones.
 //!
 //! | module | what it contains |
 //! |---|---|
-//! | `version` | what is kept of a resource: no secrets, and a bounded size |
+//! | `version` | one version of a resource as the history keeps it: without secrets, and with a bounded size |
 //! | `record` | the stored format of one write |
 //! | `recording` | [`commit`] stores a write together with its record |
 //! | `retention` | the limits of the history, and [`prune`], the leader's loop that enforces them |

@@ -1,5 +1,5 @@
-//! What a zone computes from its resources and reads from its proxies: for its own users, and for the global control plane,
-//! which asks its zones with the questions of this crate.
+//! Answers questions about the proxies and resources of a zone: explanations, previews, traffic and Envoy's admin pages. A
+//! zone answers them for its own users and for its global control plane, which forwards each question to the right zones.
 //!
 //! The computations are the pure functions of `answers`. This crate gives them their input, and knows neither HTTP nor
 //! permissions.
@@ -13,10 +13,10 @@
 //! | `config` | the configuration that a proxy should run |
 //! | `explain` | which policy set a value, and what happens to a request |
 //! | `neighbors` | who may call a service, and which services it may call |
-//! | `search` | what a text refers to |
+//! | `search` | finds the resources that a search text refers to |
 //! | `traffic` | the calls that proxies have reported: their rates, their problems, and the permissions that they need |
 //! | `preview` | the effects of writes before they are made |
-//! | `rollouts` | the proxies that a rollout would change, and how those in its stages fare |
+//! | `rollouts` | the proxies that a rollout would change, and the state of the proxies in its stages |
 //! | `history_questions` | the questions about the writes that users made in a zone |
 //! | `proxy_clocks` | the certificates that are invalid by the clocks of a sample of proxies |
 //! | `proxy_in_zone` | the zone of a proxy, and its name there |

@@ -2,7 +2,7 @@
 //! revokes them.
 //!
 //! The other side is the crate `join`: the client that runs on a machine or zone, and the messages that both sides exchange.
-//! This crate has the store and decides who may join. It knows no HTTP; `api` serves its functions.
+//! This crate uses the store and decides who may join. It contains no HTTP code: the crate `api` serves its functions.
 //!
 //! | module | what it contains |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | `addresses` | the addresses of the control plane that tokens and members get |
 //! | `redeem` | decides whether a machine or zone may join |
 //! | `name_reuse` | when a new machine may take the name of another one |
-//! | `ledger` | counts members, to tell those that a restore has lost from revoked ones |
+//! | `ledger` | counts members, to distinguish revoked members from those that were lost in a restore |
 //! | `readmit` | stores the record of a lost member again |
 //! | `refusals` | the refused joins, for `kumactl check` |
 //! | `listing` | lists join tokens and members |

@@ -1,10 +1,17 @@
-//! Converts resources and Helm values of Kuma 2.x. This crate is pure: no I/O, no clock, no randomness.
+//! Converts the resources and Helm values of Kuma 2.x to those of this release. This crate is pure: it does no I/O, and uses
+//! no clock and no randomness.
 //!
 //! A mesh is converted as a whole, because policies refer to ports, protocols and service accounts in other resources.
-//! `input` reads the documents and lists the proxies, `kinds` and `permissions` write drafts, and `output` validates them.
 //!
-//! The result allows no call that the input denied, unless the user accepts a `difference`. What cannot be expressed is
-//! refused, and what could allow more calls without a refused resource is withheld.
+//! The result allows no call that the input denied, unless the user explicitly accepts that difference. A resource that
+//! cannot be converted is rejected. Other resources are withheld if they could allow more calls without the rejected one.
+//!
+//! - `conversion` runs the steps for each mesh, and decides which results are safe to return. `report` is its result.
+//! - `input` reads the documents, and finds the proxies and services that their selectors match.
+//! - `kinds` converts single resources, and `permissions` converts all permissions of a mesh together.
+//! - `output` validates the new resources, and writes their documents.
+//! - `difference` lists the changes of behavior that a user can accept by name.
+//! - `helm_values` converts the values of Kuma's Helm chart.
 
 mod conversion;
 mod difference;

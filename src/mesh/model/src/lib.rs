@@ -1,11 +1,11 @@
-//! What Kuma's resources are: kinds, keys, metadata, labels, identifiers, typed specs, defaults
-//! and validation.
+//! The data model of Kuma's resources: their kinds, keys, metadata, labels and identifiers, and their typed specs with
+//! defaults and validation.
 //!
 //! This crate is pure: it does no I/O, reads no clock and draws no random number. Times are
 //! passed in as [`Timestamp`].
 //!
 //! The table of kinds is [`registry::KINDS`]; each kind that has a typed spec has a file under
-//! `kinds/`. Adding one costs its file and one line in the table.
+//! `kinds/`. A new kind needs such a file and an entry in the table.
 //!
 //! | directory | what it contains |
 //! |---|---|
@@ -14,10 +14,10 @@
 //! | `envoy` | validation of texts that Envoy parses: access log formats and regular expressions |
 //! | `go` | parses texts as Go does, where clients would notice a difference |
 //! | `identifiers` | names of resources and workloads: KRI, DNS names, TLS server names, SPIFFE IDs |
-//! | `input` | unknown fields and variables, with the nearest name or the successor of a name from Kuma 2.x |
-//! | `kinds` | one file a kind: spec, schema, validation |
+//! | `input` | reports unknown fields and variables, and suggests a similar name or the successor of one from Kuma 2.x |
+//! | `kinds` | one file for each kind, with its spec, schema and validation |
 //! | `labels` | labels that Kuma reads, and who may set them |
-//! | `meta` | the map of labels |
+//! | `meta` | the metadata of a resource, and its map of labels |
 //! | `schema` | schemas, derived from the structs of specs, for validation and CRDs |
 //! | `templates` | the template languages that users write: Go's and Mustache |
 //! | `unapplied` | the reasons why an accepted resource is not in effect |

@@ -9,6 +9,10 @@
 //! a mesh, and dataplanes that are selected by the same policies share their rules ([`MeshRules`]).
 //!
 //! This crate is pure: no I/O, no clock, no randomness.
+//!
+//! [`policy_spec`] reads the fields that all policies share. [`target_ref`], [`destinations`] and [`backend`] resolve
+//! references to services and routes, with the indexes in [`label_index`]. [`warnings`] finds valid policies that have no
+//! effect.
 
 pub mod backend;
 pub mod conf;

@@ -7,6 +7,13 @@
 //! The log cannot be trusted after another program has written to the table, or after the server was restarted, replaced or
 //! restored. The first replica that notices *resets* it: it skips to an unused revision, and all replicas read the table again.
 //! A machine that resumes from a snapshot shows none of these signs, so each new connection also compares the table with the memory.
+//!
+//! - `store` implements the `Store` trait, and passes requests through `shared` to the background task in `worker`.
+//! - `session` is the work on one connection: following the log, holding the leader's lease, and committing.
+//! - `head` and `mirror` have the logic without I/O: the row that orders all writes, and the copy of the table in memory.
+//! - `tables` has the SQL statements, `row` converts resources to rows, and `schema` creates and checks the tables.
+//! - `connection` adds timeouts to all requests, and `settings` reads the section `store.postgres`.
+//! - `import` fills a database that has never been used.
 
 mod connection;
 mod error;

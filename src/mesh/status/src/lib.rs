@@ -1,7 +1,8 @@
-//! What is in effect in a mesh: on the proxies of this replica, on the other replicas, and in the zones.
+//! Reports whether resources are in effect: on the proxies of this replica, on the other replicas, and in the zones.
 //!
-//! [`StatusService`] holds the components that know. Nearly every report rests on two collectors. Each asks this replica, the
-//! other replicas and, on a global control plane, the zones, and lists those that did not answer in `unknown`.
+//! [`StatusService`] holds the components that have this information. Nearly every report is built on two collectors: one for
+//! faults (resources that could not be applied), and one for propagation (which proxies run a revision). Each asks this
+//! replica, the other replicas and, on a global control plane, the zones. Those that do not answer are listed in `unknown`.
 //!
 //! ```text
 //!                    faults: UnappliedList                     propagation: PropagationTotal
@@ -29,14 +30,14 @@
 //! | directory | what it contains |
 //! |---|---|
 //! | `components` | what the service needs from the actors of proxies and from the Raft group |
-//! | `questions` | typed questions, the forms in which they travel, and their dispatch to handlers |
-//! | `faults` | the first collector: what is not in effect |
+//! | `questions` | typed questions, their wire formats, and their dispatch to handlers |
+//! | `faults` | the first collector: the resources that are not in effect |
 //! | `propagation` | the second collector: which proxies run a revision; the leader's loop that admits new endpoints |
 //! | `check` | the problems of replicas, zones, proxies and resources, by code |
 //! | `reports` | traffic, the stored callers, redundancy, credentials, the health of a proxy, and the `Ready` condition of policies |
 //! | `visibility` | removes the meshes that a user may not see from these reports |
 //! | `mesh_ca` | the leader's loop that waits until proxies have acknowledged the stages of a new CA |
-//! | `control_plane_ca` | the CA of the server certificates of a group, and who its rotation waits for |
+//! | `control_plane_ca` | the CA of the server certificates of a group, and the progress of its rotation |
 
 mod ask;
 mod check;

@@ -4,6 +4,16 @@
 //! block the writer. [`State::apply`] is the only function that changes it, and it is deterministic. Backends
 //! differ in how they order and keep transactions, not in what a transaction means. [`MemoryStore`] is the
 //! backend in memory; the crate `raft` has the replicated one.
+//!
+//! - `txn` defines transactions, with their guards and operations. `draft` applies them to a copy of a state without
+//!   committing.
+//! - `state` has the state, and `query` lists resources with filters and pages.
+//! - `feed` publishes changes to readers, and `history` keeps the latest ones for readers that are behind.
+//! - `fingerprint` tells apart states that have the same revision, as they can after a rollback.
+//! - `leadership` tells which replica is the leader, and runs tasks only there.
+//! - `quota` limits how much a tenant may store, and `timers` measures the time until the leader deletes something.
+//! - `reconnect_period` marks the time after a restore, in which a control plane sends no possibly outdated state.
+//! - `memory` is the backend in memory, and `span` is the tracing span of a commit.
 
 mod draft;
 mod feed;

@@ -1,4 +1,6 @@
-//! What happened to the calls of proxies. This crate does no I/O and reads no clock.
+//! Collects statistics about the calls that pass through proxies, and detects calls that fail, hang or are slow. `kuma-dp`
+//! sums up Envoy's access log and reports the sums to a replica, which keeps the last hour. This crate does no I/O and reads
+//! no clock.
 //!
 //! ```text
 //! Envoy --a line for each call--> kuma-dp --CallReport, on the xDS stream--> TrafficTable --TrafficSnapshot--> answers
@@ -8,9 +10,9 @@
 //! |---|---|
 //! | `agent` | the format of Envoy's lines, the cause of a failure, and the sums that `kuma-dp` reports |
 //! | `cause`, `tally`, `packed` | why a call failed, the counts of many calls, and their compact form |
-//! | `caller_history` | who has called which port in the last weeks, as the servers saw it |
+//! | `caller_history` | the callers that each port has had in the last weeks, as reported by the server side |
 //! | `report` | the messages between `kuma-dp` and a replica |
-//! | `series`, `timeline` | what is counted separately, and its counts over time |
+//! | `series`, `timeline` | the key by which calls are counted separately, and the counts of one key over time |
 //! | `table` | the last hour in the memory of a replica, and the questions that it answers |
 //! | `symptoms` | whether calls fail, hang or are slow, and since when |
 

@@ -3,8 +3,8 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `task` | the loop over all MeshIdentities, and what it reports |
-//! | `renewer` | for one of them: when to contact Vault, and the requests |
+//! | `task` | the leader's loop over all MeshIdentities that use Vault |
+//! | `renewer` | keeps the Vault token and the CA of one MeshIdentity valid |
 //! | `access` | reads the address and the credentials |
 //! | `wanted` | decides whether a CA has to be replaced, and checks what Vault has signed |
 //! | `error` | failures and their remedies |

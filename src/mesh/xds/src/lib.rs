@@ -10,15 +10,18 @@
 //! | `encode` | canonical protobuf: equal content, equal bytes |
 //! | `excluded_policies` | runs a proxy without the policies that made it reject a resource |
 //! | `generators` | listeners, clusters, endpoints and secrets, before policies edit them |
-//! | `generators/gateway` | what the listeners of a gateway have that inbounds lack: settings for the edge, hosts and certificates |
+//! | `generators/gateway` | the parts of listeners that only gateways have: settings for the edge, hosts and certificates |
 //! | `generators/zone_proxy` | the listeners of zone ingresses and zone egresses |
+//! | `health` | health discovery (HDS): the checks that Envoy runs on its workload, and the effect of their results |
 //! | `inspect` | the configuration of a proxy as JSON, also with shadow policies |
 //! | `json` | converts Envoy's messages to JSON and back |
-//! | `policies` | one file a policy, and their list in `registry.rs` |
-//! | `policies/failover` | defaults by which traffic leaves silent endpoints: pings, keepalives, retries, outlier detection |
+//! | `nack_cause` | finds the stored resource that made Envoy reject its configuration |
+//! | `policies` | one file for each policy, and their list in `registry.rs` |
+//! | `policies/failover` | defaults that move traffic away from unresponsive endpoints: pings, keepalives, retries, outlier detection |
 //! | `policies/pod_addresses` | calls to the addresses of Pods: the table of their identities, and the mTLS tunnel |
 //! | `proxy_builder` | from the view of a mesh to the configuration of one proxy, in parts that proxies share |
 //! | `proxy_config` | the encoded configuration of one proxy |
+//! | `redact` | hides the values of Secrets in the configurations and errors that people see |
 //! | `resource_set` | the Envoy resources that policies edit |
 //! | `session` | the delta xDS protocol with one proxy: versions, ACK, NACK |
 //! | `split` | moves routes, filters and accepted identities out of listeners, so that their changes close no connection |

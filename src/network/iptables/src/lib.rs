@@ -1,4 +1,11 @@
-//! Redirects traffic to a proxy with iptables: computes the rules that settings ask for, and puts them in place.
+//! Redirects the traffic of a workload to its proxy with iptables. It computes the rules from the settings of transparent
+//! proxying, and installs or removes them.
+//!
+//! - `rules` generates the rules in the format of `iptables-restore`, and `exclusions` decides which traffic they skip.
+//! - `machine` reads the facts about the network namespace that the rules depend on.
+//! - `installation` installs the rules. `removal` removes or replaces them, and keeps the rules of other programs.
+//! - `reply_route` sets up the routing that `preserveSourceAddress` needs.
+//! - `programs` finds and runs the iptables programs.
 
 mod exclusions;
 mod installation;

@@ -5,6 +5,9 @@
 //! 2. It fetches the CAs over a connection that it cannot verify yet, and keeps those that the [`JoinToken`] pins.
 //! 3. It sends the join token to a server that these CAs vouch for, and gets a [`Membership`].
 //! 4. It renews the token of the membership with [`keep_renewed`].
+//!
+//! `token` has the join token, `messages` the JSON bodies, `client` the requests, `renewal` the loop of step 4, and `error`
+//! the failures with their remedies.
 
 mod client;
 mod error;

@@ -1,4 +1,5 @@
-//! Single sign-on with OpenID Connect: who the user of a token is, and how people get one.
+//! Single sign-on with OpenID Connect. This crate verifies ID tokens and derives their users, and runs the flows in which
+//! people obtain such a token.
 //!
 //! The credential is the provider's ID token. Browsers and `kumactl` request it through the control plane, so that they need
 //! neither the client secret nor the provider's CA. They keep all state of a sign-in, so any replica can serve any step.
@@ -9,7 +10,7 @@
 //! | `provider` | requests to a provider: discovery, keys, and forms |
 //! | `key_cache` | keeps the keys of a provider current |
 //! | `jwt`, `key_set`, `claims` | without I/O: the parts of a token, its signature, and its user |
-//! | `issuer`, `authenticator` | one trusted issuer, and all of them |
+//! | `issuer`, `authenticator` | one trusted issuer, and the set of all trusted issuers |
 //! | `sign_in`, `messages` | the authorization code flow, the device flow and renewal; the bodies of their routes |
 
 mod authenticator;

@@ -1,5 +1,7 @@
-//! The settings of transparent proxying, used by `kumactl install transparent-proxy` and by the sidecar injector.
-//! Flags take precedence over environment variables, those over files, and files over defaults.
+//! The settings of transparent proxying, which redirects the traffic of a workload to its proxy without changes to the
+//! workload. `kumactl install transparent-proxy` and the sidecar injector read them as [`TproxySettings`].
+//!
+//! Flags take precedence over environment variables, environment variables over files, and files over the defaults.
 
 use std::str::FromStr;
 

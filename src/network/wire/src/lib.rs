@@ -1,4 +1,10 @@
-//! The protocols between control planes, made from the files in `proto/`.
+//! The protobuf messages and gRPC services between a global control plane and its zones, generated from the files in
+//! `proto/`.
+//!
+//! - [`zone_link`] is this project's own protocol.
+//! - [`kds`] is the protocol of Kuma's control planes.
+//! - `bounded` decodes a message only if its number of fields is within a limit, because a short message can otherwise use
+//!   much memory.
 
 mod bounded;
 

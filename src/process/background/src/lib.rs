@@ -1,4 +1,8 @@
-//! What background tasks share: a name in the log, growing pauses between attempts, and a signal when the clock jumps.
+//! Building blocks for long-running background tasks.
+//!
+//! - `task` gives a task a name that appears in the log.
+//! - `backoff` computes exponentially growing pauses between attempts.
+//! - `clock_jumps` detects that the system clock was set or the machine was suspended, which timers do not notice.
 
 mod backoff;
 mod clock_jumps;

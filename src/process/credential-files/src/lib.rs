@@ -1,6 +1,7 @@
-//! The token and the certificate authorities of a client, from files that change while it runs.
+//! Reads a client's token and CA certificates from files that can change while the client runs. See [`CredentialFile`].
 //!
-//! Files are often written in place, as in `kumactl generate … > token`. So a value is replaced only by a complete one.
+//! Such files are often overwritten in place, as in `kumactl generate … > token`, so they can be empty or incomplete for a
+//! moment. The previous value is therefore kept until the file has a complete new one.
 
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,10 @@
-//! The log of `kuma-cp` and `kuma-dp`: Kuma's console format, on standard error or in rotating files.
-//! Also their status in systemd.
+//! Sets up the log of `kuma-cp` and `kuma-dp`, and reports their status to systemd. The log has Kuma's console format, and
+//! goes to standard error or to rotating files.
+//!
+//! - `line` formats a log line, and `spans` adds the fields of the enclosing tracing spans.
+//! - `rate` limits how much each log statement writes, so that no client can fill the disk.
+//! - `rotate` rotates the log file, and deletes old files.
+//! - `systemd_state` tells systemd the state of the process (`sd_notify`).
 
 mod line;
 mod rate;

@@ -3,6 +3,11 @@
 //! Code records events with the macros of the crate `metrics`. State, such as leadership, is read for each [`MetricScrape`]
 //! instead, so its series disappear with it. Either way a metric needs an entry in [`CATALOG`], which gives it its type,
 //! buckets and help text, and its line in `docs/reference/metrics.md`.
+//!
+//! - `catalog` lists all metrics, and `definition` is the type of its entries.
+//! - `registry` keeps the recorded values, with one `series` for each set of labels.
+//! - `scrape` builds the response to one request for metrics.
+//! - `reference` generates the reference page.
 
 mod catalog;
 mod definition;

@@ -1,7 +1,8 @@
-//! Files and directories that other users of the machine can neither read nor prepare.
+//! Creates and opens files and directories that other users of the machine can neither read nor replace.
 //!
-//! In a directory such as `/tmp`, everybody can create a file, a link or a directory before we do, and then gets what we
-//! write. Such paths are refused, by the rule of Linux's optional `fs.protected_regular` and `fs.protected_symlinks`.
+//! In a shared directory such as `/tmp`, another user can create a file, link or directory at our path before we do, and then
+//! read what we write. This crate rejects such paths, by the rules of Linux's optional `fs.protected_regular` and
+//! `fs.protected_symlinks`.
 
 use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Read, Write};

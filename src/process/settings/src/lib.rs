@@ -2,6 +2,12 @@
 //!
 //! Each setting is a typed constant in [`keys`], declared in `table/`: `tree.get(keys::RAFT_NON_VOTING)` is a `bool`. Components
 //! convert the tree to their own structs, and take their `Default` from [`SettingsTree::defaults`].
+//!
+//! - `table` declares every setting with its path, environment variable and default. `setting` has the types of settings.
+//! - `load` reads the configuration file and the environment into a `tree`, the effective configuration as one JSON document.
+//! - `derived` computes the values that depend on several settings.
+//! - `warnings` and `error` report settings that are unknown, removed, without effect or invalid.
+//! - `reference` generates the reference pages.
 
 mod derived;
 mod error;

@@ -1,4 +1,5 @@
-//! The program `kuma-cni`, called by container runtimes; what it does is in the library beside it.
+//! The entry point of the CNI plugin `kuma-cni`, which container runtimes call. Its logic is in the module `plugin` of this
+//! crate's library.
 
 use std::process::ExitCode;
 

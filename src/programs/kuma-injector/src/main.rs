@@ -1,4 +1,8 @@
-//! `kuma-injector`: gives new Pods their sidecar, apart from the control plane.
+//! `kuma-injector` serves the admission webhook that injects sidecars into new Pods, as a program separate from the control
+//! plane.
+//!
+//! - `settings` reads the injector's part of the control plane's settings.
+//! - `diagnostics` serves `/healthy`, `/ready` and `/metrics`.
 
 mod diagnostics;
 mod settings;

@@ -1,7 +1,11 @@
-//! A Kubernetes API server for tests: a real one with its etcd, on free ports of this machine.
+//! Starts a real Kubernetes API server with its etcd for tests, on free ports of this machine.
 //!
-//! There are no nodes and no controllers: Pods stay as they are written, nothing makes endpoints or the default
-//! service account of a namespace, and what an owner leaves behind stays. A test plays those parts itself.
+//! The cluster has no nodes and no controllers. Pods never start, nothing creates endpoints or default service accounts, and
+//! objects are not deleted with their owners. A test that needs these effects produces them itself.
+//!
+//! - `programs` provides the binaries of Kubernetes.
+//! - `credentials` creates the cluster's certificates and keys, and the tokens of its users.
+//! - `shared` lets several test cases use one API server, because starting one is slow.
 
 mod credentials;
 mod programs;

@@ -1,1 +1,1 @@
-//! A control plane whose resources are in Kubernetes; see `tests/it`.
+//! Tests that run `kuma-cp` against a real Kubernetes API server, which stores its resources. The tests are in `tests/it`.

@@ -1,4 +1,9 @@
 //! Tests with real Pods, on a Kubernetes cluster with two nodes on this machine. See docs/develop/testing.md.
+//!
+//! - `cases` has the test cases, with one file for each topic.
+//! - `cluster` starts the cluster in its own Linux namespaces.
+//! - `harness` has the functions with which cases use the running cluster.
+//! - `workload` has the servers and clients that run inside Pods, where this program is started under the name `workload`.
 
 mod cases;
 mod cluster;

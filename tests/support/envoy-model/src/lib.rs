@@ -1,16 +1,20 @@
-//! As much of Envoy's delta xDS client as decides when it answers, what it asks for and what it refuses.
+//! A model of Envoy's delta xDS client. It covers when Envoy responds, which resources it subscribes to, and which it
+//! rejects.
 //!
-//! Tests and the load tool run control planes against it. It does what Envoy 1.40 does:
+//! Tests and the load tool run control planes against this model. It behaves like Envoy 1.40:
 //!
-//! - Once it has started it withholds everything that it has to say about clusters, answers included,
-//!   while a cluster warms. A new or changed cluster warms until endpoints come for it, changed or not,
-//!   and until its secrets are there.
-//! - It asks for endpoints, secrets, routes and filters before it answers the response that made it want them.
-//!   Each filter has a request of its own.
-//! - It asks for listeners when all its first clusters are warm.
-//! - Of a response with clusters or listeners it takes what is good, and refuses the response for the rest.
-//!   A response with a malformed resource changes nothing.
-//! - A listener is refused while another one has its address. Removals of a response come first.
+//! - After startup, Envoy holds back all its requests about clusters, including ACKs, while any cluster is warming. A new or
+//!   changed cluster warms until it has received its endpoints, even unchanged ones, and its secrets.
+//! - Envoy subscribes to endpoints, secrets, routes and filters before it acknowledges the response that refers to them. Each
+//!   filter has its own request.
+//! - Envoy subscribes to listeners when all its initial clusters are warm.
+//! - Envoy applies the valid clusters or listeners of a response, and sends a NACK for the rest. A response with a malformed
+//!   resource changes nothing.
+//! - A listener is rejected while another listener has its address. The removals in a response are applied first.
+//!
+//! `clusters`, `listeners` and `parts` (filters, routes and the runtime layer) hold the resources, and `references` counts
+//! the references between them. `subscriptions` tracks the sent and pending requests, and `message` has the messages without
+//! protobuf.
 
 mod clusters;
 mod listeners;

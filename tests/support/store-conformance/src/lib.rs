@@ -1,10 +1,13 @@
-//! What every backend of [`store::Store`] must do: one suite, run for each.
+//! The conformance test suite that every backend of [`store::Store`] must pass.
 //!
-//! A backend's test file says `store_conformance::suite!(open)`, where `open` is an `async fn` that
-//! gives an empty store and whatever must outlive it (a temporary directory), and gets one test
-//! a rule. [`history::agrees_with_the_model`] runs random histories against a model of 50 lines.
+//! A backend's test file calls `store_conformance::suite!(open)`, which defines one test for each rule. `open` is an `async
+//! fn` that returns an empty store, and anything that must outlive it, such as a temporary directory. A store that mirrors
+//! another system calls `check_mirror!(open)` in a single test instead, because that system is slow to start.
 //!
-//! A store that mirrors another system calls `check_mirror!(open)` in one test, because that system is slow to start.
+//! - `effects`, `guards` and `times` check what transactions do, and `concurrency` checks concurrent writers.
+//! - `feed` and `far_behind` check the change feed, and `paging` checks lists.
+//! - [`history::agrees_with_the_model`] compares the store with the simple reference store in `model`, on random histories.
+//! - `fixture` has the keys and specs that the checks share.
 
 pub mod concurrency;
 pub mod effects;

@@ -1,4 +1,9 @@
-//! What tests of all crates share: waiting for a condition, the length of a run, and reports of skipped tests.
+//! Helpers that the tests of all crates share.
+//!
+//! - `wait` polls for a condition. On a timeout, it reports what was awaited and the last value.
+//! - `length` decides how much work a randomized test does.
+//! - `programs` checks that a program which a test needs is installed.
+//! - `skip` reports tests that cannot run on this machine, so that they are not counted as passed.
 
 mod length;
 mod programs;
