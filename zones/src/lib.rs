@@ -1,17 +1,99 @@
-//! Global control planes and their zones.
+//! Synchronizes resources between a global control plane and its zones.
 //!
-//! `flow` says what is exchanged, as pure functions. `link` is our own protocol between control planes of this
-//! project, `kds` that of Kuma's. `global` serves the zones, `zone` connects to the global control plane.
+//! A *zone* is a control plane that serves the proxies of one cluster or site. The *global control plane* serves no proxies: it
+//! distributes meshes and policies to all zones, and collects their resources. The leader of each zone connects to one replica
+//! (here also called an *instance*) of the global control plane. Connections are never opened in the other direction.
+//!
+//! # What is exchanged
+//!
+//! | direction | content |
+//! |---|---|
+//! | global to zone | Meshes, policies and other resources that were written there, and the Secrets that the zone needs |
+//! | zone to global | the zone's own resources, such as Dataplanes, their insights, MeshServices and policies |
+//! | zone to other zones, through global | MeshServices, MeshZoneAddresses, and policies that a service's owner wrote for its clients |
+//! | questions from global to a zone | Envoy's admin pages, the configuration of a proxy, propagation, faults and other queries |
+//!
+//! The receiver stores a *copy* of each resource. Most copies get a hash of their origin in their name, so that resources from
+//! different zones do not collide. The sender owns (*governs*) its copies: only it may replace or delete them. The receiver validates
+//! each copy. If it rejects one, it keeps the previous version, stores the others, and reports a [`link::RefusedResource`].
+//! [`flow`] has these rules as pure functions.
+//!
+//! # The two protocols
+//!
+//! A zone tries the link first, and falls back to KDS if the server does not implement it. A global control plane serves both on
+//! one port. Both protocols use the rules in [`flow`], and commit through the same [`link::Inbox`].
+//!
+//! | | [`link`] | [`kds`] (Kuma Discovery Service) |
+//! |---|---|---|
+//! | used when | both sides run this project | one side runs Kuma |
+//! | gRPC streams | one for everything | one for each direction, and three for Envoy's admin pages |
+//! | unit of transfer | a transaction of the sender's store | the changes of one kind, as delta xDS |
+//! | after a reconnect | resumes at the stored [`link::Position`] | sends all resources again |
+//! | damaged copies | found by a periodic digest, and repaired | repaired at the next reconnect |
+//! | questions | all | only Envoy's admin pages |
+//!
+//! A *full sync* sends all copies, and the receiver deletes those that it omits. The link needs one when it cannot resume, for
+//! example on the first connection or after a store was restored from a backup.
+//!
+//! # The zone actor
+//!
+//! The global control plane starts one `ZoneActor` (`global/zone_actor.rs`) for each link, after it has authenticated the zone and
+//! both sides have exchanged hello messages. The actor runs on the same threads as the actors of meshes and proxies. Zones that
+//! run Kuma have no actor: each of their streams is a task (see `global/kds_zone.rs`). The zone's own side is a task as well.
+//!
+//! ## State
+//!
+//! | field | purpose |
+//! |---|---|
+//! | `slot` | the zone's entry in [`global::ConnectedZones`], where others read its [`global::ZoneStatus`] and send it questions |
+//! | `inbox` | validates and commits the zone's changes |
+//! | `outgoing` | the bounded queues of acknowledgments and questions to the zone |
+//! | `unanswered` | the changes that the zone has not acknowledged yet |
+//! | `questions` | the questions that the zone has not answered yet |
+//! | `subscription` | the record of this connection, which is written to the ZoneInsight |
+//!
+//! A companion task reads the store's changes through a [`link::Outbox`] and sends them to the zone. It also watches for reasons to
+//! close the link. Both therefore continue while the actor waits for a commit.
+//!
+//! ## Messages
+//!
+//! | message | from | the actor |
+//! |---|---|---|
+//! | `Changes` | the zone | commits them and acknowledges them; it handles nothing else meanwhile |
+//! | `Received` | the zone | records which revision the zone has stored, and which resources it has rejected |
+//! | `Answer` | the zone | collects the pieces of an answer, and passes it to the caller |
+//! | `ZoneReport` | the zone | records the number of replicas and proxies, and the revision that the proxies run |
+//! | `AskedQuestion` | [`global::ConnectedZones::ask`] | forwards the question to the zone |
+//! | `Shipped` | the companion task | records that a revision was sent |
+//! | `EndLink` | the companion task | sends the reason to the zone, and stops |
+//!
+//! Two timers write the ZoneInsight and increment its heartbeat.
+//!
+//! ## Supervision
+//!
+//! The actor lives as long as its connection, and is never restarted. It stops when the stream ends or a commit fails, when the zone's
+//! token expires or is revoked, when another connection of the zone takes over, and when the control plane shuts down. It also stops
+//! to make the zone send rejected resources again, once they fit into the zone's quota.
+//!
+//! Recovery is the zone's job: [`zone::run`] reconnects with exponential backoff, and a new actor resumes from the store. No change
+//! is lost, because the position is committed together with the changes that lead to it. Open questions fail, and the zone's proxies
+//! keep being served from its own store. If a whole instance crashes, [`global::GoneInstances`] marks its zones as disconnected.
+//!
+//! # Directories
 //!
 //! | directory | what it contains |
 //! |---|---|
-//! | `flow` | which resources are sent where, and how they are changed for that: pure functions |
-//! | `link` | the protocol between control planes of this project: sends and receives changes, and remembers the position |
-//! | `kds` | Kuma's protocol, for connections to control planes of Kuma |
-//! | `global` | the side of the global control plane, with an actor for each connected zone |
-//! | `global/admission` | which zones may connect: checks their tokens |
-//! | `zone` | the side of the zone: its leader connects to the global control plane |
-//! | `sim` | tests: a global control plane and three zones under random edits and faults, compared with a model |
+//! | `flow` | pure functions that decide which resources are sent where, build their copies, and validate received copies |
+//! | `link` | this project's protocol: the outbox that sends changes, the inbox that commits them, positions, digests and quotas |
+//! | `kds` | Kuma's protocol: the encoding of resources, and the sending and receiving side of a stream |
+//! | `global` | the server on the global control plane: gRPC services, the zone actor, and the registry of connected zones |
+//! | `global/admission` | authenticates zones, and detects when their tokens expire or are revoked |
+//! | `global/insight` | records connections in ZoneInsights, and finds out which instance holds a zone's connection |
+//! | `zone` | the client in a zone: connects and reconnects, keeps its credentials current, and answers questions |
+//! | `sim` | a test that runs a global control plane and three zones under random edits and faults, and compares them with a model |
+//! | `tests` | tests that connect both sides over gRPC |
+//!
+//! `global` and `zone` do not import each other. Both build on `kds` and `link`; `kds` builds on `link`, and all of them on `flow`.
 
 pub mod flow;
 pub mod global;

@@ -1,8 +1,8 @@
-//! When a zone token expires.
+//! Reports when a zone token expires, and how to replace it.
 
 use model::{Expiry, Key, registry};
 
-/// `None` if the token does not expire.
+/// Reads the expiry from a zone's token; `None` if the token does not expire.
 pub(crate) fn token_expiry(zone: &str, token: &str) -> Option<Expiry> {
     let (issued, expires) = identity::token::validity(token)?;
     let remedy = "run `kumactl generate zone-token` on the global control plane, and write the result to the token file of \

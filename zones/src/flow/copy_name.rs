@@ -1,6 +1,6 @@
-//! Names of copies. A copy must not collide with a resource of the same name from elsewhere, so it is stored under its
-//! display name and a hash of where it comes from. The hash is Kuma's, and short: a name that is made for it can
-//! collide. So the global control plane checks the names of copies from zones.
+//! Names of copies. A copy must not collide with a resource of the same name from another control plane, so it is stored under
+//! its display name plus a hash of its origin. The hash is Kuma's, and it is weak: an attacker can craft a name that collides.
+//! The global control plane therefore checks the names of the copies that zones send.
 
 use std::borrow::Cow;
 
@@ -10,33 +10,33 @@ use model::registry::MESH;
 use model::{Key, Labels};
 use store::State;
 
-/// What stands in the names of keys that sign tokens, and instead of it in a zone, which has the public half only.
-pub(super) const PUBLIC: (&str, &str) = ("-signing-key", "-signing-public-key");
+/// The part of a signing key's name that is replaced in zones, and its replacement. Zones get only the public key.
+pub(super) const PUBLIC_KEY_RENAME: (&str, &str) = ("-signing-key", "-signing-public-key");
 
 /// Why a zone may not use a name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadCopyName {
-    /// The zone sent another name than the one that follows from the labels.
-    #[error("its name must be {expected:?}, which follows from its labels")]
+    /// The name that the zone sent differs from the one that is computed from the labels.
+    #[error("its name must be {expected:?}, which is computed from its labels")]
     Other {
-        /// The right name.
+        /// The name that is computed from the labels.
         expected: String,
     },
-    /// Names that are cut could be those of other resources.
+    /// The display name is too long. Once truncated, it could equal the name of another resource.
     #[error("a name of more than {DISPLAY_NAME_LEN_MAX} bytes cannot be used in other zones")]
     Long,
-    /// Other zones could not keep it apart from a resource of the global control plane.
-    #[error("its name in other zones is that of a resource of the global control plane: rename it")]
+    /// In other zones, the name would collide with that of a resource of the global control plane.
+    #[error("in other zones, its name would collide with a resource of the global control plane: rename it")]
     Reserved,
-    /// Other zones could not keep it apart from a resource of that zone.
-    #[error("its name in other zones could be that of a resource of zone {0:?}: use another namespace")]
+    /// In other zones, the name could collide with that of a resource of the given zone.
+    #[error("in other zones, its name could collide with a resource of zone {0:?}: use another namespace")]
     OfZone(String),
-    /// Zones on Kubernetes could not keep it apart from a resource of that mesh.
-    #[error("its name in other zones is that of a resource of mesh {0:?}: rename it")]
+    /// In zones on Kubernetes, the name would collide with that of a resource of the given mesh.
+    #[error("in other zones, its name would collide with a resource of mesh {0:?}: rename it")]
     OfMesh(String),
 }
 
-/// The name of a copy: the display name with a hash of where the resource comes from.
+/// Computes the name of a copy: the display name plus a hash of its origin. Adds the display name label if it is missing.
 pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
     let display_name = labels.insert_if_absent(DISPLAY_NAME, name).clone();
     let origin: Vec<_> =
@@ -44,11 +44,12 @@ pub(super) fn copy_name(mesh: &str, name: &str, labels: &mut Labels) -> String {
     synced_name(mesh, &display_name, &origin)
 }
 
-/// The names that a resource can have at the global control plane whose copy has this name in a zone. That of a resource
-/// with a very long name is not among them.
+/// Lists the names that the original may have on the global control plane, given the name of its copy in a zone. An original
+/// whose name was so long that it was truncated is not found this way.
 pub fn names_before_copy(copy: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let without_hash = copy.rsplit_once('-').map(|(display_name, _)| display_name.into());
-    let private = copy.contains(PUBLIC.1).then(|| copy.replacen(PUBLIC.1, PUBLIC.0, 1).into());
+    let private =
+        copy.contains(PUBLIC_KEY_RENAME.1).then(|| copy.replacen(PUBLIC_KEY_RENAME.1, PUBLIC_KEY_RENAME.0, 1).into());
     [Some(copy.into()), without_hash, private].into_iter().flatten()
 }
 
@@ -69,11 +70,11 @@ pub(super) fn check_copy_name(key: &Key, labels: &Labels) -> Result<(), BadCopyN
     Ok(())
 }
 
-/// Checks the name of a new copy from a zone against the other meshes of the global control plane. On Kubernetes, the
-/// resources of all meshes share their names.
+/// Checks that the name of a new copy from a zone collides with nothing in the other meshes of the global control plane. On
+/// Kubernetes, resources of different meshes cannot have the same name.
 ///
 /// # Errors
-/// If a resource there has this name in zones, or one of the global control plane would get it.
+/// If another mesh has a resource with this name, or if a global resource of another mesh would get this name in zones.
 pub fn check_other_meshes(key: &Key, labels: &Labels, state: &State) -> Result<(), BadCopyName> {
     let display_name = labels.get(DISPLAY_NAME).map_or(&*key.name, String::as_str);
     let mut others = state.list_kind(MESH).map(|mesh| &*mesh.key.name).filter(|mesh| **mesh != *key.mesh);

@@ -1,8 +1,8 @@
-//! Which kinds flow in which direction.
+//! Which kinds of resources are sent in which direction.
 
 use model::{KdsFlags, Kind, registry};
 
-/// A way between a global control plane and a zone.
+/// The direction in which resources are sent between a global control plane and a zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Direction {
     /// From the global control plane to a zone.
@@ -11,12 +11,12 @@ pub enum Direction {
     ToGlobal,
 }
 
-/// The kinds that flow in a direction, by name.
+/// Lists the kinds that are sent in a direction, sorted by name.
 pub fn kinds(direction: Direction) -> impl Iterator<Item = Kind> {
     registry::KINDS.iter().copied().filter(move |kind| flows(*kind, direction))
 }
 
-/// Whether any resource of the kind flows in a direction.
+/// Whether any resource of this kind is sent in this direction.
 pub fn flows(kind: Kind, direction: Direction) -> bool {
     match direction {
         Direction::ToGlobal => kind.kds.has(KdsFlags::ZONE_TO_GLOBAL),

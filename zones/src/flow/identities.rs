@@ -1,21 +1,22 @@
-//! The identities of a zone's services. Clients in other zones connect to addresses that the zone names, and accept these
-//! identities there. With an identity of another zone, it could lead their calls to workloads of that zone.
+//! Validates the identities that a zone lists for its services. Clients in other zones connect to the addresses that the zone
+//! publishes, and accept these identities there. A zone that listed an identity of another zone could redirect their calls to
+//! workloads of that other zone.
 
 use model::kinds::mesh_service::MeshService;
 use model::registry::{MESH, ZONE};
 use model::spiffe::SpiffeId;
 use model::{Kind, Spec, Violations};
 
-/// Maximum size of the identities of a service, and what each needs beside its text, in bytes. Clients get them once for
-/// each port.
+/// The maximum size of a service's identities in bytes. They count once for each port, because clients get them that often.
 const LEN_MAX: usize = 1 << 20;
+/// The bytes that are counted for each identity in addition to its text.
 const IDENTITY_LEN: usize = 64;
 
-/// The name of a zone that was never given one. Its identities keep this name after it has joined under another.
+/// The default name of a zone. Identities that were issued under it keep it after the zone has joined under another name.
 const UNNAMED_ZONE: &str = "default";
 
-/// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of one that has not
-/// joined yet. `exists` tells whether there is a Mesh or a Zone of a name.
+/// Checks that a service of `zone` has no identity in the default trust domain of another zone, even of a zone that has not
+/// joined yet. `exists` tells whether a Mesh or Zone with the given name exists.
 pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(Kind, &str) -> bool) -> Violations {
     let mut violations = Violations::new();
     let Some(service) = spec.get::<MeshService>() else { return violations };
@@ -34,8 +35,8 @@ pub fn check_identities(mesh: &str, spec: &Spec, zone: &str, exists: impl Fn(Kin
     violations
 }
 
-/// The zone in a default trust domain, `<mesh>.<zone>.mesh.local`. Those of other meshes count too, because meshes can trust
-/// each other.
+/// Extracts the zone from a default trust domain, `<mesh>.<zone>.mesh.local`. The trust domains of other meshes are recognized
+/// too, because meshes can trust each other.
 fn zone_of_domain<'a>(domain: &'a str, mesh: &str, exists: impl Fn(Kind, &str) -> bool) -> Option<&'a str> {
     let both = domain.strip_suffix(".mesh.local")?;
     let in_own_mesh = both.strip_prefix(mesh).and_then(|rest| rest.strip_prefix('.'));

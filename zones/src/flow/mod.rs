@@ -1,7 +1,7 @@
-//! What flows between a global control plane and its zones, and how it is changed on the way.
+//! Decides which resources a global control plane and its zones send to each other, and how they are rewritten on the way.
 //!
-//! Pure functions, shared by both protocols: our own link and KDS. Source: the tables of Kuma's
-//! synchronisation (filters, mappers and prefilters of both sides).
+//! These are pure functions, which both protocols use: our own link and Kuma's KDS. The rules follow the filters, mappers and
+//! prefilters in both sides of Kuma's synchronization.
 
 mod copy_name;
 mod direction;

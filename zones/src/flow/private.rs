@@ -1,17 +1,17 @@
-//! What belongs to one control plane alone.
+//! The Secrets and Configs that never leave their control plane.
 
 use model::kinds::config::CA_UPDATE_FOR_ZONES;
 use model::kinds::secret::{ADMIN_USER_TOKEN, ENVOY_ADMIN_CA, INTER_CP_CA, is_internal};
 use model::{Key, registry};
 
-/// Global secrets that are a control plane's own.
+/// The GlobalSecrets of which each control plane has its own.
 const OWN_SECRETS: [&str; 3] = [ENVOY_ADMIN_CA, ADMIN_USER_TOKEN, INTER_CP_CA];
-/// Beginning of the names of secrets that decide which user tokens are valid; each control plane has its own.
+/// The name prefix of the secrets that decide which user tokens are valid. Each control plane has its own.
 const USER_TOKENS: &str = "user-token-";
 /// The Configs that zones get from the global control plane.
 const SHARED_CONFIGS: [&str; 2] = ["kuma-cluster-id", CA_UPDATE_FOR_ZONES];
 
-/// Whether the resource never leaves its control plane, although its kind flows.
+/// Whether the resource never leaves its control plane, although other resources of its kind are sent.
 pub fn is_private(key: &Key) -> bool {
     if key.kind == registry::CONFIG {
         return !SHARED_CONFIGS.contains(&&*key.name);

@@ -1,7 +1,7 @@
-//! Policies that the owner of a service wrote for its clients in all zones.
+//! Producer policies: those that the owner of a service writes for its clients in all zones.
 //!
-//! Such a policy selects proxies in zones where its author has no rights. So what goes there is cut down to what
-//! concerns the services of the author's zone.
+//! Such a policy selects proxies in zones where its author has no rights. The copy for other zones is therefore reduced to the
+//! parts that concern the services of the author's zone.
 
 use model::labels::{DISPLAY_NAME, NAMESPACE, POLICY_ROLE, ZONE};
 use model::{Resource, Spec, producer};
@@ -9,17 +9,18 @@ use serde_json::{Map, Value};
 
 /// The role of a policy that the owner of a service wrote for all its clients.
 const PRODUCER: &str = "producer";
-/// What such a policy says of calls to the service. Other fields are about the proxies that make the calls.
+/// The fields of a producer policy that describe calls to the service. The other fields configure the calling proxies.
 const FIELDS: [&str; 2] = ["targetRef", "to"];
-/// What its `to` items may refer to, and by which labels.
+/// The kinds that the `to` items of a producer policy may refer to.
 const TARGETS: [&str; 2] = ["MeshService", "MeshHTTPRoute"];
+/// The labels by which those items may select their target.
 const TARGET_LABELS: [&str; 3] = [DISPLAY_NAME, NAMESPACE, ZONE];
 
-/// The spec of a policy of `zone` as other zones get it. `None` when it stays in its zone: it is not a producer's, or it
-/// would have proxies of other zones send requests to something else than services of its zone, or disclose more than
-/// these requests.
+/// Computes the spec that other zones get for a policy of `zone`. Returns `None` if the policy must stay in its zone: it is
+/// not a producer policy, or it would make proxies of other zones send requests to anything but the services of `zone`, or
+/// disclose more than these requests.
 pub(super) fn for_other_zones(policy: &Resource, zone: &str) -> Option<Spec> {
-    // The label alone is not believed, so the rest is checked as well.
+    // The role label alone is not trusted, so the content of the policy is checked as well.
     let namespace = policy.label(NAMESPACE).filter(|_| policy.label(POLICY_ROLE) == Some(PRODUCER))?;
     if producer::stays_in_zone(policy.key.kind) || producer::is_confined(policy) {
         return None;
@@ -46,13 +47,13 @@ fn is_kind(reference: &Value, kinds: &[&str]) -> bool {
     reference.get("kind").and_then(Value::as_str).is_some_and(|kind| kinds.contains(&kind))
 }
 
-/// Adds a label to a reference. False when it wants another value.
+/// Sets a label in a reference. Returns false if the reference already had a different value for it.
 fn pin(labels: &mut Map<String, Value>, label: &str, value: &str) -> bool {
     let given = labels.insert(label.to_owned(), value.into());
     given.is_none_or(|given| given == value || given == "")
 }
 
-/// Has all routes lead to services of the zone. False when one leads elsewhere.
+/// Restricts all backends of routes to the services of the zone. Returns false if a backend refers to anything else.
 fn pin_backends(value: &mut Value, zone: &str) -> bool {
     let pin_backend = |backend: &mut Value| {
         is_kind(backend, &["MeshService"])

@@ -1,4 +1,4 @@
-//! What a control plane takes from the other side.
+//! Decides which copies a control plane accepts from the other side.
 
 use model::crd::KEPT_AS_ANNOTATIONS;
 use model::labels::{self, NAMESPACE, ORIGIN, ORIGIN_ZONE, ZONE};
@@ -9,20 +9,20 @@ use super::direction::{Direction, flows};
 use super::private::is_private;
 use super::resource_copy::ResourceCopy;
 
-/// Why a copy is not taken. The receiver keeps what it has.
+/// Why a copy is rejected. The receiver keeps its previous copy, if it has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// This kind, or this resource, does not flow in this direction.
-    #[error("{0} is not taken from the other control plane")]
+    /// This kind, or this particular resource, is never sent in this direction.
+    #[error("this {0} is not accepted from the other control plane")]
     Foreign(Kind),
-    /// There is a resource of that name which the sender does not govern.
-    #[error("resource already exists: it was created here, delete it to get the one of the other control plane")]
+    /// The receiver has a resource with this name that the sender does not own.
+    #[error("resource already exists: it was created here; delete it to receive the one from the other control plane")]
     Exists,
-    /// Another zone has a resource of that name. The hash in it is short, so somebody can choose a namespace for which it is
-    /// that of another resource.
+    /// Another zone has a resource with this name. The hash in the name is weak, so an attacker can choose a namespace that
+    /// makes it collide with the name of another resource.
     #[error(
-        "zone {zone:?} already has a resource of that name, in namespace {namespace:?}: it can only have been made to keep this \
-         one out. Look who did that, and delete it there, or delete that zone"
+        "zone {zone:?} already has a resource of that name, in namespace {namespace:?}: such a collision can only be \
+         deliberate. Find out who created that resource, and delete it in that zone, or delete the zone"
     )]
     TakenByZone {
         /// The other zone.
@@ -30,25 +30,26 @@ pub enum Refused {
         /// The namespace of the other resource.
         namespace: String,
     },
-    /// It has a name that could be that of another resource.
+    /// The name of the copy could collide with that of another resource.
     #[error(transparent)]
     Name(#[from] BadCopyName),
-    /// It breaks the rules of its kind, as this release knows them.
+    /// The copy fails the validation of its kind in this release.
     #[error("{0}")]
     Invalid(Violations),
 }
 
-/// Whether a resource of a zone is governed by the global control plane, so that it goes when it is gone there.
+/// Whether the global control plane owns a resource that is stored in a zone. The zone deletes such a resource when the global
+/// control plane no longer has it.
 pub fn is_governed_by_global(resource: &Resource) -> bool {
     let kind = resource.key.kind;
     if !flows(kind, Direction::ToZone) || is_private(&resource.key) {
         return false;
     }
-    // A zone cannot write these, or could not once it was federated.
+    // A zone cannot write these resources, at least not since it was federated.
     !kind.kds.has(KdsFlags::PROVIDED_BY_ZONE) || resource.label(ORIGIN).is_some_and(|origin| origin != ORIGIN_ZONE)
 }
 
-/// Whether a resource of the global control plane is governed by this zone.
+/// Whether this zone owns a resource that is stored on the global control plane.
 pub fn is_governed_by_zone(resource: &Resource, zone: &str) -> bool {
     let is_named = || resource.key.name.strip_prefix(zone).is_some_and(|rest| rest.starts_with('.'));
     flows(resource.key.kind, Direction::ToGlobal)
@@ -56,40 +57,40 @@ pub fn is_governed_by_zone(resource: &Resource, zone: &str) -> bool {
         && resource.label(ZONE).map_or_else(is_named, |label| label == zone)
 }
 
-/// Checks a copy from the global control plane. `stored` is what the zone has under its key.
+/// Validates a copy from the global control plane. `stored` is the resource that the zone has under the same key.
 ///
 /// # Errors
-/// [`Refused`]; the zone keeps what it has.
+/// [`Refused`] if the copy is rejected. The zone then keeps `stored`.
 pub fn from_global(copy: &ResourceCopy, stored: Option<&Resource>) -> Result<(), Refused> {
     let kind = copy.key.kind;
     if !flows(kind, Direction::ToZone) || is_private(&copy.key) {
         return Err(Refused::Foreign(kind));
     }
-    // The zone had an identifier of its own before it was federated.
+    // Configs may be overwritten, because the zone had its own cluster ID before it was federated.
     if kind != registry::CONFIG && stored.is_some_and(|stored| !is_governed_by_global(stored)) {
         return Err(Refused::Exists);
     }
     check(copy)
 }
 
-/// Checks a copy from a zone, and makes it say that it comes from there. `stored` is what the global control
-/// plane has under its key.
+/// Validates a copy from a zone, and sets its origin and zone labels to that zone. `stored` is the resource that the global
+/// control plane has under the same key.
 ///
 /// # Errors
-/// [`Refused`]; the global control plane keeps what it has.
+/// [`Refused`] if the copy is rejected. The global control plane then keeps `stored`.
 pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) -> Result<ResourceCopy, Refused> {
     let kind = copy.key.kind;
     if !flows(kind, Direction::ToGlobal) {
         return Err(Refused::Foreign(kind));
     }
     if let Some(stored) = stored.filter(|stored| !is_governed_by_zone(stored, zone)) {
-        return Err(taken_by(stored));
+        return Err(explain_name_conflict(stored));
     }
     copy.labels.insert(ORIGIN.to_owned(), ORIGIN_ZONE.to_owned());
     copy.labels.insert(ZONE.to_owned(), zone.to_owned());
     check_copy_name(&copy.key, &copy.labels)?;
-    check_texts(&copy).into_result().map_err(Refused::Invalid)?;
-    // The stored status would stay otherwise, also one that a thief of the zone's token has sent.
+    check_names_and_labels(&copy).into_result().map_err(Refused::Invalid)?;
+    // Clear the stored status. It would otherwise remain, even if it was sent with a stolen zone token.
     if copy.status.is_none() && stored.is_some_and(|stored| stored.status.is_some()) {
         copy.status = (kind.codec.decode_status)(serde_json::json!({})).ok();
     }
@@ -97,8 +98,8 @@ pub fn from_zone(mut copy: ResourceCopy, zone: &str, stored: Option<&Resource>) 
     Ok(copy)
 }
 
-/// Why a zone does not get the name of this resource, which it does not govern.
-fn taken_by(stored: &Resource) -> Refused {
+/// The error for a zone that wants to overwrite `stored`, which it does not own.
+fn explain_name_conflict(stored: &Resource) -> Refused {
     let label = |label| stored.label(label).unwrap_or_default().to_owned();
     match stored.label(ORIGIN) {
         Some(ORIGIN_ZONE) => Refused::TakenByZone { zone: label(ZONE), namespace: label(NAMESPACE) },
@@ -106,9 +107,9 @@ fn taken_by(stored: &Resource) -> Refused {
     }
 }
 
-/// What a user could not have written in the zone either. The names go to all zones, into configurations of proxies, and
-/// into paths of Kubernetes' API.
-fn check_texts(copy: &ResourceCopy) -> Violations {
+/// Finds names and labels that a user could not have written in the zone either. They must be checked, because they end up in
+/// all zones, in the configuration of proxies, and in paths of the Kubernetes API.
+fn check_names_and_labels(copy: &ResourceCopy) -> Violations {
     let ResourceCopy { key, labels: given, .. } = copy;
     let mut violations = names::check_name(&key.name);
     if key.kind.scope == Scope::Mesh {
@@ -132,8 +133,8 @@ fn check_texts(copy: &ResourceCopy) -> Violations {
     violations
 }
 
-/// Another of the `zones` whose resources could have the name of this copy: the hash in it does not tell where the name of
-/// the zone ends and that of the namespace begins.
+/// Finds another of the `zones` whose resources could get the same name as this copy. The hash concatenates the zone and the
+/// namespace without a separator, so different pairs can have the same hash.
 pub fn looks_like_zone<'a>(
     copy: &ResourceCopy,
     zone: &str,

@@ -1,5 +1,5 @@
-//! Policies for zones that cannot check requests: those of Kuma, and of earlier releases. They drop the fields that they do not
-//! know, which would turn an allow for one path into one for the whole port.
+//! Adapts policies for zones that cannot check individual HTTP requests: zones that run Kuma or an earlier release. Such zones
+//! drop unknown fields, which would turn a rule that allows one path into a rule that allows the whole port.
 
 use model::kinds::matches::{Match, SpiffeIdMatch, SpiffeMatchType};
 use model::kinds::mesh_external_authorization::MeshExternalAuthorization;
@@ -11,7 +11,7 @@ use model::labels::ZONE;
 use model::registry::{MESH_TRAFFIC_PERMISSION, by_name};
 use model::{Resource, Spec};
 
-/// The proxies that the rules for requests in a policy or rollout select. It is empty if there are no such rules.
+/// Lists the targets of the request rules in a policy or rollout. The list is empty if there are no such rules.
 fn list_targets(resource: &Resource) -> Vec<TargetRef> {
     let staged = find_active(resource).into_iter().flat_map(|(rollout, _)| &rollout.policies);
     let staged =
@@ -32,7 +32,8 @@ pub(super) fn has_request_rules(resource: &Resource) -> bool {
     !list_targets(resource).is_empty()
 }
 
-/// What such a zone does instead, with the remedy; `None` if the resource has no rules for requests in this zone.
+/// Explains what a zone that cannot check requests does with this resource, and how to fix that. Returns `None` if the
+/// resource has no request rules for this zone.
 pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<String> {
     let may_select =
         |target: &TargetRef| target.kind != RefKind::MeshGateway && target.label(ZONE).is_none_or(|it| it == zone);
@@ -46,7 +47,7 @@ pub(crate) fn explain_unsupported(resource: &Resource, zone: &str) -> Option<Str
     })
 }
 
-/// A permission as it applies to TCP ports; `None` if nothing is left of it, and for other kinds.
+/// Reduces a MeshTrafficPermission to the form that applies to TCP ports. Returns `None` if no rule remains, and for other kinds.
 pub(super) fn remove_conditions(spec: &Spec) -> Option<Spec> {
     let mut permission = spec.get::<MeshTrafficPermission>()?.clone();
     for conf in permission.rules.iter_mut().map(|rule| &mut rule.default) {
@@ -59,7 +60,8 @@ pub(super) fn remove_conditions(spec: &Spec) -> Option<Spec> {
     if permission.rules.is_empty() { None } else { Spec::from_typed(permission).ok() }
 }
 
-/// These zones refuse the prefix `spiffe://`, so this has one for each character that can start a trust domain.
+/// Builds entries that match every caller. Older zones reject the bare prefix `spiffe://`, so there is one entry for each
+/// character that can start a trust domain.
 fn list_all_callers() -> Vec<PermissionEntry> {
     let prefixes = ('a'..='z').chain('0'..='9').chain(['.', '-', '_']).map(|first| format!("spiffe://{first}"));
     let ids = prefixes.map(|value| SpiffeIdMatch { kind: SpiffeMatchType::Prefix, value });

@@ -1,21 +1,21 @@
-//! A resource on its way.
+//! The copy of a resource that is sent to another control plane.
 
 use model::{Key, Labels, Resource, Spec};
 
 /// A resource as the other control plane stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceCopy {
-    /// Its key there.
+    /// The key of the copy in the receiver's store.
     pub key: Key,
-    /// All its labels.
+    /// All labels of the copy.
     pub labels: Labels,
     pub spec: Spec,
-    /// Its status; `None` when the receiver has a status of its own.
+    /// The status; `None` if the receiver computes its own.
     pub status: Option<Spec>,
 }
 
 impl ResourceCopy {
-    /// Whether a stored resource is already what this copy says.
+    /// Whether `stored` already has the content of this copy, so that no write is needed.
     pub fn equals(&self, stored: &Resource) -> bool {
         self.labels == stored.meta.labels
             && self.spec == stored.spec

@@ -1,17 +1,17 @@
 //! Which Secrets a zone gets. Only users of the global control plane decide that.
 //!
-//! A zone gets the Secrets that resources of the global control plane refer to, and those that a label sends to it. Keys and
-//! lists of revoked tokens are found by their names. References in a zone's own resources do not count: with them it could
-//! read the Secrets that are meant for other zones.
+//! A zone gets the Secrets that resources of the global control plane refer to, and those that a label assigns to it. Signing
+//! keys and lists of revoked tokens are recognized by their names. References in a zone's own resources are ignored: otherwise
+//! the zone could use them to read Secrets that are meant for other zones.
 
 use imbl::OrdMap;
 use model::kinds::references::{is_for_tokens, is_revocation_list, secrets_read_for};
 use model::labels::{ENABLED, KDS_SYNC};
 use model::{Change, Key, Kind, Resource, registry};
 
-use super::origin::{is_kept_back, is_of_global};
+use super::origin::{is_of_global, is_sync_disabled};
 
-/// Beginning of the labels that name the only zones which get a Secret: `zone.kuma.io/east: enabled`.
+/// The prefix of the labels that restrict a Secret to certain zones, as in `zone.kuma.io/east: enabled`.
 const FOR_ZONE: &str = "zone.kuma.io/";
 
 /// How often the resources of the global control plane refer to each Secret. Clones share their data.
@@ -26,19 +26,19 @@ impl SecretReferences {
         references
     }
 
-    /// Follows a change of any resource.
+    /// Updates the counts for a change of any resource.
     pub fn follow(&mut self, change: &Change) {
         self.count(change.before.as_deref(), -1);
         self.count(change.after.as_deref(), 1);
     }
 
-    /// Undoes a change. Several can be undone in any order.
+    /// Reverts [`Self::follow`] for a change. Several changes can be reverted in any order.
     pub fn undo(&mut self, change: &Change) {
         self.count(change.before.as_deref(), 1);
         self.count(change.after.as_deref(), -1);
     }
 
-    /// Whether a resource refers to a Secret.
+    /// Whether any resource refers to this Secret.
     pub fn contains(&self, secret: &Key) -> bool {
         self.0.get(secret).is_some_and(|references| *references > 0)
     }
@@ -51,12 +51,13 @@ impl SecretReferences {
         } else {
             secret.label(KDS_SYNC) == Some(ENABLED) || self.contains(&secret.key)
         };
-        // Keys of dataplane tokens count only as Secrets. Of a GlobalSecret with such a name, zones would get the private half.
+        // Only Secrets count as signing keys of dataplane tokens. A GlobalSecret with such a name would be sent with its
+        // private key.
         secret.key.kind == registry::SECRET && is_for_tokens(name) || is_revocation_list(name) || is_for_zone
     }
 
     fn count(&mut self, resource: Option<&Resource>, by: i64) {
-        let Some(resource) = resource.filter(|resource| is_of_global(resource) && !is_kept_back(resource)) else {
+        let Some(resource) = resource.filter(|resource| is_of_global(resource) && !is_sync_disabled(resource)) else {
             return;
         };
         for secret in secrets_read_for(resource) {
@@ -70,7 +71,7 @@ impl SecretReferences {
     }
 }
 
-/// Whether zones get only what they need of a kind.
+/// Whether the kind is Secret or GlobalSecret. Zones get only those that they need.
 pub(crate) fn is_secret(kind: Kind) -> bool {
     [registry::SECRET, registry::GLOBAL_SECRET].contains(&kind)
 }

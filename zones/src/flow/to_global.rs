@@ -1,4 +1,4 @@
-//! What a zone sends to its global control plane.
+//! Decides which resources a zone sends to its global control plane, and builds their copies.
 
 use std::sync::Arc;
 
@@ -11,21 +11,21 @@ use model::{Key, Resource, Spec, registry};
 use super::copy_name::copy_name;
 use super::direction::{Direction, flows};
 use super::gateways::is_for_gateway;
-use super::origin::is_kept_back;
+use super::origin::is_sync_disabled;
 use super::resource_copy::ResourceCopy;
 
-/// The zone that sends.
+/// The zone that sends resources, with the settings that affect its copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZoneIdentity {
     pub name: Arc<str>,
     /// Labels that begin with one of these are left out (`multizone.zone.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
-    /// Not to Kuma's global control plane, which has no gateways.
+    /// Whether gateways and their policies are sent. False if the global control plane runs Kuma, which has no gateways.
     pub sends_gateways: bool,
 }
 
 impl ZoneIdentity {
-    /// A zone that sends all labels.
+    /// Creates the identity of a zone that sends all labels and its gateways.
     pub fn new(name: &str) -> Self {
         Self { name: name.into(), skipped_labels: Arc::new([]), sends_gateways: true }
     }
@@ -33,11 +33,12 @@ impl ZoneIdentity {
 
 /// The copy of a resource that the global control plane gets; `None` when it gets none.
 pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCopy> {
-    let (key, kind) = (&resource.key, resource.key.kind);
+    let key = &resource.key;
+    let kind = resource.key.kind;
     let is_local = matches!(resource.label(ORIGIN), None | Some(ORIGIN_ZONE));
     if !flows(kind, Direction::ToGlobal)
         || !is_local
-        || is_kept_back(resource)
+        || is_sync_disabled(resource)
         || !zone.sends_gateways && is_for_gateway(resource)
     {
         return None;
@@ -50,7 +51,7 @@ pub fn to_global(resource: &Resource, zone: &ZoneIdentity) -> Option<ResourceCop
     let name = copy_name(&key.mesh, &key.name, &mut labels);
     let spec = if kind == registry::DATAPLANE_INSIGHT { without_heartbeats(resource)? } else { resource.spec.clone() };
     let status = match resource.status::<MeshServiceStatus>().filter(|status| status.endpoints.is_some()) {
-        // They change often, and other zones call the ingress.
+        // Endpoints are left out: they change often, and other zones call the zone ingress instead.
         Some(status) => Spec::from_typed(MeshServiceStatus { endpoints: None, ..status.clone() }).ok(),
         None => resource.status.clone().filter(|_| kind.has_status),
     };
@@ -65,7 +66,7 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
     }
     match (resource.label(ORIGIN), resource.label(ZONE)) {
         (Some(ORIGIN_GLOBAL), None) => display_name(resource).to_owned(),
-        // What comes from another zone has one name everywhere else.
+        // A copy from another zone has the same name on all other control planes.
         (Some(ORIGIN_GLOBAL), Some(_)) => key.name.to_string(),
         _ => {
             let mut labels = resource.meta.labels.clone();
@@ -75,7 +76,7 @@ pub fn name_at_global(resource: &Resource, zone: &str) -> String {
     }
 }
 
-/// An insight that does not change while its proxy only stays connected.
+/// Resets the heartbeat counters of a DataplaneInsight, so that its copy does not change while the proxy merely stays connected.
 fn without_heartbeats(insight: &Resource) -> Option<Spec> {
     let mut insight = insight.spec::<DataplaneInsight>()?.clone();
     insight.subscriptions.iter_mut().for_each(|subscription| subscription.generation = 0);

@@ -1,4 +1,4 @@
-//! What a global control plane sends to a zone.
+//! Decides which resources a global control plane sends to a zone, and builds their copies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use model::kinds::secret::Secret;
 use model::labels::{DISPLAY_NAME, GENERATED_AUTHORITY_ONLY, NAMESPACE, ORIGIN, ORIGIN_GLOBAL, ZONE};
 use model::{KdsFlags, Key, Kind, Labels, Resource, Spec, registry};
 
-use super::copy_name::{PUBLIC, copy_name};
+use super::copy_name::{PUBLIC_KEY_RENAME, copy_name};
 use super::gateways::is_for_gateway;
-use super::origin::{is_kept_back, is_of_global, zone_of};
+use super::origin::{is_of_global, is_sync_disabled, zone_of};
 use super::private::is_private;
 use super::producer_policy::for_other_zones;
 use super::request_rules::{has_request_rules, remove_conditions};
@@ -23,45 +23,47 @@ use super::secrets::{SecretReferences, is_secret};
 
 /// Prefix of the GlobalSecrets that validate zone tokens. Only the global control plane needs them.
 const ZONE_TOKENS: &str = "zone-token-";
-/// Beginning of the names of keys that sign dataplane tokens.
+/// The name prefix of the keys that sign dataplane tokens.
 const DATAPLANE_SIGNING_KEY: &str = "dataplane-token-signing-key";
 
-/// Which keys of dataplane tokens a zone is sent.
+/// Which part of the signing keys for dataplane tokens a zone gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SigningKeys {
-    /// Public halves: the zone verifies tokens of the global control plane, and signs with keys of its own.
+    /// Only the public keys. The zone verifies tokens of the global control plane with them, and signs with its own keys.
     Public,
-    /// Whole keys: Kuma's zones have no others.
+    /// The private keys too. Zones that run Kuma have no other keys.
     Whole,
 }
 
-/// What decides which resources a zone is sent.
+/// The capabilities of a zone, and the settings and state that decide which resources it gets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZonePeer {
     /// Name of the zone.
     pub name: Arc<str>,
-    /// Zones that are disabled: what they wrote is kept from all others.
+    /// The disabled zones. Their resources are not sent to any other zone.
     pub disabled: BTreeSet<Arc<str>>,
-    /// Whether it understands policies that the owner of a service wrote in another zone.
+    /// Whether the zone understands producer policies, which the owner of a service wrote in another zone.
     pub takes_producer_policies: bool,
-    /// Whether it understands HostnameGenerators for MeshMultiZoneServices.
+    /// Whether the zone understands HostnameGenerators for MeshMultiZoneServices.
     pub takes_multi_zone_generators: bool,
-    /// Whether it understands MeshRequestAuthentication, MeshExternalAuthorization, the conditions of permissions, and gateways.
+    /// Whether the zone understands MeshRequestAuthentication, MeshExternalAuthorization, conditions in permissions, and
+    /// gateways.
     pub checks_requests: bool,
-    /// Which keys of dataplane tokens it needs.
+    /// Which part of the signing keys for dataplane tokens the zone gets.
     pub signing_keys: SigningKeys,
     /// The Secrets to which resources of the global control plane refer.
     pub secrets: SecretReferences,
-    /// Whether it gets the other Secrets as well (`multizone.global.kds.sendAllSecrets`).
+    /// Whether the zone also gets the Secrets that nothing refers to (`multizone.global.kds.sendAllSecrets`).
     pub gets_all_secrets: bool,
     /// Labels that begin with one of these are left out (`multizone.global.kds.labels.skipPrefixes`).
     pub skipped_labels: Arc<[String]>,
-    /// See [`Self::name_of_global`]. Copies of other zones with these names are not sent: they would replace them.
+    /// The names that [`Self::name_of_global`] reserves. A copy from another zone with one of these names is not sent, because
+    /// it would overwrite a resource of the global control plane.
     pub names_of_global: OrdSet<(Kind, String)>,
 }
 
 impl ZonePeer {
-    /// A zone of this project.
+    /// Creates the description of a zone that runs this release, with default settings.
     pub fn new(name: &str) -> Self {
         Self {
             name: name.into(),
@@ -77,8 +79,8 @@ impl ZonePeer {
         }
     }
 
-    /// The name in the zone of a resource of the global control plane, if a zone could give that name to its own. That is so if it
-    /// has the labels of a zone or a namespace, as exported policies have.
+    /// The name that a resource of the global control plane gets in the zone, if a resource of a zone could get the same name.
+    /// That can happen if the resource has a zone or namespace label, as exported policies do.
     pub(crate) fn name_of_global(&self, resource: &Resource) -> Option<(Kind, String)> {
         let kind = resource.key.kind;
         let has_origin = || resource.label(ZONE).or(resource.label(NAMESPACE)).is_some();
@@ -94,16 +96,16 @@ impl ZonePeer {
         labels
     }
 
-    /// Whether it can use resources of a kind, and so needs the Secrets that they refer to.
+    /// Whether the zone can use resources of this kind, and therefore needs the Secrets that they refer to.
     pub(crate) fn knows_kind(&self, kind: Kind) -> bool {
         self.checks_requests || kind != registry::MESH_GATEWAY
     }
 
-    /// Whether it may get a copy of the resource.
+    /// Whether the zone may get a copy of the resource.
     pub(crate) fn admits(&self, resource: &Resource) -> bool {
         let kind = resource.key.kind;
         let is_for_zone_tokens = kind == registry::GLOBAL_SECRET && resource.key.name.starts_with(ZONE_TOKENS);
-        if is_kept_back(resource) || is_private(&resource.key) || is_for_zone_tokens {
+        if is_sync_disabled(resource) || is_private(&resource.key) || is_for_zone_tokens {
             return false;
         }
         if is_of_global(resource) {
@@ -119,16 +121,19 @@ impl ZonePeer {
     }
 }
 
-/// The name and the labels of the copy that a zone would get; `None` when it gets none, whatever the spec says.
+/// Computes the name and the labels of the copy that a zone would get. Returns `None` if the zone gets no copy, regardless of
+/// the spec.
 pub(crate) fn name_in_zone(resource: &Resource, zone: &ZonePeer) -> Option<(String, Labels)> {
     if !zone.admits(resource) {
         return None;
     }
-    let (key, kind) = (&resource.key, resource.key.kind);
-    let (mut name, mut labels) = (key.name.to_string(), zone.labels(&resource.meta.labels));
+    let key = &resource.key;
+    let kind = resource.key.kind;
+    let mut name = key.name.to_string();
+    let mut labels = zone.labels(&resource.meta.labels);
     if is_signing_key(key, zone.signing_keys) {
         labels.insert_if_absent(DISPLAY_NAME, &name);
-        name = name.replacen(PUBLIC.0, PUBLIC.1, 1);
+        name = name.replacen(PUBLIC_KEY_RENAME.0, PUBLIC_KEY_RENAME.1, 1);
     }
     if !kind.skip_kds_hash {
         name = copy_name(&key.mesh, &key.name, &mut labels);
@@ -142,11 +147,12 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     if !zone.checks_requests && is_for_gateway(resource) {
         return None;
     }
-    let (key, kind) = (&resource.key, resource.key.kind);
+    let key = &resource.key;
+    let kind = resource.key.kind;
     let is_whole = !kind.is_policy || is_of_global(resource);
     let mut spec = if is_whole { resource.spec.clone() } else { for_other_zones(resource, zone_of(resource))? };
     if is_signing_key(key, zone.signing_keys) {
-        spec = public_half(&spec)?;
+        spec = to_public_key(&spec)?;
     }
     if !zone.checks_requests && has_request_rules(resource) {
         spec = remove_conditions(&spec)?;
@@ -162,7 +168,8 @@ pub fn to_zone(resource: &Resource, zone: &ZonePeer) -> Option<ResourceCopy> {
     Some(ResourceCopy { key: Key::new(kind, &key.mesh, &name), labels, spec, status })
 }
 
-/// A zone gets a rollout only while it has proxies in its stages, and nothing about its progress.
+/// Builds the status of a rollout's copy. A zone gets a rollout only while its stages contain proxies of that zone, and never
+/// learns its progress.
 fn copy_stages(rollout: &Resource, zone: &ZonePeer) -> Option<Spec> {
     let (_, status) = find_active(rollout)?;
     let members = [(zone.name.to_string(), status.members.get(&*zone.name)?.clone())].into();
@@ -196,8 +203,9 @@ fn is_signing_key(key: &Key, keys_of_dataplanes: SigningKeys) -> bool {
         && keys_of_dataplanes == SigningKeys::Public
 }
 
-/// A secret with the public half of its key. `None` when it holds no key: then it stays, whatever it is.
-fn public_half(spec: &Spec) -> Option<Spec> {
+/// Replaces the private key in a Secret by its public key. Returns `None` if the Secret holds no valid key, so that its
+/// content is never sent.
+fn to_public_key(spec: &Spec) -> Option<Spec> {
     let public = RsaPublicKey::from_private(spec.get::<Secret>()?.bytes()).ok()?;
     Spec::from_typed(Secret::new(public.to_pem())).ok()
 }

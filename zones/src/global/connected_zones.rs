@@ -21,58 +21,60 @@ use crate::link::{RefusedResource, SentRevisions, is_same_store};
 /// How many questions may wait for a zone.
 const QUESTIONS_MAX: usize = 64;
 
-/// How a zone does, as the instance knows that holds its connection.
+/// The status of a zone, as seen by the instance that holds its connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ZoneStatus {
-    /// Version of its control plane.
+    /// The version of the zone's control plane.
     pub version: String,
-    /// Replicas of its control plane.
+    /// The number of replicas of the zone's control plane.
     pub replicas: u32,
-    /// Proxies that are connected to them.
+    /// The number of proxies that are connected to these replicas.
     pub proxies: u32,
-    /// The last revision of this control plane with something for the zone.
+    /// The latest revision of this control plane that had changes for the zone.
     pub sent: u64,
-    /// The last of these that the zone has stored.
+    /// The latest of these revisions that the zone has stored.
     pub received: u64,
-    /// The last of these that all its proxies run.
+    /// The latest of these revisions that all proxies of the zone run.
     pub acknowledged: u64,
-    /// How many revisions with something for the zone it has not stored yet.
+    /// How many revisions with changes for the zone it has not stored yet.
     pub behind: u64,
-    /// Resources that the zone did not take of this control plane.
+    /// The resources of this control plane that the zone has rejected.
     pub refused_by_zone: Vec<RefusedResource>,
-    /// Resources of the zone that this control plane did not take.
+    /// The resources of the zone that this control plane has rejected.
     pub refused_by_global: Vec<RefusedResource>,
     /// See [`crate::flow::ZonePeer::checks_requests`].
     #[serde(skip)]
     pub checks_requests: bool,
-    /// The token of a zone of Kuma. Other zones report theirs, because they know whether it was renewed.
+    /// When the token expires, for a zone that runs Kuma. Other zones report the expiry themselves, because they know whether
+    /// the token was renewed.
     #[serde(skip)]
     pub token: Option<Expiry>,
 }
 
-/// A question, and where its answer goes.
+/// A question to a zone, with the channel for its answer.
 #[derive(Debug)]
 pub(super) struct AskedQuestion {
     pub(super) question: Question,
     pub(super) reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
 }
 
-/// The zones that are connected to this instance. Clones share them.
+/// The registry of the zones that are connected to this instance. Clones share the same registry.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectedZones {
     zones: Arc<Mutex<BTreeMap<Arc<str>, ConnectedZone>>>,
-    /// Zones of Kuma answer on streams of their own, which may end at other instances than the rest.
+    /// Zones that run Kuma answer admin questions on separate streams, which may connect to other instances than their main
+    /// stream.
     admin_streams: Arc<Mutex<AdminStreams>>,
     pub(super) lockouts: Arc<Lockouts>,
 }
 
-/// Who answers, by zone and stream.
+/// The queue of questions for each admin stream, by zone and stream.
 type AdminStreams = BTreeMap<(Arc<str>, AdminStream), mpsc::Sender<AskedQuestion>>;
 
 #[derive(Clone, Debug)]
 struct ConnectedZone {
-    /// Identifier of the zone's store; none of a zone of Kuma.
+    /// The identifier of the zone's store; `None` for a zone that runs Kuma.
     store: Option<String>,
     status: watch::Sender<ZoneStatus>,
     sent: watch::Sender<SentRevisions>,
@@ -80,25 +82,30 @@ struct ConnectedZone {
     closing: CancellationToken,
 }
 
-/// The place of a zone that is connected; it is free again when this is dropped.
+/// The registration of a connected zone in [`ConnectedZones`]. Dropping it unregisters the zone.
 #[derive(Debug)]
 pub(super) struct ZoneSlot {
     zones: ConnectedZones,
     pub(super) zone: Arc<str>,
     pub(super) status: watch::Sender<ZoneStatus>,
-    /// Which revisions of this control plane have something for it.
+    /// Which revisions of this control plane had changes for the zone.
     pub(super) sent: watch::Sender<SentRevisions>,
-    /// Cancelled when another connection of the zone took the place.
+    /// Cancelled when a newer connection of the same zone replaces this one.
     pub(super) closing: CancellationToken,
 }
 
 impl ConnectedZones {
-    /// Gives a zone its place. An earlier connection of the same zone is closed: its leader has changed. `None`
-    /// when another zone has the same name. Zones of Kuma cannot be told apart, so their earlier connection must end
-    /// by itself.
-    pub(super) fn enter(&self, zone: &str, store: Option<&str>) -> Option<(ZoneSlot, mpsc::Receiver<AskedQuestion>)> {
+    /// Registers the connection of a zone. An earlier connection with the same store is closed, because the zone's leader has
+    /// changed. Returns `None` if a different zone with the same name is connected. Zones that run Kuma name no store and
+    /// cannot be told apart, so they are rejected until their earlier connection has ended.
+    pub(super) fn register(
+        &self,
+        zone: &str,
+        store: Option<&str>,
+    ) -> Option<(ZoneSlot, mpsc::Receiver<AskedQuestion>)> {
         let zone: Arc<str> = zone.into();
-        let (status, sent) = (watch::Sender::new(ZoneStatus::default()), watch::Sender::default());
+        let status = watch::Sender::new(ZoneStatus::default());
+        let sent = watch::Sender::default();
         let (questions, questions_receiver) = mpsc::channel(QUESTIONS_MAX);
         let closing = CancellationToken::new();
         let mut zones = self.lock();
@@ -118,13 +125,17 @@ impl ConnectedZones {
         Some((ZoneSlot { zones: self.clone(), zone, status, sent, closing }, questions_receiver))
     }
 
-    /// Whether a zone is connected here by the link, and so is no zone of Kuma.
+    /// Whether a zone is connected to this instance by the link protocol, and therefore does not run Kuma.
     pub(super) fn is_linked(&self, zone: &str) -> bool {
         self.lock().get(zone).is_some_and(|entry| entry.store.is_some())
     }
 
-    /// Gives the place of a stream on which a zone of Kuma answers. `None` when there is such a stream.
-    pub(super) fn enter_admin(&self, zone: &str, stream: AdminStream) -> Option<mpsc::Receiver<AskedQuestion>> {
+    /// Registers an admin stream of a zone that runs Kuma. Returns `None` if the zone already has this stream open.
+    pub(super) fn register_admin_stream(
+        &self,
+        zone: &str,
+        stream: AdminStream,
+    ) -> Option<mpsc::Receiver<AskedQuestion>> {
         let (questions, questions_receiver) = mpsc::channel(QUESTIONS_MAX);
         let mut streams = self.admin_streams.lock().unwrap_or_else(PoisonError::into_inner);
         streams.retain(|_, questions| !questions.is_closed());
@@ -135,25 +146,25 @@ impl ConnectedZones {
         Some(questions_receiver)
     }
 
-    /// Changes what is shown of a zone, if it is connected.
-    pub(super) fn note(&self, zone: &str, change: impl FnOnce(&mut ZoneStatus)) {
+    /// Updates the status of a zone, if it is connected.
+    pub(super) fn update_status(&self, zone: &str, change: impl FnOnce(&mut ZoneStatus)) {
         if let Some(entry) = self.lock().get(zone) {
             entry.status.send_modify(change);
         }
     }
 
-    /// The zones that this instance refuses.
+    /// Reports the zones that this instance rejects because of their tokens.
     pub fn lockouts(&self, state: &State) -> Vec<Unapplied> {
         self.lockouts.report(|zone| state.spec(&ZoneInsight::key(&zone.name)).is_some_and(ZoneInsight::is_online))
     }
 
-    /// How each connected zone does.
+    /// The status of each connected zone, by name.
     pub fn status(&self) -> BTreeMap<String, ZoneStatus> {
         self.lock().iter().map(|(zone, entry)| (zone.to_string(), entry.status.borrow().clone())).collect()
     }
 
-    /// How a connected zone does, now and later, and which revisions have something for it. That is not known of a
-    /// zone of Kuma.
+    /// Subscribes to the revisions that had changes for a connected zone, and to its status. The revisions are `None` for a
+    /// zone that runs Kuma.
     pub(super) fn watch(
         &self,
         zone: &str,
@@ -163,19 +174,19 @@ impl ConnectedZones {
         Some((entry.store.is_some().then(|| entry.sent.subscribe()), entry.status.subscribe()))
     }
 
-    /// Asks a zone.
+    /// Sends a question to a zone, and waits for the body of its answer.
     ///
     /// # Errors
     /// When the zone is not connected to this instance, or cannot answer.
     pub async fn ask(&self, zone: &str, question: Question) -> Result<Vec<u8>, QuestionError> {
         let not_connected = || QuestionError::NotConnected(zone.to_owned());
-        let questions = self.who_answers(zone, &question).ok_or_else(not_connected)?;
+        let questions = self.find_question_queue(zone, &question).ok_or_else(not_connected)?;
         let (reply, answer) = oneshot::channel();
         questions.send(AskedQuestion { question, reply }).await.map_err(|_| not_connected())?;
         answer.await.map_err(|_| not_connected())?.map(|answer| answer.body)
     }
 
-    fn who_answers(&self, zone: &str, question: &Question) -> Option<mpsc::Sender<AskedQuestion>> {
+    fn find_question_queue(&self, zone: &str, question: &Question) -> Option<mpsc::Sender<AskedQuestion>> {
         if let Question::Admin(AdminQuestion { page: Some(page), .. }) = question
             && !self.is_linked(zone)
         {
@@ -196,7 +207,7 @@ impl ConnectedZones {
 impl Drop for ZoneSlot {
     fn drop(&mut self) {
         let mut zones = self.zones.lock();
-        // A cancelled slot belongs to a later connection by now.
+        // If this slot was cancelled, the entry already belongs to a newer connection.
         if !self.closing.is_cancelled() {
             zones.remove(&self.zone);
         }
@@ -211,10 +222,10 @@ mod tests {
     fn only_the_same_zone_takes_the_place_of_an_earlier_connection() {
         let zones = ConnectedZones::default();
         // The second word differs between the replicas of a zone on Kubernetes.
-        let earlier = zones.enter("east", Some("its-store 1")).unwrap().0;
-        assert!(zones.enter("east", Some("another-store 1")).is_none() && zones.enter("east", None).is_none());
+        let earlier = zones.register("east", Some("its-store 1")).unwrap().0;
+        assert!(zones.register("east", Some("another-store 1")).is_none() && zones.register("east", None).is_none());
         assert!(!earlier.closing.is_cancelled() && zones.is_linked("east"));
-        let later = zones.enter("east", Some("its-store 2")).unwrap().0;
+        let later = zones.register("east", Some("its-store 2")).unwrap().0;
         assert!(earlier.closing.is_cancelled());
         drop(earlier);
         assert_eq!(zones.status().len(), 1);

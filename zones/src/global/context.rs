@@ -1,4 +1,4 @@
-//! What the connections of all zones share.
+//! The state that the connections of all zones share on the global control plane.
 
 use std::sync::Arc;
 
@@ -12,14 +12,15 @@ use tonic::{Request, Status};
 
 use super::admission::{Refusals, ZoneCredential, ZoneRefused};
 use super::connected_zones::ConnectedZones;
-use super::insight::{GlobalInstances, Holder, disconnected, is_held_elsewhere};
+use super::insight::{GlobalInstances, Holder, is_held_elsewhere, record_disconnect};
 use super::settings::GlobalSettings;
 use super::subscription::Subscription;
 
-/// Zones of Kuma have six open calls. Those of a former leader may still be open when it has another one.
+/// The maximum number of open calls per zone and token. A zone that runs Kuma has six, and those of its previous leader may
+/// still be open when the next leader connects.
 const CALLS_MAX: usize = 32;
 
-/// What the connections of all zones share.
+/// The store, settings and limits that the connections of all zones share.
 pub(crate) struct GlobalContext {
     pub(super) store: Arc<dyn Store>,
     pub(super) settings: GlobalSettings,
@@ -33,12 +34,12 @@ pub(crate) struct GlobalContext {
     draining: CancellationToken,
     refusals: Refusals,
     calls: OpenCalls,
-    /// Streams on which zones of Kuma send their resources.
+    /// Counts the streams on which zones that run Kuma send their resources. Each zone may have one.
     senders: OpenCalls,
 }
 
 impl GlobalContext {
-    /// For connections until `draining` is cancelled. Called on a tokio runtime.
+    /// Creates the context. Connections are served until `draining` is cancelled. Must be called on a tokio runtime.
     pub(crate) fn new(
         store: Arc<dyn Store>,
         settings: GlobalSettings,
@@ -62,7 +63,7 @@ impl GlobalContext {
         })
     }
 
-    /// Finds out who makes a call, before any message of it is read, and adds the [`ZoneCredential`] to it.
+    /// Authenticates a call before any of its messages is read, and adds the [`ZoneCredential`] to its extensions.
     pub(crate) fn admit(&self, mut call: Request<()>) -> Result<Request<()>, Status> {
         let state = self.store.snapshot();
         let admitted =
@@ -78,19 +79,20 @@ impl GlobalContext {
         Ok(call)
     }
 
-    /// Writes that a connection has ended, in a task of its own.
-    pub(super) fn note_disconnect(&self, zone: &Arc<str>, subscription: Subscription) {
+    /// Records the end of a connection in the ZoneInsight, in a background task.
+    pub(super) fn record_disconnect(&self, zone: &Arc<str>, subscription: Subscription) {
         let kept = self.settings.subscriptions_max;
-        self.runtime.spawn(disconnected(Arc::clone(&self.store), Arc::clone(zone), subscription, kept));
+        self.runtime.spawn(record_disconnect(Arc::clone(&self.store), Arc::clone(zone), subscription, kept));
     }
 
-    /// Lets a zone of Kuma send its resources. Another zone of the same name would delete those of the first one.
-    pub(super) fn let_send(&self, zone: &str) -> Result<OpenCall, Status> {
+    /// Reserves the one stream on which a zone that runs Kuma may send its resources. A second zone with the same name would
+    /// delete the resources of the first.
+    pub(super) fn reserve_send_stream(&self, zone: &str) -> Result<OpenCall, Status> {
         self.senders.open(zone).ok_or_else(|| self.refuse_name(zone))
     }
 
-    /// Refuses a zone while another instance of this control plane holds a connection of a zone of this name.
-    pub(super) async fn refuse_second(&self, zone: &str, holder: Holder) -> Result<(), Status> {
+    /// Rejects a zone if another instance of this control plane holds a connection with the same zone name.
+    pub(super) async fn refuse_if_held_elsewhere(&self, zone: &str, holder: Holder) -> Result<(), Status> {
         let own = &self.settings.instance_id;
         match is_held_elsewhere(&*self.store, &*self.instances, own, zone, holder).await {
             true => Err(self.refuse_name(zone)),
@@ -98,22 +100,22 @@ impl GlobalContext {
         }
     }
 
-    /// Refuses a zone because there is another one of its name.
+    /// Rejects a zone because another zone with the same name is connected.
     pub(super) fn refuse_name(&self, zone: &str) -> Status {
         self.refuse(ZoneRefused::NameTaken { zone: zone.to_owned() })
     }
 
-    /// Logs why a zone is refused, and returns the status for it.
+    /// Logs why rejected a connection from a zone, and returns the status for it.
     pub(super) fn refuse(&self, refused: ZoneRefused) -> Status {
         self.refusals.log(&refused);
         refused.into()
     }
 
-    /// Waits until streams of a zone must end, and returns the status for it: this control plane stops, or the zone's
-    /// token is no longer valid.
+    /// Waits until the streams of a zone must be closed, because this control plane shuts down or the zone's token is no
+    /// longer valid. Returns the gRPC status to close them with.
     pub(super) async fn end(&self, credential: &ZoneCredential) -> Status {
         tokio::select! {
-            () = self.draining.cancelled() => Status::unavailable("the global control plane shuts down"),
+            () = self.draining.cancelled() => Status::unavailable("the global control plane is shutting down"),
             refused = credential.end(&*self.store) => self.refuse(refused),
         }
     }

@@ -1,4 +1,4 @@
-//! Writes what is known of a zone into its ZoneInsight.
+//! Records the connections of a zone in its ZoneInsight.
 
 mod gone_instances;
 mod holder;
@@ -18,42 +18,44 @@ pub use gone_instances::{GlobalInstances, GoneInstances, LiveInstances};
 pub(super) use holder::{Holder, connection_holder, has_link, is_held_elsewhere, resource_holder};
 pub(super) use open_entry::OpenEntry;
 
-/// How often a write is tried again when somebody else wrote the insight meanwhile.
+/// How many times a write is attempted while it conflicts with other writes of the same ZoneInsight.
 const TRIES_MAX: usize = 10;
 
 /// Why an insight could not be written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum InsightError {
-    /// The store did not take it.
+    /// The store did not commit the write.
     #[error(transparent)]
     Commit(#[from] CommitError),
-    /// It could not be encoded.
+    /// The ZoneInsight could not be encoded.
     #[error(transparent)]
     Encoding(#[from] serde_json::Error),
-    /// The control plane stops.
+    /// The task that writes did not finish, for example because the control plane is shutting down.
     #[error(transparent)]
     Ended(#[from] tokio::task::JoinError),
 }
 
-/// Writes a new connection, and creates the Zone if it does not exist. The caller keeps the entry when nothing can cancel it any more.
-pub(super) async fn connected(
+/// Records a new connection, and creates the Zone if it does not exist. The caller must call [`OpenEntry::keep`] as soon as
+/// the setup of the connection can no longer be cancelled.
+pub(super) async fn record_connect(
     store: &Arc<dyn Store>,
     zone: &str,
     subscription: &mut Subscription,
     kept: usize,
 ) -> Result<OpenEntry, InsightError> {
-    let (opened, id) = (subscription.clone(), subscription.id().to_owned());
+    let opened = subscription.clone();
+    let id = subscription.id().to_owned();
     let close = move |insight: &mut ZoneInsight| {
         for own in insight.subscriptions.iter_mut().filter(|own| own.id == id && own.is_online()) {
             own.disconnect_time = Some(Timestamp::now().into());
         }
     };
-    let entry = OpenEntry::write(store, zone, move |insight| opened.show(insight, kept), close).await?;
-    subscription.written();
+    let entry = OpenEntry::write(store, zone, move |insight| opened.apply_to(insight, kept), close).await?;
+    subscription.mark_written();
     Ok(entry)
 }
 
-/// Writes what changed of a connection. Nothing happens when the Zone was deleted.
+/// Writes the current state of a connection. Does nothing if the Zone was deleted.
 pub(super) async fn update(
     store: &dyn Store,
     zone: &str,
@@ -61,32 +63,37 @@ pub(super) async fn update(
     kept: usize,
 ) -> Result<(), InsightError> {
     const ROUNDS_MAX: usize = 10;
-    edit_with_retries(store, zone, ROUNDS_MAX, |insight| subscription.show(insight, kept)).await?;
-    subscription.written();
+    edit_with_retries(store, zone, ROUNDS_MAX, |insight| subscription.apply_to(insight, kept)).await?;
+    subscription.mark_written();
     Ok(())
 }
 
-/// Writes that a connection has ended, if the insight still has it.
-pub(super) async fn disconnected(store: Arc<dyn Store>, zone: Arc<str>, mut subscription: Subscription, kept: usize) {
+/// Records that a connection has ended, if the ZoneInsight still lists it.
+pub(super) async fn record_disconnect(
+    store: Arc<dyn Store>,
+    zone: Arc<str>,
+    mut subscription: Subscription,
+    kept: usize,
+) {
     subscription.close(Timestamp::now());
     let change = |insight: &mut ZoneInsight| {
         if insight.subscriptions.iter().any(|shown| shown.id == subscription.id()) {
-            subscription.show(insight, kept);
+            subscription.apply_to(insight, kept);
         }
     };
     close(&*store, &zone, change).await;
 }
 
-/// Writes the end of a call, and tries that for some minutes. Until then other instances refuse the zone.
+/// Records the end of a call, and retries for about ten minutes. Until the write succeeds, other instances reject the zone.
 async fn close(store: &dyn Store, zone: &str, change: impl Fn(&mut ZoneInsight)) {
     const ROUNDS_MAX: usize = 1200;
     if let Err(error) = edit_with_retries(store, zone, ROUNDS_MAX, change).await {
-        tracing::warn!(zone, %error, "could not write that a call of a zone ended");
+        tracing::warn!(zone, %error, "could not record the end of a zone's stream in its ZoneInsight");
     }
 }
 
-/// Changes an existing insight, with pauses after failures. Other calls with the token of the zone can make a write fail, but their budget
-/// lets them do that only in bursts.
+/// Changes an existing ZoneInsight, and retries after a pause. Other calls with the zone's token can make a write conflict,
+/// but their rate limit allows that only in bursts.
 async fn edit_with_retries(
     store: &dyn Store,
     zone: &str,
@@ -114,16 +121,16 @@ pub(super) async fn until_replaced(store: &dyn Store, zone: &str, subscription: 
             return;
         }
     }
-    // The store has stopped, and with it everything else.
+    // The store has stopped, so the control plane is shutting down.
     std::future::pending().await
 }
 
-/// What to do when there is no Zone.
+/// What [`edit`] does if the Zone does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Missing {
-    /// It is created.
+    /// Create the Zone.
     Create,
-    /// Nothing is written: it was deleted.
+    /// Write nothing, because the Zone was deleted.
     Skip,
 }
 
@@ -136,7 +143,7 @@ pub(super) async fn edit(
 ) -> Result<(), InsightError> {
     let mut tries = 0;
     loop {
-        let Some(txn) = transaction(&store.snapshot(), zone, missing, &change)? else { return Ok(()) };
+        let Some(txn) = build_transaction(&store.snapshot(), zone, missing, &change)? else { return Ok(()) };
         tries += 1;
         match store.commit(txn).await {
             Ok(_) => return Ok(()),
@@ -146,7 +153,7 @@ pub(super) async fn edit(
     }
 }
 
-fn transaction(
+fn build_transaction(
     state: &State,
     zone: &str,
     missing: Missing,

@@ -1,4 +1,4 @@
-//! The gRPC service on which zones of Kuma answer questions for the admin API of their Envoys.
+//! The KDS service through which zones that run Kuma answer requests for the admin API of their Envoys, and send health checks.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::admission::ZoneCredential;
 use super::connected_zones::AskedQuestion;
 use super::context::GlobalContext;
 use super::insight::{self, Missing};
-use super::kds_sync_service::{StreamField, note_stream, zone_of_kuma};
+use super::kds_sync_service::{StreamField, admit_kuma_zone, record_stream};
 use super::questions::Questions;
 use crate::kds::{self, AdminAnswer, AdminRequest, AdminResponse, QUEUE_LEN_MAX, StreamEnd};
 
@@ -42,9 +42,11 @@ struct AdminService {
 type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 impl AdminService {
-    /// Each call writes the ZoneInsight. For a zone that has a link at another instance, that would keep its heartbeats from being written.
+    /// Rejects a call if the zone has a link to any instance. Each call writes the ZoneInsight, which could keep the
+    /// heartbeats of that link from being written.
     fn admit<T>(&self, request: &Request<T>) -> Result<ZoneCredential, Status> {
-        let (credential, state) = (zone_of_kuma(&self.context, request)?, self.context.store.snapshot());
+        let credential = admit_kuma_zone(&self.context, request)?;
+        let state = self.context.store.snapshot();
         if state.spec(&ZoneInsight::key(&credential.zone)).is_some_and(insight::has_link) {
             return Err(self.context.refuse_name(&credential.zone));
         }
@@ -57,15 +59,16 @@ impl AdminService {
         field: StreamField,
     ) -> Result<Response<Requests<Q>>, Status> {
         let credential = self.admit(&request)?;
-        let questions = self.context.connected.enter_admin(&credential.zone, Q::STREAM);
+        let questions = self.context.connected.register_admin_stream(&credential.zone, Q::STREAM);
         let questions = questions.ok_or_else(|| self.context.refuse_name(&credential.zone))?;
-        note_stream(&self.context, &credential, field).await?.keep();
+        record_stream(&self.context, &credential, field).await?.keep();
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
-        let (context, span) = (Arc::clone(&self.context), credential.span());
+        let context = Arc::clone(&self.context);
+        let span = credential.span();
         let stream = async move {
             tokio::select! {
                 () = ask::<Q, R>(questions, credential.rate_limited(request.into_inner()), &requests) => {}
-                // The zone may have gone, or not read.
+                // Ignore a failure: the zone may have disconnected or stopped reading.
                 why = context.end(&credential) => drop(requests.try_send(Err(why))),
             }
         };
@@ -74,7 +77,7 @@ impl AdminService {
     }
 }
 
-/// Asks a zone until its stream ends.
+/// Forwards questions to a zone, and its answers back, until the stream ends.
 async fn ask<Q: AdminRequest, R: AdminResponse>(
     mut questions: mpsc::Receiver<AskedQuestion>,
     mut responses: impl Stream<Item = Result<R, Status>> + Unpin,
@@ -84,7 +87,7 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
     loop {
         tokio::select! {
             asked = questions.recv() => {
-                // As long as this runs there is a sender.
+                // The registry keeps a sender for as long as this loop runs.
                 let Some(AskedQuestion { question, reply }) = asked else { return };
                 let request = open.ask(question, reply);
                 let id = request.id;
@@ -94,14 +97,14 @@ async fn ask<Q: AdminRequest, R: AdminResponse>(
                 };
                 match request.map(|request| kds::send(requests, Ok(request))) {
                     Some(Ok(())) => {}
-                    Some(Err(StreamEnd::Unread)) => open.refuse(id, "the zone does not read its questions"),
+                    Some(Err(StreamEnd::Unread)) => open.refuse(id, "the zone is not reading requests, and its queue is full"),
                     Some(Err(_)) | None => return,
                 }
             }
             response = responses.next() => {
                 let Some(Ok(response)) = response else { return };
                 let (id, page) = response.read();
-                // What nobody asked, or nobody waits for any more, is dropped.
+                // Drop answers that match no question, or that nobody waits for any more.
                 let Ok(id) = id.parse() else { continue };
                 let say = |outcome| Answer { id, outcome: Some(outcome) };
                 match page {
@@ -153,11 +156,11 @@ impl GlobalKdsService for AdminService {
         let change = |insight: &mut ZoneInsight| {
             insight.health_check = Some(HealthCheck { time });
         };
-        // It may come before the streams of the zone.
+        // A health check may arrive before the zone has opened its streams, so the Zone is created here too.
         if let Err(error) = insight::edit(&*self.context.store, &zone, Missing::Create, change).await {
-            tracing::warn!(zone, %error, "could not write the health check of a zone");
+            tracing::warn!(zone, %error, "could not record the health check of a zone in its ZoneInsight");
         }
-        // Dead connections are noticed by pings, so the zone may call as seldom as it likes.
+        // HTTP/2 pings detect dead connections, so no interval is requested from the zone.
         Ok(Response::new(ZoneHealthCheckResponse { interval: None }))
     }
 }

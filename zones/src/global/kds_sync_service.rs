@@ -1,4 +1,4 @@
-//! The gRPC service by which zones of Kuma exchange resources with this control plane.
+//! The KDS service through which zones that run Kuma exchange resources with this control plane.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use super::context::GlobalContext;
 use super::insight::{self, OpenEntry};
 use super::kds_zone::{KdsZone, replace_refused};
 use super::services::caller;
-use super::subscription::{check_introduction, stream_place};
+use super::subscription::{build_stream_entry, check_introduction};
 use crate::flow::{Direction, SigningKeys, ZonePeer};
 use crate::kds::{
     self, Answered, HASH_SUFFIX, MULTI_ZONE_GENERATORS, NodeMetadata, PRODUCER_POLICIES, Publisher, QUEUE_LEN_MAX,
@@ -31,7 +31,7 @@ use crate::kds::{
 };
 use crate::link::{Inbox, Receiver};
 
-/// Name of a global control plane on a stream.
+/// The identifier of a global control plane in KDS responses.
 const IDENTIFIER: &str = "global";
 
 pub(super) fn service(context: Arc<GlobalContext>) -> KdsSyncServiceServer<impl KdsSyncService> {
@@ -46,13 +46,13 @@ struct SyncService {
     context: Arc<GlobalContext>,
 }
 
-/// Which zone of Kuma sends a request.
-pub(super) fn zone_of_kuma<T>(context: &GlobalContext, request: &Request<T>) -> Result<ZoneCredential, Status> {
+/// Returns the credential of the zone that makes a KDS call. Rejects zones that are too old or already connected by the link.
+pub(super) fn admit_kuma_zone<T>(context: &GlobalContext, request: &Request<T>) -> Result<ZoneCredential, Status> {
     let credential = caller(request)?;
     if !has_feature(request.metadata(), HASH_SUFFIX) {
         return Err(context.refuse(ZoneRefused::TooOld { zone: credential.zone }));
     }
-    // Such a zone has one stream for everything.
+    // A zone on the link uses that one stream for everything, so this call comes from a different zone.
     if context.connected.is_linked(&credential.zone) {
         return Err(context.refuse_name(&credential.zone));
     }
@@ -63,7 +63,7 @@ fn has_feature(headers: &MetadataMap, feature: &str) -> bool {
     headers.get_all("features").iter().any(|value| value == feature)
 }
 
-/// The status with which a stream ends; `None` if the zone ended it.
+/// The gRPC status with which to close a stream; `None` if the zone has closed it.
 fn status(end: &StreamEnd) -> Option<Status> {
     match end {
         // A message of the zone is too long, before or after decompression.
@@ -89,18 +89,19 @@ impl KdsSyncService for SyncService {
         &self,
         request: Request<Streaming<DeltaDiscoveryRequest>>,
     ) -> Result<Response<Self::GlobalToZoneSyncStream>, Status> {
-        let credential = zone_of_kuma(&self.context, &request)?;
+        let credential = admit_kuma_zone(&self.context, &request)?;
         let client = request.extensions().get::<Client>().cloned().unwrap_or_default();
         let mut requests = request.into_inner();
         let first = client.with_timeout(requests.message()).await;
         let first = first.map_err(|why| Status::deadline_exceeded(why.to_string()))??;
-        let first = first.ok_or_else(|| Status::invalid_argument("expected a request"))?;
+        let first = first.ok_or_else(|| Status::invalid_argument("the stream ended before its first request"))?;
         check_introduction(first.encoded_len())?;
         let about = NodeMetadata::read(first.node.as_ref());
         let peer = self.peer(&credential.zone, &about.features);
         let zone = KdsZone::connect(&self.context, &credential, about).await?;
-        // After the connection was written: a replica that has that is up to date.
-        let (state, len_max) = (self.context.store.snapshot(), self.context.settings.message_len_max);
+        // Take the snapshot after recording the connection: a replica that has applied this write is up to date.
+        let state = self.context.store.snapshot();
+        let len_max = self.context.settings.message_len_max;
         let publisher = Publisher::new(IDENTIFIER, Receiver::Zone(peer), state, len_max);
         let requests = stream::iter([Ok(first)]).chain(credential.rate_limited(requests));
         let (responses, receiver) = mpsc::channel(QUEUE_LEN_MAX);
@@ -114,13 +115,13 @@ impl KdsSyncService for SyncService {
         &self,
         request: Request<Streaming<DeltaDiscoveryResponse>>,
     ) -> Result<Response<Self::ZoneToGlobalSyncStream>, Status> {
-        let credential = zone_of_kuma(&self.context, &request)?;
-        let sender = self.context.let_send(&credential.zone)?;
-        self.context.refuse_second(&credential.zone, insight::resource_holder).await?;
-        let entry = note_stream(&self.context, &credential, |streams| &mut streams.zone_to_global).await?;
+        let credential = admit_kuma_zone(&self.context, &request)?;
+        let sender = self.context.reserve_send_stream(&credential.zone)?;
+        self.context.refuse_if_held_elsewhere(&credential.zone, insight::resource_holder).await?;
+        let entry = record_stream(&self.context, &credential, |streams| &mut streams.zone_to_global).await?;
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let span = credential.span();
-        let taken = take_resources(Arc::clone(&self.context), credential, request.into_inner(), requests);
+        let taken = receive_resources(Arc::clone(&self.context), credential, request.into_inner(), requests);
         tokio::spawn(async move {
             taken.instrument(span).await;
             drop((sender, entry));
@@ -130,8 +131,8 @@ impl KdsSyncService for SyncService {
 }
 
 impl SyncService {
-    /// Kuma validates dataplane tokens only with their private keys. With these a zone can sign tokens for all zones, and any zone
-    /// can claim to run Kuma, so the operator has to opt in.
+    /// Decides which signing keys a zone gets. Kuma needs the private keys to validate dataplane tokens. But with them a zone
+    /// can sign tokens for all zones, and any zone can claim to run Kuma, so the operator has to opt in.
     fn signing_keys(&self, zone: &str) -> SigningKeys {
         let settings = &self.context.settings;
         if settings.authentication == ZoneAuthentication::None || settings.sends_all_secrets {
@@ -145,7 +146,7 @@ impl SyncService {
         SigningKeys::Public
     }
 
-    /// What the zone understands of what can be sent.
+    /// Describes the capabilities of a zone, from the features that it has announced.
     fn peer(&self, zone: &str, features: &BTreeSet<String>) -> ZonePeer {
         ZonePeer {
             takes_producer_policies: features.contains(PRODUCER_POLICIES),
@@ -157,17 +158,18 @@ impl SyncService {
     }
 }
 
-/// One of the streams in a ZoneInsight.
+/// Selects the field of one stream in a ZoneInsight.
 pub(super) type StreamField = fn(&mut KdsStreams) -> &mut Option<KdsStream>;
 
 /// Records in the ZoneInsight that this replica holds a stream, and creates the Zone if it does not exist.
-pub(super) async fn note_stream(
+pub(super) async fn record_stream(
     context: &GlobalContext,
     credential: &ZoneCredential,
     field: StreamField,
 ) -> Result<OpenEntry, Status> {
-    let place = stream_place(&context.settings.instance_id, Some(Timestamp::now().into()));
-    let (zone, own) = (credential.zone.as_str(), place.clone());
+    let place = build_stream_entry(&context.settings.instance_id, Some(Timestamp::now().into()));
+    let zone = credential.zone.as_str();
+    let own = place.clone();
     let open = move |insight: &mut ZoneInsight| field(insight.kds_streams.get_or_insert_default()).clone_from(&place);
     let close = move |insight: &mut ZoneInsight| {
         // Another instance may have taken over.
@@ -176,7 +178,7 @@ pub(super) async fn note_stream(
         }
     };
     OpenEntry::write(&context.store, zone, open, close).await.map_err(|error| {
-        tracing::warn!(zone, %error, "could not write that a zone connected");
+        tracing::warn!(zone, %error, "could not record the connection of a zone in its ZoneInsight");
         Status::unavailable(error.to_string())
     })
 }
@@ -192,24 +194,24 @@ async fn send_resources(
 ) {
     let (exchanged, notes) = mpsc::unbounded_channel();
     let send = |response| kds::send(&responses, Ok(response));
-    // `keep` receives as long as this runs.
+    // Sending cannot fail: `KdsZone::record_until_end` holds the receiver for as long as the stream runs.
     let note = |what| drop(exchanged.send(what));
     let end = tokio::select! {
-        // Nothing is sent after its token was revoked.
+        // Check the token first, so that nothing is sent after it was revoked.
         biased;
         why = context.end(&credential) => Some(why),
-        why = zone.keep(notes) => Some(why),
+        why = zone.record_until_end(notes) => Some(why),
         end = kds::publish(&*context.store, publisher, requests, send, note) => status(&end),
     };
     zone.disconnect();
     if let Some(status) = end {
-        // The zone may have gone, or not read.
+        // Ignore a failure: the zone may have disconnected or stopped reading.
         drop(responses.try_send(Err(status)));
     }
 }
 
 /// Stores resources of a zone until its stream ends.
-async fn take_resources(
+async fn receive_resources(
     context: Arc<GlobalContext>,
     credential: ZoneCredential,
     responses: Streaming<DeltaDiscoveryResponse>,
@@ -221,7 +223,7 @@ async fn take_resources(
     let own = NodeMetadata::own(&context.settings.instance_id, &context.settings.version, "");
     let send = |request| kds::send(&requests, Ok(request));
     let note = |Answered { kind, refused }| {
-        context.connected.note(zone, |status| replace_refused(&mut status.refused_by_global, kind, refused));
+        context.connected.update_status(zone, |status| replace_refused(&mut status.refused_by_global, kind, refused));
     };
     let why = tokio::select! {
         biased;
@@ -229,8 +231,8 @@ async fn take_resources(
         end = kds::subscribe(inbox, subscriber, &own, credential.rate_limited(responses), send, note) => status(&end),
     };
     if let Some(status) = why {
-        tracing::warn!(zone, error = status.message(), "the stream with resources of a zone ends");
-        // The zone may have gone, or not read.
+        tracing::warn!(zone, error = status.message(), "closing the KDS stream on which a zone sends its resources");
+        // Ignore a failure: the zone may have disconnected or stopped reading.
         drop(requests.try_send(Err(status)));
     }
 }

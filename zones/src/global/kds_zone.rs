@@ -1,4 +1,4 @@
-//! One connected zone of Kuma: what is shown of it, and what its ZoneInsight says.
+//! Keeps the status and the ZoneInsight of a connected zone that runs Kuma. For KDS, this takes the place of the zone actor.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -20,26 +20,27 @@ use crate::kds::{Answered, Exchanged, NodeMetadata};
 use crate::link::RefusedResource;
 use crate::token_expiry::token_expiry;
 
-/// A zone of Kuma to which resources are sent.
+/// A zone that runs Kuma, for as long as its stream from the global control plane is open.
 pub(super) struct KdsZone {
     context: Arc<GlobalContext>,
     slot: ZoneSlot,
-    /// Questions that only zones of this project can answer.
+    /// Questions that KDS cannot carry. They are answered with an error.
     questions: mpsc::Receiver<AskedQuestion>,
     subscription: Subscription,
 }
 
 impl KdsZone {
-    /// Gives the zone its place, and writes that it is connected.
+    /// Registers the zone, and records the connection in its ZoneInsight.
     pub(super) async fn connect(
         context: &Arc<GlobalContext>,
         credential: &ZoneCredential,
         about: NodeMetadata,
     ) -> Result<Self, Status> {
-        let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
+        let zone = credential.zone.as_str();
+        let has_token = credential.token.is_some();
         credential.confirm(&*context.store).await?;
-        context.refuse_second(zone, insight::connection_holder).await?;
-        let (slot, questions) = context.connected.enter(zone, None).ok_or_else(|| context.refuse_name(zone))?;
+        context.refuse_if_held_elsewhere(zone, insight::connection_holder).await?;
+        let (slot, questions) = context.connected.register(zone, None).ok_or_else(|| context.refuse_name(zone))?;
         slot.status.send_modify(|status| status.version = server::limits::short_reason(&about.version.version));
         let token = credential.token.as_deref().and_then(|token| token_expiry(zone, token));
         slot.status.send_modify(|status| status.token = token);
@@ -47,8 +48,8 @@ impl KdsZone {
         let introduction = ZoneIntroduction { instance, version, config, has_token, protocol: Protocol::Kds };
         let mut subscription = Subscription::open(&context.settings, zone, introduction, Timestamp::now());
         let kept = context.settings.subscriptions_max;
-        let entry = insight::connected(&context.store, zone, &mut subscription, kept).await.map_err(|error| {
-            tracing::warn!(zone, %error, "could not write that a zone connected");
+        let entry = insight::record_connect(&context.store, zone, &mut subscription, kept).await.map_err(|error| {
+            tracing::warn!(zone, %error, "could not record the connection of a zone in its ZoneInsight");
             Status::unavailable(error.to_string())
         })?;
         entry.keep();
@@ -56,13 +57,15 @@ impl KdsZone {
         Ok(Self { context: Arc::clone(context), slot, questions, subscription })
     }
 
-    /// Records what is exchanged until the connection must end, and returns the reason.
-    pub(super) async fn keep(&mut self, mut exchanged: mpsc::UnboundedReceiver<Exchanged>) -> Status {
+    /// Records the responses and their acknowledgments until another connection of the zone takes over. Returns the gRPC
+    /// status with which to close the stream.
+    pub(super) async fn record_until_end(&mut self, mut exchanged: mpsc::UnboundedReceiver<Exchanged>) -> Status {
         let settings = &self.context.settings;
         let mut writes = tokio::time::interval(settings.insight_flush_interval);
-        // Shows that this instance lives; see the controller that closes subscriptions without a heartbeat.
-        let mut beats = tokio::time::interval(settings.idle_timeout / 2);
-        let (context, zone) = (Arc::clone(&self.context), Arc::clone(&self.slot.zone));
+        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions that have none.
+        let mut heartbeats = tokio::time::interval(settings.idle_timeout / 2);
+        let context = Arc::clone(&self.context);
+        let zone = Arc::clone(&self.slot.zone);
         let subscription = self.subscription.id().to_owned();
         let mut replaced = pin!(insight::until_replaced(&*context.store, &zone, &subscription));
         loop {
@@ -70,23 +73,23 @@ impl KdsZone {
                 () = &mut replaced => {
                     return Status::unavailable("another connection of this zone took over");
                 }
-                Some(exchanged) = exchanged.recv() => self.note(exchanged),
+                Some(exchanged) = exchanged.recv() => self.record(exchanged),
                 Some(asked) = self.questions.recv() => {
-                    let why = format!("zone {} runs Kuma, which cannot tell this", self.slot.zone);
-                    // Who asked may have gone.
+                    let why = format!("zone {} runs Kuma, which does not support this request", self.slot.zone);
+                    // The caller may have stopped waiting.
                     drop(asked.reply.send(Err(QuestionError::Unsupported(why))));
                 }
                 _ = writes.tick() => self.write().await,
-                _ = beats.tick() => self.subscription.beat(),
+                _ = heartbeats.tick() => self.subscription.heartbeat(),
             }
         }
     }
 
-    fn note(&mut self, exchanged: Exchanged) {
+    fn record(&mut self, exchanged: Exchanged) {
         let now = Timestamp::now();
         match exchanged {
             Exchanged::Sent(kind) => {
-                self.subscription.sent(&BTreeSet::from([kind.name]), now);
+                self.subscription.count_sent(&BTreeSet::from([kind.name]), now);
                 let revision = self.context.store.snapshot().revision().0;
                 self.slot.status.send_modify(|status| {
                     status.sent = revision;
@@ -96,9 +99,9 @@ impl KdsZone {
             Exchanged::Answered(Answered { kind, refused }) => {
                 static WARNINGS: LogLimit = LogLimit::for_refusals();
                 if let Some(reason) = refused.as_ref().filter(|_| WARNINGS.allows()) {
-                    tracing::warn!(zone = %self.slot.zone, %kind, reason, "a zone did not take all resources");
+                    tracing::warn!(zone = %self.slot.zone, %kind, reason, "a zone rejected some resources");
                 }
-                self.subscription.answered(&BTreeSet::from([kind.name]), refused.is_none(), now);
+                self.subscription.count_answered(&BTreeSet::from([kind.name]), refused.is_none(), now);
                 self.slot.status.send_modify(|status| {
                     status.behind = status.behind.saturating_sub(1);
                     if status.behind == 0 {
@@ -111,23 +114,24 @@ impl KdsZone {
     }
 
     async fn write(&mut self) {
-        if !self.subscription.must_be_written() {
+        if !self.subscription.needs_write() {
             return;
         }
-        let (store, kept) = (&*self.context.store, self.context.settings.subscriptions_max);
+        let store = &*self.context.store;
+        let kept = self.context.settings.subscriptions_max;
         if let Err(error) = insight::update(store, &self.slot.zone, &mut self.subscription, kept).await {
             tracing::warn!(zone = %self.slot.zone, %error, "could not write a ZoneInsight, will retry");
         }
     }
 
-    /// Writes that the zone is gone.
+    /// Unregisters the zone, and records the disconnect in its ZoneInsight.
     pub(super) fn disconnect(self) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
-        self.context.note_disconnect(&self.slot.zone, self.subscription);
+        self.context.record_disconnect(&self.slot.zone, self.subscription);
     }
 }
 
-/// Replaces what is known to be refused of a kind.
+/// Replaces the recorded rejections of one kind by `reason`, or clears them if it is `None`.
 pub(super) fn replace_refused(refused: &mut Vec<RefusedResource>, kind: Kind, reason: Option<String>) {
     refused.retain(|refused| refused.kind != kind.name);
     refused.extend(reason.map(|reason| RefusedResource::for_kind(kind, &reason)));

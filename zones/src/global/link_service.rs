@@ -1,4 +1,4 @@
-//! The gRPC service to which zones of this project connect.
+//! The server of the link protocol. It performs the handshake with a zone, and then starts the zone's actor.
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ use super::zone_actor::{OpenedLink, ZoneActor};
 use crate::flow::ZonePeer;
 use crate::link::{Caller, Inbox, InboxError, Outbox, Position, PositionError, Receiver, store_id};
 
-/// A message has about 256 KiB or a single resource, and no store accepts a resource of this size.
+/// The maximum size of a message in bytes. A message holds about 256 KiB or a single resource, and no store accepts a resource
+/// of this size.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) fn service(context: Arc<GlobalContext>) -> ZoneLinkServer<impl ZoneLink> {
@@ -55,10 +56,10 @@ impl ZoneLink for LinkService {
         credential.confirm(&*context.store).await?;
         // Another replica of the zone may connect before the earlier connection has ended.
         if !Caller::was_last(&context.store.snapshot(), &zone, &hello.store) {
-            context.refuse_second(&zone, insight::connection_holder).await?;
+            context.refuse_if_held_elsewhere(&zone, insight::connection_holder).await?;
         }
         let (slot, questions) =
-            context.connected.enter(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
+            context.connected.register(&zone, Some(&hello.store)).ok_or_else(|| context.refuse_name(&zone))?;
         slot.status.send_modify(|status| {
             status.version = server::limits::short_reason(&hello.version);
             status.checks_requests = hello.checks_requests;
@@ -104,7 +105,8 @@ enum OpenLinkError {
 impl LinkService {
     /// Records the connection in the ZoneInsight, and finds the positions at which both sides resume.
     async fn open(&self, credential: &ZoneCredential, zone_hello: ZoneHello) -> Result<Opened, OpenLinkError> {
-        let (zone, has_token) = (credential.zone.as_str(), credential.token.is_some());
+        let zone = credential.zone.as_str();
+        let has_token = credential.token.is_some();
         let GlobalContext { store, settings, .. } = &*self.context;
         let introduction = ZoneIntroduction {
             instance: zone_hello.instance,
@@ -115,7 +117,7 @@ impl LinkService {
         };
         let mut subscription = Subscription::open(settings, zone, introduction, Timestamp::now());
         let kept = settings.subscriptions_max;
-        let entry = insight::connected(store, zone, &mut subscription, kept).await?;
+        let entry = insight::record_connect(store, zone, &mut subscription, kept).await?;
         let peer = ZonePeer { checks_requests: zone_hello.checks_requests, ..settings.peer(zone) };
         let own_id = settings.feed_id(&store_id(&**store).await?, &peer);
         let mut inbox = Inbox::for_zone(Arc::clone(store), zone, settings.zone_quota);

@@ -1,5 +1,5 @@
-//! Messages that wait to be sent to a zone. Who sends them never waits, because then it would not read what the zone
-//! sends, and the zone might wait for that. Still a zone that does not read makes nothing gather here.
+//! The queues of messages to a zone. The actor never waits for them: while waiting it would not read the zone's messages, and
+//! the zone might be waiting for exactly that. The queues are bounded, even if the zone stops reading.
 
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
@@ -8,25 +8,25 @@ use tokio_stream::wrappers::{ReceiverStream, WatchStream};
 use tonic::Status;
 use wire::zone_link::{Changes, GlobalMessage, Received, Request, global_message};
 
-/// At most this many messages with changes wait; then changes gather in the store's feed, where they cost nothing.
+/// The capacity of the queue for changes. When it is full, further changes wait in the store's feed, at no extra cost.
 const CHANGES_LEN_MAX: usize = 8;
-/// At most this many questions wait; then others are refused.
+/// The capacity of the queue for questions. When it is full, further questions fail.
 const REQUESTS_LEN_MAX: usize = 64;
 
-/// Where messages to a zone are put.
+/// The sending ends of the queues to a zone.
 #[derive(Debug)]
 pub(super) struct Outgoing {
-    /// What was stored of the zone. An answer replaces an earlier one that still waits.
+    /// The latest acknowledgment of the zone's changes. A new one replaces an earlier one that has not been sent yet.
     received: watch::Sender<Option<Received>>,
     requests: mpsc::Sender<Request>,
     end: Option<oneshot::Sender<Status>>,
 }
 
-/// Messages as the zone gets them.
+/// The merged stream of all messages to the zone.
 pub(super) type Messages = BoxStream<'static, Result<GlobalMessage, Status>>;
 
 impl Outgoing {
-    /// Ways to send, one of them for changes, and what is sent.
+    /// Creates the queues. Returns their sending ends, a separate sender for changes, and the stream that the zone reads.
     pub(super) fn open() -> (Self, mpsc::Sender<Changes>, Messages) {
         let received = watch::Sender::new(None);
         let received_values = WatchStream::from_changes(received.subscribe());
@@ -38,7 +38,7 @@ impl Outgoing {
         let changes_values = ReceiverStream::new(changes_receiver).map(global_message::Message::Changes);
         let messages = stream::select(stream::select(received_values, requests_values), changes_values);
         let messages = messages.map(|message| Ok(GlobalMessage { message: Some(message) }));
-        // Without a reason the connection ends when there is nothing more to send.
+        // If no status is sent, the stream ends normally once all queues are closed and empty.
         let end_value = stream::once(end_receiver).filter_map(async |end| end.ok().map(Err));
         let messages = stream::select(messages, end_value).boxed();
         (Self { received, requests, end: Some(end) }, changes, messages)
@@ -49,7 +49,7 @@ impl Outgoing {
         self.received.send_replace(Some(received));
     }
 
-    /// Asks the zone; false when too many questions wait.
+    /// Queues a question to the zone. Returns false if the queue is full or closed.
     pub(super) fn ask(&self, request: Request) -> bool {
         self.requests.try_send(request).is_ok()
     }
@@ -57,7 +57,7 @@ impl Outgoing {
     /// Ends the connection and tells the zone why.
     pub(super) fn end(&mut self, why: Status) {
         if let Some(end) = self.end.take() {
-            // The zone may have gone.
+            // The zone may already have disconnected.
             drop(end.send(why));
         }
     }

@@ -1,4 +1,4 @@
-//! Which proxies of a zone run a revision of this control plane.
+//! Asks a zone which of its proxies run a revision of the global control plane.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use super::connected_zones::ConnectedZones;
 use super::questions::QuestionError;
 use crate::link::Concern;
 
-/// How long a change that was just written may take until it is sent, and until the zone has stored it.
-const ON_ITS_WAY: Duration = Duration::from_secs(1);
+/// How long to wait for a new change to be sent, and again for the zone to acknowledge it.
+const TRANSIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ConnectedZones {
-    /// Which proxies of a zone run a revision of this control plane, or the newest configuration: the zone's answer,
-    /// as JSON. `None` when the revision has nothing for the zone.
+    /// Asks a zone which of its proxies run a revision of this control plane, or the newest configuration. Returns the zone's
+    /// answer as JSON, or `None` if the revision has no changes for the zone.
     ///
     /// # Errors
     /// When the zone is not connected to this instance, or cannot answer.
@@ -29,7 +29,7 @@ impl ConnectedZones {
         let begun = Instant::now();
         let wait = Duration::from_millis(wait_ms);
         let passed = sent.wait_for(|sent| sent.passed() >= revision);
-        let (concern, newest_sent) = match timeout_at(begun + wait.max(ON_ITS_WAY), passed).await {
+        let (concern, newest_sent) = match timeout_at(begun + wait.max(TRANSIT_TIMEOUT), passed).await {
             Ok(Ok(sent)) => (sent.concern(revision), sent.newest()),
             Ok(Err(_)) => return Err(not_connected()),
             Err(_) => {
@@ -45,8 +45,8 @@ impl ConnectedZones {
         let wait_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let question = PropagationQuestion { revision, wait_ms, newest, filter };
         let answer = self.ask(zone, Question::Propagation(question)).await?;
-        // The zone says in another message what it did not take. Without it, nothing more is known.
-        drop(timeout(ON_ITS_WAY, status.wait_for(|status| status.received >= revision)).await);
+        // The zone lists rejected resources in a separate acknowledgment. Wait briefly for it, and go on if it does not come.
+        drop(timeout(TRANSIT_TIMEOUT, status.wait_for(|status| status.received >= revision)).await);
         Ok(Some(answer))
     }
 }

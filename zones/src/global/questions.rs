@@ -6,23 +6,23 @@ use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::zone_link::{Answer, Request, answer, request};
 
-/// Maximum bytes of the answers on one connection, and on all, until those who asked have taken them. Configuration dumps
-/// of large meshes have some tens of megabytes.
+/// The maximum bytes of the answers that are buffered for one connection until their callers take them. All connections
+/// together may use five times as much. Configuration dumps of large meshes have tens of megabytes.
 const ANSWERS_LEN_MAX: usize = 40 << 20;
-static OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
+static MEMORY_OF_ALL_ZONES: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(5 * ANSWERS_LEN_MAX)));
 /// At most this many characters of an error are kept.
 const REASON_LEN_MAX: usize = 2000;
 
 /// Why a zone did not answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuestionError {
-    /// It is not connected to this instance, or its connection ended.
+    /// The zone is not connected to this instance, or its connection has ended.
     #[error("client {0} is not connected")]
     NotConnected(String),
     /// The zone answered with this error.
     #[error("{0}")]
     Refused(String),
-    /// It runs Kuma, whose protocol does not have the question.
+    /// The zone runs Kuma, whose protocol cannot carry this question.
     #[error("{0}")]
     Unsupported(String),
 }
@@ -35,9 +35,9 @@ pub(crate) struct CountedAnswer {
 }
 
 impl CountedAnswer {
-    /// `None` if there is no memory for the piece.
+    /// Appends a piece of the answer. Returns `None` if that would exceed a memory budget.
     fn append(&mut self, piece: &[u8], connection_budget: &Arc<Semaphore>) -> Option<()> {
-        for (held, budget) in self.permits.iter_mut().zip([connection_budget, &OF_ALL_ZONES]) {
+        for (held, budget) in self.permits.iter_mut().zip([connection_budget, &MEMORY_OF_ALL_ZONES]) {
             let permit = Arc::clone(budget).try_acquire_many_owned(piece.len().try_into().ok()?).ok()?;
             match held {
                 Some(held) => held.merge(permit),
@@ -49,7 +49,7 @@ impl CountedAnswer {
     }
 }
 
-/// Questions by id, with what came of their answers.
+/// The open questions of one connection by ID, with the pieces of their answers that have arrived so far.
 #[derive(Debug)]
 pub(super) struct Questions {
     last_id: u64,
@@ -76,19 +76,19 @@ impl Questions {
         question: request::Question,
         reply: oneshot::Sender<Result<CountedAnswer, QuestionError>>,
     ) -> Request {
-        // Who asked may have gone.
+        // Forget the questions whose callers have stopped waiting.
         self.open.retain(|_, question| !question.reply.is_closed());
         self.last_id += 1;
         self.open.insert(self.last_id, OpenQuestion { answer: CountedAnswer::default(), reply });
         Request { id: self.last_id, question: Some(question) }
     }
 
-    /// Answers a question that cannot be asked.
+    /// Fails a question that could not be sent to the zone.
     pub(super) fn refuse(&mut self, id: u64, why: &str) {
         self.answer(Answer { id, outcome: Some(answer::Outcome::Error(why.to_owned())) });
     }
 
-    /// Takes a piece of an answer. One that nobody waits for any more is dropped.
+    /// Handles a piece of an answer; an empty piece is the last. Pieces that nobody waits for any more are dropped.
     pub(super) fn answer(&mut self, Answer { id, outcome }: Answer) {
         let Some(mut question) = self.open.remove(&id).filter(|question| !question.reply.is_closed()) else { return };
         let outcome = match outcome {
@@ -97,14 +97,14 @@ impl Questions {
                     self.open.insert(id, question);
                     return;
                 }
-                Err(QuestionError::Refused(format!("answers of the zone have more than {ANSWERS_LEN_MAX} bytes")))
+                Err(QuestionError::Refused(format!("the pending answers of the zone exceed {ANSWERS_LEN_MAX} bytes")))
             }
             Some(answer::Outcome::Error(why)) => {
                 Err(QuestionError::Refused(why.chars().take(REASON_LEN_MAX).collect()))
             }
             Some(answer::Outcome::Body(_)) | None => Ok(question.answer),
         };
-        // Who asked may have gone.
+        // The caller may have stopped waiting.
         drop(question.reply.send(outcome));
     }
 }

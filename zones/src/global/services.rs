@@ -16,8 +16,10 @@ use super::insight::GlobalInstances;
 use super::settings::GlobalSettings;
 use super::{kds_admin_service, kds_sync_service, link_service};
 
-/// The services for zones: the link for those of this project, KDS for those of Kuma. Zones are noted in `connected`;
-/// `instances` are all that serve them. Their actors run on `arbiters` until `draining` is cancelled. Called on a tokio runtime.
+/// Builds the gRPC services for zones: the link for zones of this project, and KDS for zones that run Kuma.
+///
+/// Connected zones are registered in `connected`, and `instances` finds the other instances that serve zones. The zone actors
+/// run on `arbiters` until `draining` is cancelled. Must be called on a tokio runtime.
 pub fn services(
     store: Arc<dyn Store>,
     settings: GlobalSettings,
@@ -33,13 +35,13 @@ pub(crate) fn all_services(context: &Arc<GlobalContext>) -> Routes {
     kds_services(context).add_service(admitted(context, link_service::service(Arc::clone(context))))
 }
 
-/// Those for zones of Kuma.
+/// Builds the KDS services, for zones that run Kuma.
 pub(crate) fn kds_services(context: &Arc<GlobalContext>) -> Routes {
     Routes::new(admitted(context, kds_sync_service::service(Arc::clone(context))))
         .add_service(admitted(context, kds_admin_service::service(Arc::clone(context))))
 }
 
-/// A service that only admitted zones reach.
+/// Wraps a service so that only authenticated zones reach it.
 fn admitted<S>(
     context: &Arc<GlobalContext>,
     service: S,
@@ -48,7 +50,10 @@ fn admitted<S>(
     InterceptedService::new(UntilRevoked(service, Arc::clone(&context)), move |call| context.admit(call))
 }
 
-/// The zone that makes a call to such a service.
+/// Returns the credential that authentication has attached to a call.
 pub(crate) fn caller<T>(call: &Request<T>) -> Result<ZoneCredential, Status> {
-    call.extensions().get::<ZoneCredential>().cloned().ok_or_else(|| Status::internal("nobody was admitted"))
+    call.extensions()
+        .get::<ZoneCredential>()
+        .cloned()
+        .ok_or_else(|| Status::internal("the call has no authenticated zone"))
 }

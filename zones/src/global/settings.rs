@@ -1,4 +1,4 @@
-//! Settings of the global side.
+//! The settings with which a global control plane serves its zones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,39 +9,39 @@ use crate::flow::ZonePeer;
 /// Settings of the global side.
 #[derive(Clone, Debug)]
 pub struct GlobalSettings {
-    /// This instance, as it shows in ZoneInsights.
+    /// The ID of this instance, as it appears in ZoneInsights.
     pub instance_id: String,
     /// Version of this control plane.
     pub version: String,
-    /// What zones must prove.
+    /// How zones must authenticate.
     pub authentication: ZoneAuthentication,
     /// The keys that validate zone tokens.
     pub token_keys: ZoneTokenKeys,
-    /// `multizone.global.kds.maxMsgSize`: the longest message of a zone of Kuma, in bytes.
+    /// `multizone.global.kds.maxMsgSize`: the maximum size of a KDS message in bytes.
     pub message_len_max: usize,
-    /// `quotas.zone`: what one zone may store here.
+    /// `quotas.zone`: how much one zone may store on the global control plane.
     pub zone_quota: store::Quota,
-    /// `multizone.global.kds.sendAllSecrets`.
+    /// `multizone.global.kds.sendAllSecrets`: whether zones also get the Secrets that nothing refers to.
     pub sends_all_secrets: bool,
-    /// `multizone.global.kds.labels.skipPrefixes`.
+    /// `multizone.global.kds.labels.skipPrefixes`: labels with these prefixes are not sent to zones.
     pub skipped_labels: Arc<[String]>,
-    /// `multizone.global.kds.zoneInsightFlushInterval`.
+    /// `multizone.global.kds.zoneInsightFlushInterval`: how often a changed ZoneInsight is written.
     pub insight_flush_interval: Duration,
     /// `metrics.zone.idleTimeout`: a subscription without a heartbeat for this time is closed.
     pub idle_timeout: Duration,
-    /// `metrics.zone.subscriptionLimit`: so many subscriptions a ZoneInsight remembers.
+    /// `metrics.zone.subscriptionLimit`: how many subscriptions a ZoneInsight keeps.
     pub subscriptions_max: usize,
 }
 
 impl GlobalSettings {
-    /// A zone of this project, with the settings that decide what it is sent.
+    /// Describes a zone that runs this release, with the settings that decide which resources it gets.
     pub fn peer(&self, zone: &str) -> ZonePeer {
         let skipped_labels = Arc::clone(&self.skipped_labels);
         ZonePeer { skipped_labels, gets_all_secrets: self.sends_all_secrets, ..ZonePeer::new(zone) }
     }
 
-    /// The identifier of the store with these settings. After they have changed, or the zone has learned to check requests,
-    /// it gets everything again.
+    /// The store identifier that a zone sees. It includes the settings and capabilities that decide what the zone gets. When
+    /// one of them changes, the zone's position no longer matches, and it gets all resources again.
     pub(super) fn feed_id(&self, store_id: &str, zone: &ZonePeer) -> String {
         let requests = if zone.checks_requests { " requests" } else { "" };
         format!("{store_id} {} {}{requests}", self.sends_all_secrets, self.skipped_labels.join(","))

@@ -1,4 +1,4 @@
-//! One connection of a zone, as its ZoneInsight shows it.
+//! A subscription: the record of one connection in a zone's ZoneInsight.
 
 use std::collections::BTreeSet;
 
@@ -14,23 +14,23 @@ use xds::bootstrap::is_compatible;
 
 use super::settings::GlobalSettings;
 
-/// What a zone says of itself when it connects.
+/// The information that a zone sends about itself when it connects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ZoneIntroduction {
-    /// The instance that connects.
+    /// The ID of the zone's instance that connects.
     pub(crate) instance: String,
-    /// Version of its control plane.
+    /// The version of the zone's control plane.
     pub(crate) version: KumaCpVersion,
-    /// Its configuration as JSON, without secrets.
+    /// The zone's configuration as JSON, without secrets.
     pub(crate) config: String,
-    /// Whether it sent a token.
+    /// Whether the zone sent a token.
     pub(crate) has_token: bool,
-    /// How it is connected.
+    /// The protocol by which the zone is connected.
     pub(crate) protocol: Protocol,
 }
 
 impl ZoneIntroduction {
-    /// Truncates what would make the ZoneInsight large. It is written often, and counts for no quota.
+    /// Truncates long texts, and drops an oversized configuration. The ZoneInsight is written often, and no quota limits it.
     fn shortened(mut self) -> Self {
         const TEXT_LEN_MAX: usize = 300;
         const CONFIG_LEN_MAX: usize = 96 << 10;
@@ -45,12 +45,12 @@ impl ZoneIntroduction {
     }
 }
 
-/// The longest message in which a zone introduces itself, in bytes. Much of it is stored.
+/// The maximum size in bytes of the first message of a zone. Much of that message is stored.
 const INTRODUCTION_LEN_MAX: usize = 256 * 1024;
 
-/// Refuses a zone that says too much of itself.
+/// Rejects a zone whose first message is too large.
 pub(super) fn check_introduction(bytes: usize) -> Result<(), Status> {
-    let why = || format!("the first message has {bytes} bytes, at most {INTRODUCTION_LEN_MAX} are read");
+    let why = || format!("the first message has {bytes} bytes, but the limit is {INTRODUCTION_LEN_MAX}");
     if bytes > INTRODUCTION_LEN_MAX { Err(Status::invalid_argument(why())) } else { Ok(()) }
 }
 
@@ -60,12 +60,12 @@ pub(crate) enum Protocol {
     /// By the link: one stream for everything.
     #[default]
     Link,
-    /// By KDS: several streams, which may end at different global instances. The subscription is that from the global
-    /// control plane to the zone.
+    /// By KDS: several streams, which may connect to different global instances. The subscription describes the stream from
+    /// the global control plane to the zone.
     Kds,
 }
 
-/// One connection of a zone, and what was exchanged on it.
+/// One connection of a zone, with the counts of its messages.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscription {
     spec: KdsSubscription,
@@ -74,14 +74,21 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// A connection that begins now.
+    /// Creates the subscription for a new connection. Logs a warning if the versions of both sides are incompatible.
     pub(crate) fn open(global: &GlobalSettings, name: &str, zone: ZoneIntroduction, now: Timestamp) -> Self {
         let zone = zone.shortened();
-        let (own, version) = (&global.version, &zone.version.version);
-        let is_suitable = is_compatible(own, version);
-        if !is_suitable {
-            let most = "the minor versions of zones and their global control plane may differ by two";
-            tracing::warn!(zone = name, version, own, most, "a zone has a release that does not suit this one");
+        let own = &global.version;
+        let version = &zone.version.version;
+        let is_supported = is_compatible(own, version);
+        if !is_supported {
+            let most = "the minor versions of zones and their global control plane may differ by at most two";
+            tracing::warn!(
+                zone = name,
+                version,
+                own,
+                most,
+                "the version of a zone is incompatible with this control plane"
+            );
         }
         let spec = KdsSubscription {
             id: Uuid::new_v4().to_string(),
@@ -91,7 +98,7 @@ impl Subscription {
             auth_token_provided: zone.has_token,
             config: zone.config,
             version: Some(ZoneVersion {
-                kuma_cp: Some(KumaCpVersion { kuma_cp_global_compatible: is_suitable, ..zone.version }),
+                kuma_cp: Some(KumaCpVersion { kuma_cp_global_compatible: is_supported, ..zone.version }),
             }),
             status: Some(KdsSubscriptionStatus { last_update_time: Some(now.into()), ..Default::default() }),
             ..KdsSubscription::default()
@@ -100,12 +107,12 @@ impl Subscription {
     }
 
     /// Counts a message with resources of these types that was sent to the zone.
-    pub(crate) fn sent(&mut self, types: &BTreeSet<&str>, now: Timestamp) {
+    pub(crate) fn count_sent(&mut self, types: &BTreeSet<&str>, now: Timestamp) {
         self.count(types, now, |stats| stats.responses_sent += 1);
     }
 
-    /// Counts a message of the zone that says what it took of such a message.
-    pub(crate) fn answered(&mut self, types: &BTreeSet<&str>, accepted: bool, now: Timestamp) {
+    /// Counts the zone's acknowledgment or rejection of a message with resources of these types.
+    pub(crate) fn count_answered(&mut self, types: &BTreeSet<&str>, accepted: bool, now: Timestamp) {
         self.count(types, now, |stats| {
             if accepted {
                 stats.responses_acknowledged += 1;
@@ -125,8 +132,8 @@ impl Subscription {
         self.is_written = false;
     }
 
-    /// Shows that the instance that holds the connection is alive.
-    pub(crate) fn beat(&mut self) {
+    /// Increments the heartbeat counter, which shows that the instance with the connection is alive.
+    pub(crate) fn heartbeat(&mut self) {
         self.spec.generation = self.spec.generation.wrapping_add(1);
         self.is_written = false;
     }
@@ -136,28 +143,28 @@ impl Subscription {
         self.is_written = false;
     }
 
-    /// Whether the store may have an older one.
-    pub(crate) fn must_be_written(&self) -> bool {
+    /// Whether the subscription has changed since it was last written to the store.
+    pub(crate) fn needs_write(&self) -> bool {
         !self.is_written
     }
 
     /// Marks the subscription as not yet written.
-    pub(crate) fn changed(&mut self) {
+    pub(crate) fn mark_changed(&mut self) {
         self.is_written = false;
     }
 
     /// Marks the subscription as written.
-    pub(crate) fn written(&mut self) {
+    pub(crate) fn mark_written(&mut self) {
         self.is_written = true;
     }
 
-    /// Its identifier in the ZoneInsight.
+    /// The ID of the subscription in the ZoneInsight.
     pub(super) fn id(&self) -> &str {
         &self.spec.id
     }
 
-    /// Puts it into an insight: earlier connections are over, and of the oldest only `kept` stay.
-    pub(super) fn show(&self, insight: &mut ZoneInsight, kept: usize) {
+    /// Adds or updates the subscription in a ZoneInsight. Adding it closes all earlier ones, and only the newest `kept` remain.
+    pub(super) fn apply_to(&self, insight: &mut ZoneInsight, kept: usize) {
         match insight.subscriptions.iter_mut().find(|subscription| subscription.id == self.spec.id) {
             Some(own) => *own = self.spec.clone(),
             None => {
@@ -174,7 +181,7 @@ impl Subscription {
             return;
         }
         let open = Some(&self.spec).filter(|spec| spec.is_online());
-        let place = open.and_then(|spec| stream_place(&spec.global_instance_id, spec.connect_time));
+        let place = open.and_then(|spec| build_stream_entry(&spec.global_instance_id, spec.connect_time));
         let streams = insight.kds_streams.get_or_insert_default();
         match self.protocol {
             Protocol::Kds => streams.global_to_zone = place,
@@ -191,8 +198,8 @@ impl Subscription {
     }
 }
 
-/// Where a stream ends, and since when.
-pub(super) fn stream_place(global_instance: &str, since: Option<ProtoTime>) -> Option<KdsStream> {
+/// Builds the entry that says which global instance holds a stream, and since when.
+pub(super) fn build_stream_entry(global_instance: &str, since: Option<ProtoTime>) -> Option<KdsStream> {
     Some(KdsStream { global_instance_id: global_instance.to_owned(), connect_time: since })
 }
 

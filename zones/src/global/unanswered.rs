@@ -1,20 +1,21 @@
-//! Changes that were sent to a zone, until it says that it has them.
+//! Tracks the changes that were sent to a zone until the zone acknowledges them.
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// At most this many are remembered one by one. A zone answers in order, so later ones are remembered as one.
+/// The maximum number of separate entries. Further changes are merged into the last entry, which works because a zone
+/// acknowledges in order.
 const ENTRIES_MAX: usize = 1024;
 
-/// Changes that were sent.
+/// The changes up to one revision, which were sent to the zone. This is also a message to the zone actor.
 #[derive(Debug)]
 pub(super) struct Shipped {
-    /// The revision that they lead to.
+    /// The revision that the zone reaches with these changes.
     pub(super) revision: u64,
-    /// The types of what changed.
+    /// The kinds of the changed resources.
     pub(super) types: BTreeSet<&'static str>,
 }
 
-/// What was sent and not answered, oldest first, each with the number of revisions that it stands for.
+/// The unacknowledged changes, oldest first. Each entry has the number of revisions that were merged into it.
 #[derive(Debug, Default)]
 pub(super) struct Unanswered(VecDeque<(Shipped, u64)>);
 
@@ -31,12 +32,12 @@ impl Unanswered {
         }
     }
 
-    /// The zone has everything up to a revision: takes out the next changes of which that is true.
+    /// Removes and returns the oldest entry, if an acknowledgment of `revision` covers it.
     pub(super) fn pop(&mut self, revision: u64) -> Option<Shipped> {
         self.0.pop_front_if(|(shipped, _)| shipped.revision <= revision).map(|(shipped, _)| shipped)
     }
 
-    /// How many revisions the zone lacks.
+    /// How many sent revisions the zone has not acknowledged.
     pub(super) fn revisions(&self) -> u64 {
         self.0.iter().map(|(_, count)| count).sum()
     }

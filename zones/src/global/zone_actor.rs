@@ -1,4 +1,7 @@
-//! The actor of one connected zone: it owns the connection, what is exchanged on it, and the questions to the zone.
+//! The zone actor, which runs on the global control plane for each zone that is connected by the link. It owns the connection,
+//! the state of the exchange, and the open questions to the zone.
+//!
+//! The documentation of this crate describes its state, messages and supervision.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,11 +27,11 @@ use super::subscription::Subscription;
 use super::unanswered::{Shipped, Unanswered};
 use crate::link::{Caller, Inbox, InboxError, Outbox, RefusedResource, ResyncRequests};
 
-/// How long a link is still used when refused resources would fit. Otherwise a user who creates and deletes large resources could keep
-/// all changes out of the zone.
+/// How long a link stays open after the quota has room for rejected resources again. Without this delay, a user who keeps
+/// creating and deleting large resources could force constant reconnects, and keep all changes out of the zone.
 const RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// A link on which both sides said hello.
+/// Everything that the actor needs of a link whose handshake is complete.
 pub(super) struct OpenedLink {
     pub(super) slot: ZoneSlot,
     pub(super) credential: ZoneCredential,
@@ -36,7 +39,7 @@ pub(super) struct OpenedLink {
     pub(super) outbox: Outbox,
     pub(super) subscription: Subscription,
     pub(super) outgoing: Outgoing,
-    /// For changes: a slow zone lets them wait.
+    /// The queue for changes to the zone. Its sender waits while the zone is slow.
     pub(super) changes: mpsc::Sender<Changes>,
     pub(super) questions: mpsc::Receiver<AskedQuestion>,
     pub(super) messages: Streaming<ZoneMessage>,
@@ -45,20 +48,27 @@ pub(super) struct OpenedLink {
 /// The actor of one connected zone.
 pub(super) struct ZoneActor {
     context: Arc<GlobalContext>,
+    /// The zone's registration, through which the actor publishes its status.
     slot: ZoneSlot,
     /// Keeps the call open, and its connection authenticated.
     _call: ZoneCredential,
-    /// Taken while a message is committed.
+    /// Commits the zone's changes. `None` while a commit is in progress.
     inbox: Option<Inbox>,
+    /// The record of this connection in the ZoneInsight.
     subscription: Subscription,
+    /// The queues for acknowledgments and questions to the zone.
     outgoing: Outgoing,
+    /// The questions that the zone has not answered yet.
     questions: Questions,
+    /// The changes that the zone has not acknowledged yet.
     unanswered: Unanswered,
+    /// Passes the zone's requests for a resync to the outbox, which runs in a separate task.
     resync_requests: ResyncRequests,
-    /// Whether the link will be ended, so that refused resources come again.
+    /// Whether the link is scheduled to close, so that the zone sends its rejected resources again.
     retries_refused: bool,
     /// Cancelled when the link must end, or the actor has stopped.
     ended: CancellationToken,
+    /// Cancels `ended` when the actor is dropped, which stops the task that sends changes.
     _stopped: DropGuard,
 }
 
@@ -83,11 +93,18 @@ impl ZoneActor {
         context.arbiters.spawn(span.clone(), move |ctx: &mut Context<Self>| {
             ctx.add_stream(credential.rate_limited(messages));
             ctx.add_stream(ReceiverStream::new(questions));
-            let (ended, actor, call) = (CancellationToken::new(), ctx.address(), credential.clone());
-            let end =
-                until_end(Arc::clone(&own_context), credential, slot.closing.clone(), subscription.id().to_owned());
-            // In a task of its own: the actor notices nothing while it stores a message, and a zone chooses how long that takes.
-            let run = until_ended(end, ship(outbox, changes, actor.clone()), ended.clone()).instrument(span);
+            let ended = CancellationToken::new();
+            let actor = ctx.address();
+            let call = credential.clone();
+            let end = wait_for_close_reason(
+                Arc::clone(&own_context),
+                credential,
+                slot.closing.clone(),
+                subscription.id().to_owned(),
+            );
+            // This runs in a separate task, because the actor handles nothing else during a commit, and a zone can make that
+            // slow.
+            let run = ship_until_closed(end, ship(outbox, changes, actor.clone()), ended.clone()).instrument(span);
             actix_rt::spawn(async move { run.await.into_iter().for_each(|why| actor.do_send(EndLink(why))) });
             Self {
                 context: own_context,
@@ -112,18 +129,20 @@ impl ZoneActor {
         ctx.stop();
     }
 
-    fn receive(&mut self, changes: Changes, ctx: &mut Context<Self>) {
+    /// Commits changes from the zone. The actor handles no other message until the commit has finished.
+    fn store_changes(&mut self, changes: Changes, ctx: &mut Context<Self>) {
         let Some(mut inbox) = self.inbox.take() else { return };
         let received = async move { (inbox.receive(changes).await, inbox) };
         let received = self.ended.clone().run_until_cancelled_owned(received);
         ctx.wait(received.into_actor(self).map(|received, actor, ctx| {
             let Some((received, inbox)) = received else { return };
             actor.inbox = Some(inbox);
-            actor.stored(received, ctx);
+            actor.finish_commit(received, ctx);
         }));
     }
 
-    fn stored(&mut self, received: Result<Option<Received>, InboxError>, ctx: &mut Context<Self>) {
+    /// Acknowledges committed changes to the zone, or closes the link if the commit has failed.
+    fn finish_commit(&mut self, received: Result<Option<Received>, InboxError>, ctx: &mut Context<Self>) {
         match received {
             Ok(None) => {}
             Ok(Some(received)) => {
@@ -133,70 +152,74 @@ impl ZoneActor {
                 self.retry_refused(ctx);
             }
             Err(error) => {
-                tracing::warn!(zone = %self.slot.zone, %error, "changes of a zone could not be stored");
+                tracing::warn!(zone = %self.slot.zone, %error, "could not store the changes from a zone");
                 self.close(Status::aborted(error.to_string()), ctx);
             }
         }
     }
 
-    /// Ends the link after a while, if there is room for what was refused. The zone then connects again, and sends everything.
+    /// Closes the link after a delay if the quota now has room for a rejected resource. The zone then reconnects and sends all
+    /// its resources again.
     fn retry_refused(&mut self, ctx: &mut Context<Self>) {
         if self.retries_refused || !self.inbox.as_ref().is_some_and(Inbox::has_room_again) {
             return;
         }
         self.retries_refused = true;
         ctx.run_later(RETRY_DELAY, |actor, ctx| {
-            // No timer runs while a message is committed, so the inbox is there.
+            // Timers do not fire during a commit, so the inbox is available.
             let Some(mut inbox) = actor.inbox.take() else { return };
             ctx.wait(async move { inbox.begin().await }.into_actor(actor).map(|begun, actor, ctx| {
-                let why = begun
-                    .map_or_else(|error| error.to_string(), |()| "there is room for refused resources now".to_owned());
+                let why = begun.map_or_else(
+                    |error| error.to_string(),
+                    |()| "the quota now has room for rejected resources".to_owned(),
+                );
                 actor.close(Status::aborted(why), ctx);
             }));
         });
     }
 
-    /// The zone has stored everything up to a revision.
-    fn received(&mut self, Received { revision, refused, resyncs }: Received) {
+    /// Handles the zone's acknowledgment that it has stored all changes up to a revision.
+    fn handle_acknowledgment(&mut self, Received { revision, refused, resyncs }: Received) {
         self.resync_requests.update(resyncs);
         let now = Timestamp::now();
         while let Some(shipped) = self.unanswered.pop(revision) {
-            self.subscription.answered(&shipped.types, refused.is_empty(), now);
+            self.subscription.count_answered(&shipped.types, refused.is_empty(), now);
         }
         self.slot.status.send_modify(|status| {
             status.received = revision;
-            // A zone without a revision lacks everything, also before the last message of that is sent.
+            // A zone at revision 0 is behind, even before the last message of the full sync has been sent.
             status.behind = self.unanswered.revisions().max(u64::from(revision == 0));
             status.refused_by_zone = RefusedResource::read_all(&refused, &self.slot.zone, &status.refused_by_zone);
         });
     }
 
-    fn report(&self, ZoneReport { replicas, proxies, acknowledged }: ZoneReport) {
+    fn handle_report(&self, ZoneReport { replicas, proxies, acknowledged }: ZoneReport) {
         self.slot.status.send_modify(|status| {
             (status.replicas, status.proxies, status.acknowledged) = (replicas, proxies, acknowledged);
         });
     }
 
     fn write_insight(&mut self, ctx: &mut Context<Self>) {
-        if !self.subscription.must_be_written() {
+        if !self.subscription.needs_write() {
             return;
         }
-        let (context, zone) = (Arc::clone(&self.context), Arc::clone(&self.slot.zone));
+        let context = Arc::clone(&self.context);
+        let zone = Arc::clone(&self.slot.zone);
         let mut subscription = self.subscription.clone();
-        self.subscription.written();
+        self.subscription.mark_written();
         let kept = context.settings.subscriptions_max;
         let written = async move { insight::update(&*context.store, &zone, &mut subscription, kept).await };
         ctx.spawn(written.into_actor(self).map(|written, actor, _| {
             if let Err(error) = written {
                 tracing::warn!(zone = %actor.slot.zone, %error, "could not write a ZoneInsight, will retry");
-                actor.subscription.changed();
+                actor.subscription.mark_changed();
             }
         }));
     }
 }
 
 /// Waits until the link must end, and returns the status for the zone.
-async fn until_end(
+async fn wait_for_close_reason(
     context: Arc<GlobalContext>,
     credential: ZoneCredential,
     closing: CancellationToken,
@@ -207,15 +230,15 @@ async fn until_end(
         biased;
         why = context.end(&credential) => why,
         _ = closing.run_until_cancelled(replaced) => Status::unavailable("another connection of this zone took over"),
-        () = Caller::until_none(&*context.store, &credential.zone) => {
-            Status::unavailable("somebody else has sent resources for this zone")
+        () = Caller::until_cleared(&*context.store, &credential.zone) => {
+            Status::unavailable("another client has sent resources for this zone")
         }
     }
 }
 
-/// Runs `ship` until `end` gives a reason, and then cancels `ended`. Nothing is sent once there is one. `None` if somebody else
-/// has cancelled it.
-async fn until_ended(
+/// Runs `ship` until `end` returns a status, and then cancels `ended`. Nothing is sent after that status is available. Returns
+/// `None` if `ended` was cancelled first, because the actor has stopped.
+async fn ship_until_closed(
     end: impl Future<Output = Status>,
     ship: impl Future<Output = ()>,
     ended: CancellationToken,
@@ -251,13 +274,13 @@ impl Actor for ZoneActor {
         tracing::info!(zone = %self.slot.zone, "zone connected");
         let settings = &self.context.settings;
         ctx.run_interval(settings.insight_flush_interval, Self::write_insight);
-        // Shows that this instance lives; see the controller that closes subscriptions without a heartbeat.
-        ctx.run_interval(settings.idle_timeout / 2, |actor, _| actor.subscription.beat());
+        // The heartbeat shows that this instance is alive. `GoneInstances` closes subscriptions that have none.
+        ctx.run_interval(settings.idle_timeout / 2, |actor, _| actor.subscription.heartbeat());
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
         tracing::info!(zone = %self.slot.zone, "zone disconnected");
-        self.context.note_disconnect(&self.slot.zone, self.subscription.clone());
+        self.context.record_disconnect(&self.slot.zone, self.subscription.clone());
     }
 }
 
@@ -265,16 +288,18 @@ impl StreamHandler<Result<ZoneMessage, Status>> for ZoneActor {
     fn handle(&mut self, message: Result<ZoneMessage, Status>, ctx: &mut Self::Context) {
         match message {
             Ok(ZoneMessage { message: Some(message) }) => match message {
-                zone_message::Message::Changes(changes) => self.receive(changes, ctx),
-                zone_message::Message::Received(received) => self.received(received),
+                zone_message::Message::Changes(changes) => self.store_changes(changes, ctx),
+                zone_message::Message::Received(received) => self.handle_acknowledgment(received),
                 zone_message::Message::Answer(answer) => self.questions.answer(answer),
-                zone_message::Message::Report(report) => self.report(report),
-                zone_message::Message::Hello(_) => self.close(Status::invalid_argument("a second hello"), ctx),
+                zone_message::Message::Report(report) => self.handle_report(report),
+                zone_message::Message::Hello(_) => {
+                    self.close(Status::invalid_argument("unexpected second hello message"), ctx)
+                }
             },
-            // A newer zone says something that this release does not know.
+            // Ignore a type of message that only newer releases know.
             Ok(ZoneMessage { message: None }) => {}
             Err(error) => {
-                tracing::debug!(zone = %self.slot.zone, %error, "the link of a zone broke");
+                tracing::debug!(zone = %self.slot.zone, %error, "the link to a zone failed");
                 self.close(error, ctx);
             }
         }
@@ -286,11 +311,12 @@ impl StreamHandler<AskedQuestion> for ZoneActor {
         let request = self.questions.ask(asked.question, asked.reply);
         let id = request.id;
         if !self.outgoing.ask(request) {
-            self.questions.refuse(id, "the zone does not read its questions");
+            self.questions.refuse(id, "the zone is not reading requests, and its queue is full");
         }
     }
 
-    /// The zone's place was given to another connection, which is told by its own signal.
+    /// Keeps the actor running when the stream of questions ends. That happens when a newer connection replaces this one, and
+    /// `EndLink` then closes the link with the right status.
     fn finished(&mut self, _: &mut Self::Context) {}
 }
 
@@ -306,7 +332,7 @@ impl Handler<Shipped> for ZoneActor {
     type Result = ();
 
     fn handle(&mut self, shipped: Shipped, _: &mut Self::Context) {
-        self.subscription.sent(&shipped.types, Timestamp::now());
+        self.subscription.count_sent(&shipped.types, Timestamp::now());
         self.slot.status.send_modify(|status| {
             status.sent = shipped.revision;
             status.behind = self.unanswered.revisions() + 1;
@@ -322,7 +348,7 @@ mod tests {
     #[tokio::test]
     async fn a_revoked_zone_gets_nothing_more_and_its_message_is_not_finished() {
         let (ended, revoked) = (CancellationToken::new(), async { Status::unauthenticated("revoked") });
-        let why = until_ended(revoked, async { panic!("changes are sent") }, ended.clone()).await;
+        let why = ship_until_closed(revoked, async { panic!("changes are sent") }, ended.clone()).await;
         assert!(why.is_some() && ended.is_cancelled());
     }
 }

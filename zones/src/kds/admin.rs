@@ -1,4 +1,4 @@
-//! Questions for the admin API of Envoys in a zone. There is one stream for each page of it.
+//! Converts requests for the admin API of a zone's Envoys to KDS messages and back. KDS has one stream for each admin page.
 
 use wire::kds::{
     AdminOutputFormat, ClustersRequest, ClustersResponse, StatsRequest, StatsResponse, XdsConfigRequest,
@@ -10,14 +10,14 @@ use wire::zone_link::{AdminQuestion, Clusters, ConfigDump, Stats};
 /// The only resource type that has an Envoy.
 const DATAPLANE: &str = "Dataplane";
 
-/// The `result` that the responses of all streams have.
+/// The `result` field that the responses of all three streams share.
 pub(crate) enum AdminAnswer {
     Page(Vec<u8>),
-    /// The message of the zone for the user.
+    /// The zone's error message for the user.
     Error(String),
 }
 
-/// The streams, one for each page.
+/// The admin streams of KDS, one for each page of Envoy's admin API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum AdminStream {
     ConfigDumps,
@@ -36,24 +36,24 @@ impl AdminStream {
     }
 }
 
-/// A question as a message of its stream.
+/// The request message of an admin stream.
 pub(crate) trait AdminRequest: Sized + Send + 'static {
-    /// Its stream.
+    /// The stream that carries this message.
     const STREAM: AdminStream;
 
-    /// Asks; `None` when the question belongs on another stream. The answer repeats `id`.
+    /// Builds the request; `None` if the question belongs on another stream. The response repeats `id`.
     fn ask(id: String, question: AdminQuestion) -> Option<Self>;
 
-    /// The identifier and the question.
+    /// Returns the request ID and the question.
     fn read(self) -> (String, AdminQuestion);
 }
 
-/// An answer as a message of its stream.
+/// The response message of an admin stream.
 pub(crate) trait AdminResponse: Sized + Send + 'static {
-    /// Answers a question.
+    /// Builds the response to the request with this ID.
     fn answer(id: String, answer: AdminAnswer) -> Self;
 
-    /// The identifier of the question, and the answer.
+    /// Returns the request ID and the answer.
     fn read(self) -> (String, AdminAnswer);
 }
 
@@ -86,7 +86,8 @@ impl AdminRequest for StatsRequest {
 
     fn ask(request_id: String, AdminQuestion { mesh, dataplane, page }: AdminQuestion) -> Option<Self> {
         let Some(Page::Stats(Stats { json, used_only })) = page else { return None };
-        let (resource_type, format) = (DATAPLANE.to_owned(), format(json));
+        let resource_type = DATAPLANE.to_owned();
+        let format = format(json);
         Some(Self { request_id, resource_type, resource_name: dataplane, resource_mesh: mesh, format, used_only })
     }
 
@@ -102,7 +103,8 @@ impl AdminRequest for ClustersRequest {
 
     fn ask(request_id: String, AdminQuestion { mesh, dataplane, page }: AdminQuestion) -> Option<Self> {
         let Some(Page::Clusters(Clusters { json })) = page else { return None };
-        let (resource_type, format) = (DATAPLANE.to_owned(), format(json));
+        let resource_type = DATAPLANE.to_owned();
+        let format = format(json);
         Some(Self { request_id, resource_type, resource_name: dataplane, resource_mesh: mesh, format })
     }
 

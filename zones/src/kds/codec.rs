@@ -1,4 +1,4 @@
-//! Resources as KDS carries them: specs are protobuf or JSON, by kind.
+//! Encodes and decodes resources for KDS. Depending on the kind, a spec is sent as protobuf or as JSON.
 
 use std::sync::LazyLock;
 
@@ -15,11 +15,11 @@ use wire::kds::{KumaResource, Resource as DiscoveryResource};
 use crate::flow::ResourceCopy;
 use crate::link::{RESOURCE_BYTES_MAX, ReceivedResource, UnreadableResource, id, read_json};
 
-/// What stands before the name of a message in the URL of its type.
+/// The prefix of a protobuf type URL, which is followed by the name of the message.
 const DOMAIN: &str = "type.googleapis.com/";
 const KUMA_RESOURCE: &str = "type.googleapis.com/kuma.mesh.v1alpha1.KumaResource";
 
-/// Enough for some thousand values of metadata. Nested ones take long to convert.
+/// The limit for decoding a DataplaneInsight. It allows a few thousand metadata values; nested values are slow to convert.
 const INSIGHT_READS_MAX: usize = 1 << 14;
 
 /// Kinds with specs in protobuf, and the names of their messages.
@@ -36,13 +36,13 @@ const MESSAGES: [(Kind, &str); 6] = [
 static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(wire::kds::RESOURCES).expect("the embedded descriptors are valid"));
 
-/// Why a resource cannot be written or read.
+/// Why a resource cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
-    /// Each control plane computes the kind itself.
+    /// KDS does not carry this kind, because each control plane computes it itself.
     #[error("{0} is not exchanged")]
     NotExchanged(Kind),
-    /// A packed message has another type.
+    /// An `Any` message has an unexpected type.
     #[error("expected {expected}, got {found:?}")]
     OtherType {
         /// URL of the expected type.
@@ -59,7 +59,7 @@ fn malformed(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(error.to_string())
 }
 
-/// Whether resources of the kind can be exchanged at all. Kuma does not know the listed ones.
+/// Whether KDS can carry resources of this kind. The kinds in the list are unknown to Kuma.
 pub(super) fn is_exchanged(kind: Kind) -> bool {
     ![
         model::registry::MESH_EXTERNAL_AUTHORIZATION,
@@ -72,13 +72,13 @@ pub(super) fn is_exchanged(kind: Kind) -> bool {
         && (kind.form == Form::Spec || message(kind).is_some())
 }
 
-/// The message of a spec in protobuf.
+/// The descriptor of the protobuf message for this kind's spec; `None` if the kind has none.
 fn message(kind: Kind) -> Option<MessageDescriptor> {
     let (_, name) = MESSAGES.iter().find(|(of, _)| *of == kind)?;
     POOL.get_message_by_name(name)
 }
 
-/// Writes a resource.
+/// Encodes a copy as a resource of a KDS response.
 pub(super) fn encode(copy: &ResourceCopy) -> Result<DiscoveryResource, CodecError> {
     let ResourceCopy { key, labels, spec, status } = copy;
     let meta = Meta {
@@ -112,8 +112,8 @@ fn json(spec: &Spec) -> Any {
     Any { type_url: String::new(), value: spec.json().as_bytes().to_vec() }
 }
 
-/// The version of a resource: equal content, equal version. The encoded bytes would not do, because maps in them
-/// have no order.
+/// Computes the version of a resource as a hash of its content. The encoded bytes cannot be hashed instead, because protobuf
+/// maps have no fixed order.
 fn version(copy: &ResourceCopy) -> String {
     let mut hash = Sha256::new();
     let mut add = |text: &str| {
@@ -131,7 +131,7 @@ fn version(copy: &ResourceCopy) -> String {
     format!("{:x}", hash.finalize())
 }
 
-/// Reads a resource. When it cannot be read, it still says which one it is.
+/// Decodes a resource. If only its spec or status is invalid or too large, the result still identifies the resource.
 pub(super) fn decode(kind: Kind, resource: &[u8]) -> Result<ReceivedResource, CodecError> {
     let resource = DiscoveryResource::decode(resource).map_err(malformed)?;
     let packed = resource.resource.unwrap_or_default();
@@ -182,7 +182,7 @@ pub(super) fn name(key: &Key) -> String {
     format!("{}.{}", key.name, key.mesh)
 }
 
-/// The resource with such a name.
+/// Parses a name that [`name`] has produced.
 pub(super) fn key(kind: Kind, name: &str) -> Key {
     let (name, mesh) = name.rsplit_once('.').unwrap_or((name, ""));
     Key::new(kind, mesh, name)

@@ -1,5 +1,5 @@
-//! Chooses what the first response of a kind has. The receiver deletes what is not in it, so it should have everything. But a response
-//! that is too long ends the stream, and then nothing is exchanged at all.
+//! Chooses the resources for the first KDS response of a kind. The receiver deletes every resource that this response omits,
+//! so it should contain all of them. But an oversized response ends the stream, and then nothing is exchanged at all.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,13 +9,15 @@ use model::labels::NAMESPACE;
 
 use crate::flow::{Direction, is_of_global, zone_of};
 
-/// The tag and the length of a resource in a response, at most.
+/// The maximum bytes for the protobuf tag and length of one resource in a response.
 const FIELD_BYTES: usize = 6;
-/// The other fields of a response, at most.
+/// The maximum bytes for the other fields of a response.
 const HEAD_BYTES: usize = 1024;
 
-/// Splits encoded copies, each with its original, into a response of at most `len_max` bytes and the rest. Owners take turns,
-/// each with its small resources first. What was written on the global control plane is always in the response: it can be a denial.
+/// Splits encoded copies, each paired with its original, into a first response of at most `len_max` bytes and the rest.
+///
+/// The space is shared fairly between owners, and each owner's small resources come first. Resources that were written on the
+/// global control plane are always in the first response, because they may deny traffic.
 pub(super) fn split(
     mut resources: Vec<(&Resource, Bytes)>,
     direction: Direction,
@@ -26,7 +28,8 @@ pub(super) fn split(
         return (resources.into_iter().map(|(_, resource)| resource).collect(), VecDeque::new());
     }
     resources.sort_by_key(|(_, resource)| resource.len());
-    let (mut by_owner, mut in_turns) = (BTreeMap::new(), Vec::new());
+    let mut by_owner = BTreeMap::new();
+    let mut in_turns = Vec::new();
     for (original, resource) in &resources {
         let turn = owner(original, direction).map(|owner| {
             let bytes = by_owner.entry(owner).or_insert(0);
@@ -36,7 +39,9 @@ pub(super) fn split(
         in_turns.push((turn, resource.clone()));
     }
     in_turns.sort_by_key(|(turn, _)| *turn);
-    let (mut first, mut rest, mut bytes) = (Vec::new(), VecDeque::new(), HEAD_BYTES);
+    let mut first = Vec::new();
+    let mut rest = VecDeque::new();
+    let mut bytes = HEAD_BYTES;
     for (turn, resource) in in_turns {
         bytes += len(&resource);
         if turn.is_none() || bytes <= len_max {
@@ -48,7 +53,8 @@ pub(super) fn split(
     (first, rest)
 }
 
-/// The namespace of a resource within a zone, and its zone elsewhere; `None` for one of the global control plane.
+/// The owner of a resource for [`split`]: its namespace when a zone sends it, and its zone when the global control plane
+/// forwards it. `None` for a resource of the global control plane.
 fn owner(resource: &Resource, direction: Direction) -> Option<&str> {
     match direction {
         Direction::ToGlobal => Some(resource.label(NAMESPACE).unwrap_or_default()),

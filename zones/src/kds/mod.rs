@@ -1,7 +1,8 @@
-//! KDS, the protocol between Kuma's control planes: delta xDS with Kuma's resources. See `src/network/wire/proto/kds.proto`.
+//! KDS (Kuma Discovery Service), the protocol between Kuma's control planes: delta xDS with Kuma's resources. It is used when
+//! the other side runs Kuma. The messages are defined in `kds.proto` of the crate `wire`.
 //!
-//! Each stream has a side with the resources (`publisher`) and one that wants them (`subscriber`). Both are pure;
-//! `stream` connects them with a store and the network.
+//! On each stream, the `publisher` has the resources and the `subscriber` requests them. Both are state machines without I/O,
+//! which `stream` connects to a store and the network.
 
 mod admin;
 mod codec;

@@ -1,4 +1,4 @@
-//! What a control plane says of itself in its requests.
+//! The node metadata with which a control plane describes itself in KDS requests.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -8,28 +8,28 @@ use model::kinds::zone_insight::KumaCpVersion;
 use prost::Message;
 use wire::kds::Node;
 
-/// It gives copies names with a hash.
+/// Feature flag: the control plane adds a hash to the names of copies.
 pub(crate) const HASH_SUFFIX: &str = "hash-suffix";
-/// It knows HostnameGenerators for MeshMultiZoneServices.
+/// Feature flag: the control plane understands HostnameGenerators for MeshMultiZoneServices.
 pub(crate) const MULTI_ZONE_GENERATORS: &str = "hg-mz-selector";
-/// It takes policies that the owner of a service wrote in another zone.
+/// Feature flag: the control plane accepts producer policies from other zones.
 pub(crate) const PRODUCER_POLICIES: &str = "producer-policy-flow";
 const ZONE_TOKEN: &str = "zone-token";
 
-/// What a control plane says of itself.
+/// The identity, version and features of a control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeMetadata {
-    /// The instance that speaks.
+    /// The ID of the instance that sends the request.
     pub(crate) instance: String,
     pub(crate) version: KumaCpVersion,
-    /// Its configuration as JSON, without secrets.
+    /// The configuration of the control plane as JSON, without secrets.
     pub(crate) config: String,
-    /// What it can do beyond the first release of the protocol.
+    /// The optional protocol features that the control plane supports.
     pub(crate) features: BTreeSet<String>,
 }
 
 impl NodeMetadata {
-    /// What this release says.
+    /// Builds the metadata of this control plane, with the features of this release.
     pub(crate) fn own(instance: &str, version: &str, config: &str) -> Self {
         let features = [ZONE_TOKEN, HASH_SUFFIX, MULTI_ZONE_GENERATORS, PRODUCER_POLICIES];
         Self {
@@ -40,7 +40,7 @@ impl NodeMetadata {
         }
     }
 
-    /// The node with the name of the zone: Kuma puts that there in both directions.
+    /// Builds the xDS node. Its ID is the name of the zone in both directions, as in Kuma.
     pub(super) fn node(&self, zone: &str) -> Node {
         let version = [
             ("version", &self.version.version),
@@ -58,7 +58,7 @@ impl NodeMetadata {
         Node { id: zone.to_owned(), metadata: structure(metadata).encode_to_vec() }
     }
 
-    /// Reads it. What is missing or has another type is empty.
+    /// Reads the metadata of a node. Fields that are missing or have the wrong type are left empty.
     pub(crate) fn read(node: Option<&Node>) -> Self {
         let empty = Struct::default();
         let metadata = &node.and_then(|node| Struct::decode(&*node.metadata).ok()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The side of a stream that has the resources: what is sent when, after the rules of delta xDS.
+//! The sending side of a KDS stream. It decides which resources are sent when, by the rules of delta xDS.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -15,54 +15,54 @@ use super::{codec, first_response};
 use crate::flow::{self, Direction, ResourceCopy};
 use crate::link::Receiver;
 
-/// About how many bytes a response has. The first one of a kind can be longer: what it does not name is deleted by
-/// the receiver.
+/// The target size of a response in bytes. The first response of a kind can be larger, because the receiver deletes the
+/// resources that it omits.
 const RESPONSE_BYTES: usize = 1024 * 1024;
 
-/// What was sent on a stream, and what is to be sent.
+/// Tracks which resources were sent on one stream, and builds the next responses.
 pub(crate) struct Publisher {
     /// Name of this control plane on the stream.
     identifier: String,
     direction: Direction,
-    /// The longest message that the receiver is expected to take.
+    /// The maximum size in bytes of a message that the receiver is expected to accept.
     message_len_max: usize,
     view: View,
     exchanges: BTreeMap<Kind, Exchange>,
 }
 
-/// What was sent of one kind.
+/// The state of the stream for one kind.
 struct Exchange {
-    /// What the receiver has when it has taken everything that was sent, and `rest`.
+    /// The view that the receiver will have once it has stored all responses so far, and `rest`.
     sent: View,
-    /// Too much for one response.
+    /// The encoded resources that did not fit into the previous response.
     rest: VecDeque<Bytes>,
-    /// What is still to be removed.
+    /// The deletions that have not been sent yet.
     removed: BTreeSet<Key>,
-    /// The nonce of a response that was not answered. The next one waits for that.
+    /// The nonce of the response that awaits an ACK or NACK. The next response of this kind is held back until then.
     unanswered: Option<String>,
 }
 
-/// An answer of the receiver.
+/// The receiver's ACK or NACK of a response.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Answered {
     pub(crate) kind: Kind,
-    /// Why it did not take a part of the response.
+    /// Why the receiver rejected a part of the response; `None` for an ACK.
     pub(crate) refused: Option<String>,
 }
 
 /// A request that the protocol does not allow.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnexpectedRequest {
-    /// Everything would be sent again and again.
-    #[error("{0} was subscribed twice on one stream")]
+    /// A second subscription is an error, because each one would send all resources again.
+    #[error("received a second subscription to {0} on the same stream")]
     SubscribedTwice(Kind),
 }
 
-/// What a request says of an earlier response, and the next responses.
+/// The ACK or NACK in a request, if any, and the responses that can now be sent.
 type Answer = (Option<Answered>, Vec<DeltaDiscoveryResponse>);
 
 impl Publisher {
-    /// A new stream. `state` must be up to date: the receiver deletes what it does not have.
+    /// Creates the publisher for a new stream. `state` must be up to date, because the receiver deletes whatever it lacks.
     pub(crate) fn new(identifier: &str, receiver: Receiver, state: Snapshot, message_len_max: usize) -> Self {
         let direction = match receiver {
             Receiver::Zone(_) => Direction::ToZone,
@@ -77,12 +77,12 @@ impl Publisher {
         }
     }
 
-    /// Takes a request. A kind that is not known here gets no response: an empty one would make the receiver delete
-    /// what it has.
+    /// Handles a subscription, ACK or NACK. An unknown kind gets no response, because an empty one would make the receiver
+    /// delete its resources of that kind.
     pub(crate) fn request(&mut self, request: DeltaDiscoveryRequest) -> Result<Answer, UnexpectedRequest> {
         let kind = registry::by_name(&request.type_url).filter(|kind| flow::flows(*kind, self.direction));
         let Some(kind) = kind else {
-            tracing::debug!(kind = request.type_url, "a subscription to something that is not sent");
+            tracing::debug!(kind = request.type_url, "ignored a subscription to a kind that is not sent");
             return Ok((None, Vec::new()));
         };
         let exchange = self.exchanges.get_mut(&kind);
@@ -99,7 +99,7 @@ impl Publisher {
         Ok((Some(answered), self.ready()))
     }
 
-    /// The store has changed: gives what can be sent at once.
+    /// Moves to a newer state of the store, and returns the responses that can be sent immediately.
     pub(crate) fn advance(&mut self, state: Snapshot) -> Vec<DeltaDiscoveryResponse> {
         let started = std::time::Instant::now();
         self.view = self.view.at(state);
@@ -111,14 +111,14 @@ impl Publisher {
         ready
     }
 
-    /// What can be sent now.
+    /// Builds the responses that can be sent now. Secrets get a turn both first and last: for additions, and for deletions.
     fn ready(&mut self) -> Vec<DeltaDiscoveryResponse> {
         let others = self.exchanges.keys().copied().filter(|kind| *kind != SECRET);
         let kinds: Vec<_> = [SECRET].into_iter().chain(others).chain([SECRET]).collect();
         kinds.into_iter().filter_map(|kind| self.next(kind)).collect()
     }
 
-    /// Whether something of a kind was not sent yet. Secrets that nobody needs any more do not count.
+    /// Whether this kind has unsent changes. Pending deletions of Secrets do not count.
     fn is_behind(&self, kind: Kind) -> bool {
         let Some(exchange) = self.exchanges.get(&kind) else { return false };
         let Difference { changed, removed } = self.view.since(&exchange.sent, kind);
@@ -132,8 +132,8 @@ impl Publisher {
         let bytes: usize = resources.iter().chain(&rest).map(Bytes::len).sum();
         if bytes > self.message_len_max || !rest.is_empty() {
             tracing::warn!(
-                %kind, bytes, sent_later = rest.len(), "these resources are too long for one message. The receiver refuses it, \
-                or lacks those that are sent later for a moment: raise multizone.zone.kds.maxMsgSize in zones and \
+                %kind, bytes, sent_later = rest.len(), "the resources of this kind do not fit into one message. The receiver \
+                will reject the message, or briefly lack the resources that are sent later: raise multizone.zone.kds.maxMsgSize in zones and \
                 multizone.global.kds.maxMsgSize on the global control plane"
             );
         }
@@ -142,9 +142,9 @@ impl Publisher {
         self.respond(kind, resources, BTreeSet::new())
     }
 
-    /// The next response of a kind; `None` when there is nothing to send, or not yet.
+    /// Builds the next response of a kind; `None` if there is nothing to send, or if the response must wait.
     fn next(&mut self, kind: Kind) -> Option<DeltaDiscoveryResponse> {
-        // Secrets come before the resources that refer to them, and go after them.
+        // Secrets are sent before the resources that refer to them, and deleted after them.
         let must_wait = REFERRING_KINDS.contains(&kind) && self.is_behind(SECRET);
         let exchange = self.exchanges.get_mut(&kind).filter(|exchange| exchange.unanswered.is_none() && !must_wait)?;
         if exchange.rest.is_empty() {
@@ -156,7 +156,7 @@ impl Publisher {
             exchange.removed.extend(removed);
             exchange.rest = changed.iter().filter_map(encode).collect();
         }
-        // This can compare all resources of a kind, so it is asked only if it matters.
+        // `is_behind` may compare all resources of a kind, so it is called only when Secrets are to be deleted.
         let removes_secrets = kind == SECRET && !exchange.removed.is_empty();
         let are_in_use = removes_secrets && REFERRING_KINDS.into_iter().any(|kind| self.is_behind(kind));
         let exchange = self.exchanges.get_mut(&kind)?;
@@ -175,7 +175,8 @@ impl Publisher {
     }
 
     fn respond(&mut self, kind: Kind, resources: Vec<Bytes>, removed: BTreeSet<Key>) -> DeltaDiscoveryResponse {
-        // Who could guess it could acknowledge responses without reading them, and they would gather.
+        // The nonce is random. A receiver that could guess it could acknowledge responses without reading them, and they would
+        // pile up.
         let nonce = rand::random::<u64>().to_string();
         if let Some(exchange) = self.exchanges.get_mut(&kind) {
             exchange.unanswered = Some(nonce.clone());
@@ -190,9 +191,10 @@ impl Publisher {
     }
 }
 
-/// Encodes a resource. One that cannot be encoded keeps no other back.
+/// Encodes a resource. A failure is logged and the resource is skipped, so that it does not block the others.
 fn encode(copy: &ResourceCopy) -> Option<Bytes> {
-    let encoded = codec::encode(copy)
-        .inspect_err(|error| tracing::error!(resource = %copy.key, %error, "a resource cannot be sent by KDS"));
+    let encoded = codec::encode(copy).inspect_err(
+        |error| tracing::error!(resource = %copy.key, %error, "skipped a resource that cannot be encoded for KDS"),
+    );
     Some(encoded.ok()?.encode_to_vec().into())
 }

@@ -1,4 +1,4 @@
-//! Connects the two sides of a stream with a store and the network.
+//! Runs the publisher or the subscriber of a KDS stream, and connects it to the store and the network.
 
 use futures::{Stream, StreamExt};
 use model::Kind;
@@ -15,39 +15,39 @@ use crate::link::{Inbox, InboxError};
 /// Why a stream ended.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StreamEnd {
-    /// The other side closed it.
+    /// The other side closed the stream normally.
     #[error("the other control plane closed the stream")]
     Closed,
-    /// The connection broke, or the other side says why it closed the stream.
+    /// The connection failed, or the other side closed the stream with an error status.
     #[error("{}", .0.message())]
     Broken(Status),
-    /// This control plane stops.
-    #[error("the control plane stops")]
+    /// This control plane is shutting down.
+    #[error("the control plane is shutting down")]
     Stopped,
-    /// What was received could not be stored.
+    /// The received resources could not be stored.
     #[error(transparent)]
     Inbox(#[from] InboxError),
-    /// The other side does not speak the protocol.
+    /// The other side sent a response that violates the protocol.
     #[error(transparent)]
     Unreadable(#[from] UnreadableResponse),
-    /// The other side asks for more than the protocol allows.
+    /// The other side sent a request that violates the protocol.
     #[error(transparent)]
     Unexpected(#[from] UnexpectedRequest),
-    /// The other side sends, but does not read the answers.
-    #[error("{QUEUE_LEN_MAX} messages wait, and none of them is read")]
+    /// The other side keeps sending, but does not read.
+    #[error("the other control plane is not reading: {QUEUE_LEN_MAX} messages are waiting")]
     Unread,
-    /// A nonce is sent back, so long ones would fill the queue.
+    /// A nonce is too long. Nonces are echoed back, so long ones would fill the queue's memory.
     #[error("a nonce is longer than {NONCE_LEN_MAX} bytes")]
     LongNonce,
 }
 
 const NONCE_LEN_MAX: usize = 128;
 
-/// At most this many messages may wait to be sent on a stream. Of each kind one waits for its answer, so the other side
-/// never lets as many wait while it reads.
+/// The capacity of a stream's send queue. Each kind has at most one unacknowledged message, so the queue never fills while the
+/// other side reads.
 pub(crate) const QUEUE_LEN_MAX: usize = 256;
 
-/// Sends a message without waiting: who waits would not read what the other side sends.
+/// Queues a message without waiting. A sender that waited would stop reading the messages of the other side.
 pub(crate) fn send<T>(queue: &mpsc::Sender<T>, message: T) -> Result<(), StreamEnd> {
     queue.try_send(message).map_err(|error| match error {
         TrySendError::Full(_) => StreamEnd::Unread,
@@ -55,12 +55,12 @@ pub(crate) fn send<T>(queue: &mpsc::Sender<T>, message: T) -> Result<(), StreamE
     })
 }
 
-/// What happened on a stream on which resources are sent.
+/// An event on a stream on which this control plane sends resources.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Exchanged {
     /// A response with resources of this kind was sent.
     Sent(Kind),
-    /// A response was answered.
+    /// The receiver acknowledged or rejected a response.
     Answered(Answered),
 }
 
@@ -74,7 +74,7 @@ pub(crate) async fn publish(
 ) -> StreamEnd {
     ReconnectPeriod::wait_for_end(store).await;
     let mut changes = store.watch(Some(store.snapshot().revision()), KindFilter::All);
-    // What was written since the publisher was made.
+    // Catch up with the writes since the publisher was created.
     let mut ready = publisher.advance(store.snapshot());
     loop {
         for response in ready.drain(..) {
@@ -99,7 +99,8 @@ pub(crate) async fn publish(
             },
             changed = changes.next() => match changed {
                 Some(_) => {
-                    // The newest state stands for all changes that wait. Before it is sent, the caller can notice a revoked token.
+                    // The newest state covers all pending changes. Yield before sending it, so that the caller can notice a
+                    // revoked token.
                     let state = store.snapshot();
                     changes = store.watch(Some(state.revision()), KindFilter::All);
                     tokio::task::yield_now().await;
@@ -138,7 +139,7 @@ pub(crate) async fn subscribe(
             Ok(changes) => changes,
             Err(error) => return error.into(),
         };
-        // Not before the other side has answered: it may not speak KDS at all.
+        // Reset the stored position only after the first response, because the other side may not speak KDS at all.
         if !std::mem::replace(&mut has_begun, true)
             && let Err(error) = inbox.begin().await
         {

@@ -1,4 +1,4 @@
-//! The side of a stream that wants the resources.
+//! The receiving side of a KDS stream. It subscribes to all kinds, and acknowledges or rejects the responses.
 
 use std::collections::BTreeSet;
 
@@ -11,33 +11,33 @@ use super::node::NodeMetadata;
 use crate::flow::{self, Direction};
 use crate::link::{InboxError, KindChanges, RefusedResource, id};
 
-/// Stands for all resources of a kind.
+/// The wildcard that subscribes to all resources of a kind.
 const EVERYTHING: &str = "*";
 
-/// What was received on a stream.
+/// Builds the requests and reads the responses of one stream.
 pub(crate) struct Subscriber {
     /// Name of the zone, in both directions.
     zone: String,
     direction: Direction,
-    /// Kinds of which everything has come once; now changes come.
+    /// The kinds whose first, complete response has arrived. Their later responses contain only changes.
     complete: BTreeSet<Kind>,
 }
 
 /// Why a response ends the stream.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UnreadableResponse {
-    /// It is about something that nobody asked for.
-    #[error("{0:?} was not asked for")]
+    /// The response has a kind that was not subscribed to.
+    #[error("received a response for {0:?} without a subscription")]
     NotAskedFor(String),
 }
 
 impl Subscriber {
-    /// A new stream from a zone, or to it.
+    /// Creates the subscriber for a new stream from or to a zone.
     pub(crate) fn new(zone: &str, direction: Direction) -> Self {
         Self { zone: zone.to_owned(), direction, complete: BTreeSet::new() }
     }
 
-    /// The first requests: all kinds at once.
+    /// Builds the first requests, which subscribe to all kinds at once.
     pub(crate) fn subscribe(&self, own: &NodeMetadata) -> Vec<DeltaDiscoveryRequest> {
         let kinds = flow::kinds(self.direction).filter(|kind| codec::is_exchanged(*kind));
         let subscribe = |kind: Kind| DeltaDiscoveryRequest {
@@ -57,7 +57,7 @@ impl Subscriber {
         let parse = move |resource: Bytes| {
             let malformed = |error: CodecError| InboxError::Malformed { kind, cause: error.to_string() };
             let mut put = codec::decode(kind, &resource).map_err(malformed)?;
-            // A zone finds out itself how its resources do.
+            // A zone computes the status of its resources itself.
             if let (Direction::ToZone, Ok(copy)) = (direction, &mut put.copy) {
                 copy.status = None;
             }
@@ -68,7 +68,7 @@ impl Subscriber {
         Ok(KindChanges { kind, is_full: !self.complete.contains(&kind), puts, deletes })
     }
 
-    /// Answers a response: `refused` is what was not taken of it.
+    /// Builds the ACK for a response, or a NACK if `refused` lists rejected resources.
     pub(crate) fn answer(&mut self, kind: Kind, nonce: String, refused: &[RefusedResource]) -> DeltaDiscoveryRequest {
         self.complete.insert(kind);
         let ack = DeltaDiscoveryRequest {

@@ -1,4 +1,4 @@
-//! What the other control plane should have of a store.
+//! The view of a store that the other control plane should have, and the difference between two such views.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use store::{Snapshot, State};
 use crate::flow::ResourceCopy;
 use crate::link::Receiver;
 
-/// A state of the store, as the receiver should have it. Cloning shares everything, so it also remembers cheaply
+/// A state of the store, as the receiver should see it. Clones share their data, so keeping a view is a cheap way to remember
 /// what was sent.
 #[derive(Clone, Debug)]
 pub(super) struct View {
@@ -18,7 +18,7 @@ pub(super) struct View {
     pub(super) receiver: Receiver,
 }
 
-/// What a receiver lacks.
+/// The changes that a receiver needs to get from one view to another.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Difference {
     pub(super) changed: Vec<ResourceCopy>,
@@ -27,26 +27,27 @@ pub(super) struct Difference {
 
 impl View {
     pub(super) fn new(state: Snapshot, mut receiver: Receiver) -> Self {
-        receiver.look_at(&state);
+        receiver.read_state(&state);
         Self { state, receiver }
     }
 
-    /// The same receiver at a later state.
+    /// Returns the view of the same receiver at a later state.
     pub(super) fn at(&self, state: Snapshot) -> Self {
         let mut receiver = self.receiver.clone();
         match state.since(self.state.revision()) {
             Some(batches) => batches.for_each(|batch| receiver.follow(batch)),
-            None => receiver.look_at(&state),
+            None => receiver.read_state(&state),
         }
         Self { state, receiver }
     }
 
-    /// What is kept of a view that was sent, until the receiver answers.
+    /// Returns the view without its history, to be kept as the record of what was sent.
     pub(super) fn as_sent(&self) -> Self {
         Self { state: self.state.without_history().into(), receiver: self.receiver.clone() }
     }
 
-    /// Keeps only one kind, if this view is older than the history of the newest: nobody else needs its other resources.
+    /// Drops all other kinds if this view is older than the history of `newest`. Otherwise a stalled stream would keep old
+    /// resources in memory that nothing else needs.
     pub(super) fn shrink_if_old(&mut self, kind: Kind, newest: &Self) {
         let revision = self.state.revision();
         if self.state.len() > self.state.count(kind) && newest.state.since(revision).is_none() {
@@ -55,33 +56,34 @@ impl View {
         }
     }
 
-    /// Everything of a kind, as it is stored and as it is sent.
+    /// Lists the resources of a kind that the receiver gets, each with its copy.
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&Resource, ResourceCopy)> {
         self.state.list_kind(kind).filter_map(|resource| Some((&**resource, self.copy(resource)?)))
     }
 
-    /// The default MeshPassthrough is not sent. Kuma would merge it with the policies of users, and open what they close. Nor is the
-    /// update of the CA, which Kuma does not know.
+    /// Builds the copy of a resource for KDS. The default MeshPassthrough is not sent, because Kuma would merge it with the
+    /// policies of users and allow traffic that they deny. The CA update is not sent either, because Kuma does not know it.
     fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
         let is_withheld = resource.key.kind == MESH_PASSTHROUGH && model::defaults::is_default_policy(resource)
             || resource.key.kind == CONFIG && *resource.key.name == *CA_UPDATE_FOR_ZONES;
         if is_withheld { None } else { self.receiver.copy(resource) }
     }
 
-    /// What leads from an earlier view of the same receiver to this one.
+    /// Computes the changes of one kind from an earlier view of the same receiver to this one.
     pub(super) fn since(&self, earlier: &Self, kind: Kind) -> Difference {
         let mut changed = BTreeMap::new();
         let mut removed = BTreeSet::new();
         for key in self.touched_since(earlier, kind) {
             let copy = |view: &Self| view.state.get(&key).and_then(|resource| view.copy(resource));
-            let (before, after) = (copy(earlier), copy(self));
+            let before = copy(earlier);
+            let after = copy(self);
             if before == after {
                 continue;
             }
             removed.extend(before.map(|before| before.key));
             changed.extend(after.map(|after| (after.key.clone(), after)));
         }
-        // A copy has the name that its labels give it, so one can take the place of another.
+        // The name of a copy is computed from labels, so one resource can take over the name of another.
         removed.retain(|key| !changed.contains_key(key));
         Difference { changed: changed.into_values().collect(), removed: removed.into_iter().collect() }
     }
@@ -89,8 +91,10 @@ impl View {
     /// The resources of a kind that may look different to the receiver.
     fn touched_since(&self, earlier: &Self, kind: Kind) -> BTreeSet<Key> {
         let all = |state: &State| state.list_kind(kind).map(|resource| resource.key.clone()).collect::<Vec<_>>();
-        let batches = self.state.since(earlier.state.revision()).filter(|_| self.receiver.is_alike(&earlier.receiver));
-        // A zone was enabled or disabled, or the changes are forgotten.
+        let batches =
+            self.state.since(earlier.state.revision()).filter(|_| self.receiver.gets_same_copies(&earlier.receiver));
+        // Compare all resources if the rules for the receiver have changed (a zone was disabled, say), or the history is too
+        // short.
         let Some(batches) = batches else { return all(&earlier.state).into_iter().chain(all(&self.state)).collect() };
         let mut touched = BTreeSet::new();
         for batch in batches {

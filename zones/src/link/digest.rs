@@ -1,7 +1,8 @@
-//! Finds out whether a receiver stores what its sender has for it.
+//! Detects and repairs copies that differ from those that the sender has for the receiver.
 //!
-//! The sender sends a digest of all copies when a connection resumes, and then at intervals. If the stored copies have another one, the
-//! receiver asks for a resync: all copies at the position that it already has. So whatever a resync changes was wrong.
+//! The sender sends a digest of all copies when a connection resumes, and then at intervals. If the stored copies have a
+//! different digest, the receiver requests a resync: all copies, at the position that it has already reached. Any copy that a
+//! resync changes must therefore have been wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,9 +21,9 @@ use crate::flow::ResourceCopy;
 /// How many of the repaired resources are named in the log.
 const EXAMPLES_MAX: usize = 5;
 
-/// The digest of all that a receiver gets of a state.
+/// Computes the digest of all copies that a receiver gets from a state.
 pub(super) fn digest_copies(state: &State, mut receiver: Receiver) -> u64 {
-    receiver.look_at(state);
+    receiver.read_state(state);
     state.iter().filter_map(|resource| receiver.copy(resource)).fold(0, |digest, copy| add_copy(digest, &copy))
 }
 
@@ -31,24 +32,24 @@ pub(super) fn add_copy(digest: u64, copy: &ResourceCopy) -> u64 {
     digest.wrapping_add(hash(&copy.key, &copy.labels, &copy.spec, copy.status.as_ref()))
 }
 
-/// Part of the protocol: between releases with different hashes, every change leads to a resync.
+/// Hashes one copy. This is part of the protocol: between releases that hash differently, every change would cause a resync.
 fn hash(key: &Key, labels: &Labels, spec: &Spec, status: Option<&Spec>) -> u64 {
-    // A store on Kubernetes adds these.
+    // These labels are ignored, because a store on Kubernetes adds them.
     let implied = [[MESH, &*key.mesh], [DISPLAY_NAME, &*key.name]];
     let labels = labels.iter().map(|(label, value)| [&**label, &**value]).filter(|label| !implied.contains(label));
     let fields = [key.kind.name, &*key.mesh, &*key.name, spec.json(), status.map_or("{}", Spec::json)];
     fields.into_iter().chain(labels.flatten()).fold(0, |seed, field| xxh3_64_with_seed(field.as_bytes(), seed))
 }
 
-/// The receiver's side, for one connection.
+/// Compares digests on the receiving side of one connection.
 pub(super) struct DigestCheck {
     sender: Sender,
     /// The namespace of copies in the store.
     namespace: Option<String>,
-    /// The difference between the digests that a resync could not change. It stands for resources that the receiver refuses, and for
-    /// fields that its release does not know.
+    /// The difference between the digests that remained after a resync. It is caused by resources that the receiver rejects,
+    /// and by fields that its release does not know.
     expected_difference: u64,
-    /// How many resyncs were asked for.
+    /// How many resyncs the receiver has requested.
     pub(super) resyncs: u64,
 }
 
@@ -57,7 +58,7 @@ impl DigestCheck {
         Self { sender, namespace: store.namespace_of_copies().map(str::to_owned), expected_difference: 0, resyncs: 0 }
     }
 
-    /// Compares the sender's digest with the stored copies. Returns whether it asks for a resync.
+    /// Compares the sender's digest with the stored copies. Returns true if a resync is needed, and counts the request.
     pub(super) async fn compare(&mut self, sent: u64, state: Snapshot) -> Result<bool, JoinError> {
         let difference = subtract(sent, &self.hash_stored(state).await?);
         let differs = difference != 0 && difference != self.expected_difference;
@@ -72,10 +73,12 @@ impl DigestCheck {
         before: Snapshot,
         after: Snapshot,
     ) -> Result<(), JoinError> {
-        let (before, after) = (self.hash_stored(before).await?, self.hash_stored(after).await?);
+        let before = self.hash_stored(before).await?;
+        let after = self.hash_stored(after).await?;
         let repaired: BTreeSet<_> =
             before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).collect();
-        let (from, resources) = (self.sender.zone().unwrap_or("Global"), repaired.len());
+        let from = self.sender.zone().unwrap_or("Global");
+        let resources = repaired.len();
         if repaired.is_empty() {
             self.expected_difference = subtract(sent, &after);
             tracing::info!(from, "a resync has found nothing to repair");
@@ -89,7 +92,8 @@ impl DigestCheck {
 
     /// The hash of each stored copy, computed on a blocking thread.
     async fn hash_stored(&self, state: Snapshot) -> Result<BTreeMap<Key, u64>, JoinError> {
-        let (sender, namespace) = (self.sender.clone(), self.namespace.clone());
+        let sender = self.sender.clone();
+        let namespace = self.namespace.clone();
         spawn_blocking(move || {
             let entry = |Resource { key, meta, spec, status }: &Resource| {
                 // A zone computes its own statuses, except those of rollouts and gateways.

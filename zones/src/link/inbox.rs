@@ -1,4 +1,4 @@
-//! Changes of the other control plane, committed here.
+//! The inbox validates the changes from the other control plane, and commits them to the local store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use super::stored_name::{sent_id, stored_key};
 use super::token_guards::require_same_tokens;
 use crate::flow::{Refused, ResourceCopy};
 
-/// About how many bytes one transaction takes. What belongs together but is larger comes in several.
+/// The target size of a transaction in bytes. A larger set of changes is committed in several transactions.
 const TXN_BYTES: usize = 4 * 1024 * 1024;
-/// The same for the memory of its parsed resources.
+/// The target for the memory that the parsed resources of one transaction use, in bytes.
 const TXN_MEMORY: usize = 64 << 20;
 
 /// Parses received resources as it is iterated.
@@ -29,52 +29,52 @@ type Unparsed = Box<dyn ExactSizeIterator<Item = Result<ReceivedResource, InboxE
 /// Why changes could not be received. The link is closed, and resumes at the same position.
 #[derive(Debug, thiserror::Error)]
 pub enum InboxError {
-    /// The store did not take them. A failed guard means that somebody else receives now, or that the Zone was
+    /// The store did not commit the changes. A failed guard means that another connection has taken over, or that the Zone was
     /// deleted.
-    #[error("could not store what was received: {0}")]
+    #[error("could not store the received changes: {0}")]
     Commit(#[from] CommitError),
-    /// The message is not what the protocol says.
+    /// The message violates the protocol.
     #[error("a response with {kind} cannot be read: {cause}")]
     Malformed {
-        /// The kind of its resources.
+        /// The kind of the resources in the message.
         kind: Kind,
         cause: String,
     },
-    /// The thread that parses it panicked.
+    /// The thread that parses or validates the message panicked.
     #[error(transparent)]
     Ended(#[from] tokio::task::JoinError),
     /// The position could not be encoded.
-    #[error("could not store how far was received: {0}")]
+    #[error("could not encode the position of the received changes: {0}")]
     Encoding(#[from] serde_json::Error),
 }
 
-/// Receives the changes of one sender, one connection long.
+/// Receives the changes of one sender for the duration of one connection.
 pub struct Inbox {
     store: Arc<dyn Store>,
     sender: Sender,
-    /// What is to be stored, by key; `None` is a deletion. A later change replaces an earlier one.
+    /// The changes that wait to be committed, by key; `None` is a deletion. A later change replaces an earlier one.
     changes: BTreeMap<Key, Option<ResourceCopy>>,
     bytes: usize,
     memory: usize,
-    /// What is stored and the sender has not named yet, while it sends everything.
-    unnamed: Option<BTreeSet<Key>>,
-    /// What was exchanged so far, as it is stored.
+    /// During a full sync: the stored copies that the sender has not sent yet. Those that remain at the end are deleted.
+    not_yet_sent: Option<BTreeSet<Key>>,
+    /// The position, the rejections and the caller, which are stored with each commit.
     exchange: ExchangeState,
-    /// The version of its resource, as this inbox read or wrote it. Another connection of the same sender that
-    /// wrote it since has taken over.
+    /// The version of the Config that stores `exchange`, as this inbox last read or wrote it. If the stored version differs,
+    /// another connection of the same sender has taken over.
     version: Option<u64>,
-    /// What was reported of what is not taken. That is done once, however often the same comes again.
+    /// The rejections that were already reported. Each is reported once, however often the resource is sent again.
     reported: Vec<RefusedResource>,
     quota: ZoneUsage,
     digests: DigestCheck,
-    /// The state before the first message, while the sender sends everything.
+    /// During a full sync: the state of the store before its first message.
     before_full: Option<Snapshot>,
 }
 
-/// Changes of one kind, by a protocol without positions.
+/// The changes of one kind, as they arrive by KDS, which has no positions.
 pub(crate) struct KindChanges {
     pub(crate) kind: Kind,
-    /// Whether `puts` are everything that there is of the kind.
+    /// Whether `puts` contains all resources of the kind.
     pub(crate) is_full: bool,
     pub(crate) puts: Unparsed,
     pub(crate) deletes: Vec<proto::ResourceId>,
@@ -83,15 +83,16 @@ pub(crate) struct KindChanges {
 /// A change after validation; `None` is a deletion.
 type Validated = (Key, Option<Result<ResourceCopy, Refused>>);
 
-/// How much has been received.
+/// Whether a commit completes a transaction of the sender.
 enum Progress {
-    /// A part.
+    /// More changes of the same transaction will follow.
     Part,
-    /// All that belongs together, which leads to a position where the protocol has such.
+    /// The transaction is complete. The link gives the position that it leads to; KDS has none.
     Complete(Option<Position>),
 }
 
 impl Inbox {
+    /// Creates an inbox that continues from the stored position of this sender.
     pub fn new(store: Arc<dyn Store>, sender: Sender) -> Self {
         let state = store.snapshot();
         let exchange = ExchangeState::read(&state, sender.zone());
@@ -105,7 +106,7 @@ impl Inbox {
             changes: BTreeMap::new(),
             bytes: 0,
             memory: 0,
-            unnamed: None,
+            not_yet_sent: None,
             exchange,
             version,
             reported,
@@ -135,47 +136,47 @@ impl Inbox {
         Self::new(store, Sender::Zone { name: zone.into() }).limited_to(max)
     }
 
-    /// How far the sender's store has been received.
+    /// The position up to which the sender's changes have been received.
     pub fn position(&self) -> Option<Position> {
         self.exchange.position.clone()
     }
 
-    /// Where a new connection resumes. `None` while something is refused, so that it is tried again: its name may be free now, or
-    /// there may be room for it.
+    /// The position at which a new connection resumes. It is `None` while any resource is rejected, so that a full sync
+    /// retries that resource: its name may be free by now, or the quota may have room.
     pub(crate) fn resumes_at(&self) -> Option<Position> {
         self.position().filter(|position| position.fingerprint.is_some() && self.refused().is_empty())
     }
 
-    /// Whether something was refused for its size that would fit now. The sender has to send everything again, see [`Self::begin`].
+    /// Whether a resource that exceeded the quota would fit now. To get it, call [`Self::begin`], which forces a full sync.
     pub(crate) fn has_room_again(&self) -> bool {
         self.quota.has_room_again()
     }
 
-    /// Resources that are not taken.
+    /// The sender's resources that are currently rejected.
     pub fn refused(&self) -> &[RefusedResource] {
         &self.exchange.refused
     }
 
-    /// The revision of the own store that holds what was received last; `None` when nothing was.
+    /// The revision of the local store that holds the latest received changes; `None` if nothing was ever received.
     pub fn revision(&self) -> Option<Revision> {
         self.version.map(Revision)
     }
 
-    /// Takes a message. When a transaction of the sender is complete it is committed, and this is the answer: it
-    /// names everything that is not taken until it changes. A digest is answered only if it differs.
+    /// Handles a message of the link. When a transaction of the sender is complete, commits it and returns the acknowledgment,
+    /// which lists all resources that are currently rejected. A digest is answered only if it differs.
     ///
     /// # Errors
-    /// When it cannot be committed.
+    /// If the changes cannot be committed.
     pub async fn receive(&mut self, message: proto::Changes) -> Result<Option<proto::Received>, InboxError> {
         if let Some(digest) = message.digest.filter(|_| !message.full) {
             let differs = self.digests.compare(digest, self.store.snapshot()).await?;
             return Ok(self.position().filter(|_| differs).map(|position| self.answer(position.revision)));
         }
-        if message.full && self.unnamed.is_none() {
-            self.unnamed = Some(self.governed(None));
+        if message.full && self.not_yet_sent.is_none() {
+            self.not_yet_sent = Some(self.governed(None));
             self.exchange.refused.clear();
             self.before_full = Some(self.store.snapshot().without_history().into());
-            // Somebody else may have changed the copies.
+            // Count the usage again, because another writer may have changed the copies.
             self.count_stored();
         }
         let puts = Box::new(message.puts.into_iter().map(message::read).map(Ok));
@@ -190,42 +191,42 @@ impl Inbox {
         Ok(Some(self.answer(revision)))
     }
 
-    /// The answer to all messages up to a revision of the sender's store.
+    /// Builds the acknowledgment of all messages up to a revision of the sender's store.
     pub(crate) fn answer(&self, revision: u64) -> proto::Received {
         let refused = self.exchange.refused.iter().map(Into::into).collect();
         proto::Received { revision, refused, resyncs: self.digests.resyncs }
     }
 
-    /// Begins to receive from a zone. After another store or another token it must send everything again: a thief may have changed its
-    /// resources here.
+    /// Starts to receive from a zone. If its store or token differs from that of the previous connection, the zone must send
+    /// all resources again, because an attacker with a stolen token may have changed their copies.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If the reset position cannot be stored.
     pub(crate) async fn begin_with(&mut self, caller: Caller) -> Result<(), InboxError> {
-        if self.exchange.caller.as_ref() == Some(&caller) { Ok(()) } else { self.begin_anew(Some(caller)).await }
+        if self.exchange.caller.as_ref() == Some(&caller) { Ok(()) } else { self.reset_position(Some(caller)).await }
     }
 
-    /// Forgets the position, so that everything must be sent again. Connections that began earlier store nothing any more.
+    /// Resets the position, which forces a full sync. Connections that were opened earlier can no longer commit.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If the reset position cannot be stored.
     pub(crate) async fn begin(&mut self) -> Result<(), InboxError> {
-        self.begin_anew(None).await
+        self.reset_position(None).await
     }
 
-    async fn begin_anew(&mut self, caller: Option<Caller>) -> Result<(), InboxError> {
+    async fn reset_position(&mut self, caller: Option<Caller>) -> Result<(), InboxError> {
         (self.exchange.position, self.exchange.caller) = (None, caller);
         let txn = self.guarded();
         self.write(txn).await
     }
 
-    /// Takes changes by a protocol without positions, and gives what is not taken of them and was not reported yet.
+    /// Commits the changes of one KDS response, and returns the rejections that have not been reported before.
     ///
     /// # Errors
-    /// When they cannot be committed.
+    /// If the changes cannot be committed.
     pub(crate) async fn receive_kind(&mut self, changes: KindChanges) -> Result<Vec<RefusedResource>, InboxError> {
         if changes.is_full {
-            self.unnamed = Some(self.governed(Some(changes.kind)));
+            self.not_yet_sent = Some(self.governed(Some(changes.kind)));
             self.exchange.refused.retain(|refused| refused.kind != changes.kind.name);
         }
         self.gather(changes.puts, changes.deletes).await?;
@@ -233,15 +234,16 @@ impl Inbox {
         Ok(self.report())
     }
 
-    /// Takes what was received. What is both deleted and there has come back.
+    /// Adds received changes to the pending ones, and commits when they grow too large. A resource that is in both lists was
+    /// deleted and then created again.
     async fn gather(&mut self, puts: Unparsed, deletes: Vec<proto::ResourceId>) -> Result<(), InboxError> {
         for id in deletes {
             self.bytes += message::size_of_id(&id);
             self.exchange.refused.retain(|refused| !refused.is(&id));
             match message::read_id(&id) {
                 Ok(key) => drop(self.changes.insert(stored_key(key, self.store.namespace_of_copies()), None)),
-                // There is none here either.
-                Err(error) => tracing::debug!(%error, "a deletion of an unknown type"),
+                // The local store cannot have a resource of an unknown kind, so there is nothing to delete.
+                Err(error) => tracing::debug!(%error, "ignored the deletion of a resource of an unknown kind"),
             }
         }
         for resource in collect_blocking(puts).await? {
@@ -256,7 +258,7 @@ impl Inbox {
         Ok(())
     }
 
-    /// The keys of resources that the sender decides over, of one kind or of all.
+    /// The keys of the stored resources that the sender owns, of one kind or of all kinds.
     fn governed(&self, kind: Option<Kind>) -> BTreeSet<Key> {
         let state = self.store.snapshot();
         let key = |stored: &Arc<Resource>| self.sender.governs(stored).then(|| stored.key.clone());
@@ -267,8 +269,8 @@ impl Inbox {
     }
 
     fn put(&mut self, ReceivedResource { id, copy }: ReceivedResource) {
-        if let (Some(unnamed), Ok(key)) = (&mut self.unnamed, message::read_id(&id)) {
-            unnamed.remove(&stored_key(key, self.store.namespace_of_copies()));
+        if let (Some(not_yet_sent), Ok(key)) = (&mut self.not_yet_sent, message::read_id(&id)) {
+            not_yet_sent.remove(&stored_key(key, self.store.namespace_of_copies()));
         }
         match copy {
             Ok(copy) => {
@@ -295,27 +297,27 @@ impl Inbox {
         RefusedResource::new(id, error).add_to(refused);
     }
 
-    /// Logs what was not taken, and gives what is new of it.
+    /// Logs and returns the rejections that have not been reported before.
     fn report(&mut self) -> Vec<RefusedResource> {
         let is_new = |refused: &&RefusedResource| !self.reported.contains(refused);
         let new: Vec<_> = self.exchange.refused.iter().filter(is_new).cloned().collect();
         for RefusedResource { kind, mesh, name, reason } in new.iter().filter(|_| WARNINGS.allows()) {
-            tracing::warn!(kind, mesh, name, reason, "a resource is not taken");
+            tracing::warn!(kind, mesh, name, reason, "rejected a resource from the other control plane");
         }
         self.reported.clone_from(&self.exchange.refused);
         new
     }
 
-    /// Commits what has gathered.
+    /// Validates and commits the pending changes.
     async fn commit(&mut self, progress: Progress) -> Result<(), InboxError> {
         let state = self.store.snapshot();
         if matches!(progress, Progress::Complete(_)) {
-            // What the sender governs and did not name is gone there.
-            self.changes.extend(self.unnamed.take().into_iter().flatten().map(|key| (key, None)));
+            // Copies that a full sync did not include no longer exist at the sender.
+            self.changes.extend(self.not_yet_sent.take().into_iter().flatten().map(|key| (key, None)));
         }
         let mut changes = self.validated(&state).await?;
         if self.sender.zone().is_some() {
-            // Deletions make room for the rest.
+            // Apply deletions first, because they free quota for the other changes.
             changes.sort_by_key(|(_, copy)| copy.is_some());
         }
         let mut txn = self.guarded();
@@ -323,7 +325,7 @@ impl Inbox {
             let stored = state.get(&key).map(Arc::as_ref);
             let Some(copy) = copy else {
                 let Some(stored) = stored.filter(|stored| self.sender.governs(stored)) else { continue };
-                if let Some(reason) = self.sender.why_kept(&state, stored) {
+                if let Some(reason) = self.sender.reason_to_keep(&state, stored) {
                     self.refuse(&self.sent_id(&key), &reason);
                 } else {
                     self.quota.release(stored);
@@ -342,7 +344,7 @@ impl Inbox {
                         continue;
                     }
                     self.exchange.refused.retain(|refused| !refused.is(&id));
-                    // Another zone can get the name while this one waits for its validation.
+                    // Another zone may have taken the name while this copy was being validated.
                     txn.guards.extend((stored.is_none() && self.sender.zone().is_some()).then_some(Guard::Absent(key)));
                     txn = txn.put_with(self.sender.put(copy));
                 }
@@ -352,16 +354,17 @@ impl Inbox {
         if let Progress::Complete(position) = progress {
             self.exchange.position = position;
         }
-        txn.ops.sort_by_key(turn);
+        txn.ops.sort_by_key(write_order);
         if txn.is_empty() && self.exchange == ExchangeState::read(&state, self.sender.zone()) {
             return Ok(());
         }
         self.write(txn).await
     }
 
-    /// Takes what has gathered: each copy as it is to be stored in `state`, or why it is not.
+    /// Removes the pending changes and validates them against `state`. Each copy is returned ready to store, or with its error.
     async fn validated(&mut self, state: &Snapshot) -> Result<Vec<Validated>, InboxError> {
-        let (sender, state) = (self.sender.clone(), state.clone());
+        let sender = self.sender.clone();
+        let state = state.clone();
         let validate = move |(key, copy): (Key, Option<ResourceCopy>)| {
             let copy = copy.map(|copy| sender.accept(copy, state.get(&key).map(Arc::as_ref), &state));
             (key, copy)
@@ -370,21 +373,21 @@ impl Inbox {
         collect_blocking(std::mem::take(&mut self.changes).into_iter().map(validate)).await
     }
 
-    /// How the sender calls a stored resource.
+    /// The ID by which the sender knows a stored resource.
     fn sent_id(&self, key: &Key) -> proto::ResourceId {
         sent_id(key, self.store.namespace_of_copies())
     }
 
-    /// Commits a transaction. Each includes the position, so that only one of two connections can continue.
+    /// Commits a transaction together with the position. So if two connections compete, only one of them can continue.
     async fn write(&mut self, txn: Txn) -> Result<(), InboxError> {
         let started = std::time::Instant::now();
         let exchange = self.exchange.put(self.sender.zone())?;
         let whole = txn.clone().put_with(exchange);
         let committed = match self.store.commit(whole).await {
-            // It is too large, or has a resource that Kubernetes does not take. The same would come again for ever.
+            // The transaction is too large, or Kubernetes rejects one of its resources. Retrying it whole would fail forever.
             Err(CommitError::Refused(_)) if !txn.is_empty() => {
                 self.write_in_parts(&txn).await?;
-                // What was refused has freed no memory, and has taken none.
+                // Count the usage again, because rejected operations have neither freed nor used any quota.
                 self.count_stored();
                 let rest = self.guarded().put_with(self.exchange.put(self.sender.zone())?);
                 self.store.commit(rest).await?
@@ -396,7 +399,8 @@ impl Inbox {
         Ok(())
     }
 
-    /// Commits the operations in their order. A part that is refused is halved; a single operation is noted.
+    /// Commits the operations in order. A rejected part is split in half, until the single operations that fail are found and
+    /// recorded as rejections.
     async fn write_in_parts(&mut self, whole: &Txn) -> Result<(), InboxError> {
         let guards: BTreeMap<_, _> = whole.guards.iter().filter_map(|guard| Some((guard.key()?, guard))).collect();
         let mut parts = vec![whole.ops.as_slice()];
@@ -412,7 +416,7 @@ impl Inbox {
         Ok(())
     }
 
-    /// A transaction that fails when another connection of this sender took over, or its token may have been withdrawn.
+    /// Starts a transaction that fails if another connection of this sender has taken over, or its token may have been revoked.
     fn guarded(&self) -> Txn {
         let txn = match &self.sender {
             Sender::Global { term } => Txn::new().require_term(*term),
@@ -435,9 +439,9 @@ async fn collect_blocking<T: Send + 'static>(
     Ok(if work.len() == 0 { Vec::new() } else { tokio::task::spawn_blocking(|| work.collect()).await? })
 }
 
-/// When an operation has its turn. Where resources are written one by one, a Secret must be there before what refers to
-/// it, and go after it.
-fn turn(op: &Op) -> u8 {
+/// The sort key of an operation. Some stores write resources one by one, so a Secret must be created before the resources that
+/// refer to it, and deleted after them.
+fn write_order(op: &Op) -> u8 {
     match op {
         Op::Put(put) if put.key.kind == SECRET => 0,
         Op::Delete(key) if key.kind == SECRET => 2,

@@ -1,4 +1,4 @@
-//! Resources as messages.
+//! Converts copies of resources to messages of the link and back.
 
 use model::{Key, registry};
 use serde_json::Value;
@@ -6,37 +6,37 @@ use wire::zone_link as proto;
 
 use crate::flow::ResourceCopy;
 
-/// The longest resource, in bytes: a transaction of a store takes no more than twice as much.
+/// The maximum size of a received resource in bytes. A store accepts transactions of at most twice this size.
 pub(crate) const RESOURCE_BYTES_MAX: usize = 3 * 1024 * 1024;
-/// A longer one is not sent: its message could be too long for the link, and would end each new connection.
+/// A larger resource is not sent. Its message could exceed the limit of the link, and would then break every new connection.
 const SENT_BYTES_MAX: usize = 2 * RESOURCE_BYTES_MAX;
-/// What is sent in place of its spec. This is no JSON, so receivers of all versions refuse the resource.
+/// The placeholder for the spec of such a resource. It is invalid JSON, so receivers of all versions reject the resource.
 const NOT_SENT: &str = "too long";
 
-/// The most memory for its parsed JSON, in bytes.
+/// The maximum memory for the parsed JSON of a spec or status, in bytes.
 const PARSED_BYTES_MAX: usize = 32 << 20;
 
-/// A message that names no resource of this release.
+/// Why a received resource cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum UnreadableResource {
-    /// The peer is newer, or older.
-    #[error("type {0:?} is not known here")]
+    /// The kind is unknown, because the sender runs a different release.
+    #[error("type {0:?} is unknown to the receiving control plane")]
     UnknownType(String),
-    /// A field that must be there is not.
-    #[error("a resource without an id")]
+    /// The message lacks the ID of the resource.
+    #[error("the resource has no ID")]
     WithoutId,
-    /// Not what the type demands.
+    /// The content does not match the schema of the kind.
     #[error("{0}")]
     Malformed(String),
-    /// It has so many bytes.
-    #[error("it has {0} bytes, a copy has at most {RESOURCE_BYTES_MAX}")]
+    /// The resource is too large; the value is its size in bytes.
+    #[error("it has {0} bytes, but a copy has at most {RESOURCE_BYTES_MAX}")]
     TooLong(usize),
-    /// It is so long that only its name was sent.
-    #[error("it has more than {SENT_BYTES_MAX} bytes, a copy has at most {RESOURCE_BYTES_MAX}")]
+    /// The resource is so large that the sender sent only its name.
+    #[error("it has more than {SENT_BYTES_MAX} bytes, but a copy has at most {RESOURCE_BYTES_MAX}")]
     NotSent,
 }
 
-/// A resource as it came, or why it cannot be read.
+/// The ID of a received resource, with its parsed copy or the reason why it cannot be read.
 pub(crate) struct ReceivedResource {
     pub(crate) id: proto::ResourceId,
     pub(crate) copy: Result<ResourceCopy, UnreadableResource>,
@@ -63,23 +63,23 @@ pub(super) fn resource(copy: &ResourceCopy) -> proto::Resource {
     }
 }
 
-/// What is added to the length of texts, for everything around them: for a resource, and for a label.
+/// The bytes that [`size`] adds to the length of the texts: once for each resource, and once for each label.
 const OVERHEAD_BYTES: usize = 256;
 const LABEL_OVERHEAD_BYTES: usize = 16;
 
-/// About how many bytes a resource takes in a message or a transaction.
+/// Estimates the bytes that a resource uses in a message or a transaction.
 pub(super) fn size(ResourceCopy { key, labels, spec, status }: &ResourceCopy) -> usize {
     let labels: usize = labels.iter().map(|(label, value)| label.len() + value.len() + LABEL_OVERHEAD_BYTES).sum();
     let texts = spec.json().len() + status.as_ref().map_or(0, |status| status.json().len());
     key.mesh.len() + key.name.len() + labels + texts + OVERHEAD_BYTES
 }
 
-/// About how many bytes a message with this deletion has.
+/// Estimates the bytes that a deletion uses in a message.
 pub(super) fn size_of_id(id: &proto::ResourceId) -> usize {
     id.mesh.len() + id.name.len() + OVERHEAD_BYTES
 }
 
-/// Reads a resource. It has the shape of its type, but its rules are not checked yet.
+/// Parses a resource into the type of its kind. The result is not validated yet.
 pub(super) fn read(resource: proto::Resource) -> ReceivedResource {
     ReceivedResource { id: resource.id.clone().unwrap_or_default(), copy: read_resource(resource) }
 }

@@ -1,8 +1,9 @@
-//! The link: our own protocol between a zone and its global control plane. See `src/network/wire/proto/zone_link.proto`.
+//! The link: this project's own protocol between a zone and its global control plane. The messages are defined in
+//! `zone_link.proto` of the crate `wire`.
 //!
-//! Each side ships the changes of its store (`outbox`) and commits those of the other (`inbox`) together with the
-//! position that they lead to (`position`). So a link that was cut goes on exactly where it stopped, unless the sender has
-//! gone back in time. Copies that differ for any other reason are found and repaired by `digest`.
+//! Each side sends the changes of its store (`outbox`), and commits those of the other side (`inbox`) together with the
+//! position that they lead to (`position`). An interrupted link therefore resumes exactly where it stopped, unless the
+//! sender's store was rolled back. Copies that differ for any other reason are found and repaired by `digest`.
 
 mod digest;
 mod inbox;

@@ -1,4 +1,4 @@
-//! The changes of a store, as the other control plane gets them.
+//! The outbox turns the changes of the local store into messages for the other control plane.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,17 +20,17 @@ use super::receiver::Receiver;
 use super::sent_revisions::{Concern, SentRevisions};
 use crate::flow::{ResourceCopy, is_secret};
 
-/// About how many bytes a message has. Larger ones would keep small ones waiting.
+/// The target size of a message in bytes. Larger messages would delay small ones.
 const MESSAGE_BYTES: usize = 256 * 1024;
 
-/// After so many revisions that did not concern the receiver it is told how far the feed has come: the feed
-/// remembers only the latest changes, and a receiver that is too far behind needs everything again.
+/// After this many revisions without changes for the receiver, it is sent just the position. The feed keeps only the latest
+/// changes, so a receiver whose position is too old would need a full sync.
 const QUIET_REVISIONS_MAX: u64 = 1024;
 
 /// How often the receiver gets a digest.
 pub(crate) const DIGEST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What is still to be sent to one receiver. It keeps no copy of anything: a slow receiver costs nothing.
+/// Produces the messages for one receiver. It reads the store's feed on demand, so no queue grows for a slow receiver.
 pub struct Outbox {
     store: Arc<dyn Store>,
     store_id: String,
@@ -38,21 +38,21 @@ pub struct Outbox {
     watch: Watch,
     /// Whether nothing is sent until a [`ReconnectPeriod`] has ended.
     is_paused: bool,
-    /// Messages of the last batch.
+    /// The messages of the latest batch that have not been returned yet.
     ready: VecDeque<proto::Changes>,
-    /// Resources of a snapshot that is being sent.
+    /// The full sync that is in progress, if any.
     full: Option<FullSync>,
-    /// The last position that was sent.
+    /// The revision of the latest position that was sent.
     told: u64,
-    /// Which revisions had something for the receiver.
+    /// Which revisions had changes for the receiver.
     sent: watch::Sender<SentRevisions>,
     verification: Verification,
     resync_requests: ResyncRequests,
-    /// How many of these requests were served.
+    /// How many resync requests were served.
     resyncs: u64,
 }
 
-/// The next step in comparing the copies of the receiver. A state waits until all changes that lead to it were sent.
+/// The next step in verifying the receiver's copies. A step with a snapshot waits until all changes up to it have been sent.
 enum Verification {
     DueAt(Instant),
     Digest(Snapshot),
@@ -66,12 +66,12 @@ impl Verification {
     }
 }
 
-/// Tells an [`Outbox`] that its receiver asks for everything again.
+/// Tells an [`Outbox`] that its receiver has requested a resync.
 #[derive(Clone, Default)]
 pub(crate) struct ResyncRequests(watch::Sender<u64>);
 
 impl ResyncRequests {
-    /// Takes `Received.resyncs`.
+    /// Sets the total number of requests, from the field `resyncs` of an acknowledgment.
     pub(crate) fn update(&self, resyncs: u64) {
         self.0.send_replace(resyncs);
     }
@@ -81,7 +81,7 @@ impl ResyncRequests {
     }
 }
 
-/// A snapshot on its way.
+/// A full sync in progress: a snapshot whose resources are being sent.
 struct FullSync {
     revision: Revision,
     resources: std::vec::IntoIter<Arc<Resource>>,
@@ -91,7 +91,7 @@ struct FullSync {
 
 impl FullSync {
     fn new(snapshot: &Snapshot, receiver: &Receiver, digest: Option<u64>) -> Self {
-        // What refers to Secrets must not come before them.
+        // Secrets are sent first, so that they arrive before the resources that refer to them.
         let others = snapshot.iter().filter(|resource| resource.key.kind != SECRET);
         let resources: Vec<_> =
             snapshot.list_kind(SECRET).chain(others).filter(|resource| receiver.may_get(resource)).cloned().collect();
@@ -99,7 +99,7 @@ impl FullSync {
     }
 }
 
-/// What the receiver must do with one resource.
+/// The deletion and the write that bring the receiver's copy of one resource up to date.
 #[derive(Default)]
 pub(super) struct Step {
     pub(super) gone: Option<Key>,
@@ -107,26 +107,27 @@ pub(super) struct Step {
 }
 
 impl Step {
-    /// What leads from one copy to the next.
+    /// Computes the step from the previous copy to the next one.
     pub(super) fn between(before: Option<ResourceCopy>, after: Option<ResourceCopy>) -> Self {
         if before == after {
             return Self::default();
         }
-        // Its name at the receiver can change: it is made of labels.
+        // The name of a copy is computed from labels, so it can change. The copy with the previous name is then deleted.
         let gone = before.filter(|before| after.as_ref().is_none_or(|after| after.key != before.key));
         Self { gone: gone.map(|gone| gone.key), put: after }
     }
 }
 
 impl Outbox {
-    /// Goes on after what the receiver has. Without a position, or with one in another store or history, everything is sent.
+    /// Creates an outbox that resumes after the position `received`. If there is no position, or if it belongs to another
+    /// store or history, the outbox starts with a full sync.
     pub fn new(store: Arc<dyn Store>, store_id: String, mut receiver: Receiver, received: Option<Position>) -> Self {
         let state = store.snapshot();
         let received = received.filter(|position| position.store == store_id && position.leads_to(&state));
         let from = received.map(|position| Revision(position.revision));
-        receiver.look_at(&state);
+        receiver.read_state(&state);
         if let Some(missed) = from.and_then(|from| state.since(from)) {
-            receiver.go_back(missed);
+            receiver.rewind(missed);
         }
         let watch = store.watch(from, KindFilter::All);
         let told = from.map_or(0, |from| from.0);
@@ -150,7 +151,7 @@ impl Outbox {
         .with_sent_revisions(watch::Sender::default())
     }
 
-    /// Whether a new outbox goes on at the position of its receiver.
+    /// Whether a newly created outbox resumes at the receiver's position, instead of starting with a full sync.
     pub(crate) fn resumes(&self) -> bool {
         self.told > 0
     }
@@ -159,7 +160,7 @@ impl Outbox {
         self.resync_requests.clone()
     }
 
-    /// Shows in `sent` which revisions have something for the receiver.
+    /// Publishes in `sent` which revisions have changes for the receiver.
     #[must_use]
     pub(crate) fn with_sent_revisions(self, sent: watch::Sender<SentRevisions>) -> Self {
         sent.send_modify(|sent| sent.restart(self.told));
@@ -171,19 +172,20 @@ impl Outbox {
         if self.is_paused {
             ReconnectPeriod::wait_for_end(&*self.store).await;
             self.is_paused = false;
-            self.start_anew();
+            self.start_full_sync();
         }
         loop {
             if let Some(message) = self.ready.pop_front() {
                 return Some(message);
             }
-            if let Some(message) = self.next_of_full() {
+            if let Some(message) = self.next_full_sync_message() {
                 return Some(message);
             }
             let passed = Revision(self.sent.borrow().passed());
             match &mut self.verification {
                 Verification::Digest(state) if state.revision() == passed => {
-                    let (state, receiver) = (Arc::clone(state), self.receiver.clone());
+                    let state = Arc::clone(state);
+                    let receiver = self.receiver.clone();
                     self.verification = Verification::Hashing(spawn_blocking(move || digest_copies(&state, receiver)));
                 }
                 Verification::Hashing(task) => {
@@ -197,7 +199,9 @@ impl Outbox {
                 }
                 Verification::Digest(_) | Verification::Resync(_) => self.read_feed().await?,
                 Verification::DueAt(due) => {
-                    let (due, requests, served) = (*due, self.resync_requests(), self.resyncs);
+                    let due = *due;
+                    let requests = self.resync_requests();
+                    let served = self.resyncs;
                     tokio::select! {
                         biased;
                         requests = requests.until_more_than(served) => {
@@ -211,10 +215,10 @@ impl Outbox {
         }
     }
 
-    /// The next message, unless that needs a write, a request or a timer.
+    /// Returns the next message if one is available without waiting for a write, a request or a timer.
     #[cfg(test)]
     pub(crate) async fn next_ready(&mut self) -> Option<proto::Changes> {
-        // Unconstrained, because tokio lets a task that never waits see nothing more after a while.
+        // Unconstrained, because tokio's cooperative budget would otherwise report `Pending` to a task that never yields.
         match futures::FutureExt::now_or_never(tokio::task::unconstrained(self.next())) {
             None if matches!(self.verification, Verification::Hashing(_)) => self.next().await,
             ready => ready.flatten(),
@@ -225,14 +229,14 @@ impl Outbox {
     async fn read_feed(&mut self) -> Option<()> {
         match self.watch.next().await? {
             Event::Snapshot(snapshot) => self.send_all(&snapshot, None),
-            Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_anew(),
+            Event::Batch(batch) if self.receiver.is_changed_by(&batch) => self.start_full_sync(),
             Event::Batch(batch) => self.send(&batch),
         }
         Some(())
     }
 
-    /// Skips the changes that are left, and sends the newest state.
-    fn start_anew(&mut self) {
+    /// Skips the remaining changes, and starts a full sync of the newest state.
+    fn start_full_sync(&mut self) {
         let snapshot = self.store.snapshot();
         self.watch = self.store.watch(Some(snapshot.revision()), KindFilter::All);
         self.send_all(&snapshot, None);
@@ -240,11 +244,11 @@ impl Outbox {
 
     fn send_all(&mut self, snapshot: &Snapshot, digest: Option<u64>) {
         self.verification = Verification::after_interval();
-        self.receiver.look_at(snapshot);
+        self.receiver.read_state(snapshot);
         self.full = Some(FullSync::new(snapshot, &self.receiver, digest));
     }
 
-    fn next_of_full(&mut self) -> Option<proto::Changes> {
+    fn next_full_sync_message(&mut self) -> Option<proto::Changes> {
         let full = self.full.as_mut()?;
         let mut message = proto::Changes { full: true, ..proto::Changes::default() };
         let mut bytes = 0;
@@ -267,15 +271,16 @@ impl Outbox {
     }
 
     fn send(&mut self, batch: &ChangeBatch) {
-        let (former, started) = (self.receiver.clone(), std::time::Instant::now());
+        let previous = self.receiver.clone();
+        let started = std::time::Instant::now();
         self.receiver.follow(batch);
         let changed = batch.changes.iter().map(|change| {
             let to_copy = |resource: &Option<Arc<Resource>>, receiver: &Receiver| receiver.copy(resource.as_ref()?);
-            Step::between(to_copy(&change.before, &former), to_copy(&change.after, &self.receiver))
+            Step::between(to_copy(&change.before, &previous), to_copy(&change.after, &self.receiver))
         });
-        let steps: Vec<_> = self.secrets_by_need(&former, batch).into_iter().chain(changed).collect();
+        let steps: Vec<_> = self.steps_for_referenced_secrets(&previous, batch).into_iter().chain(changed).collect();
         if self.has_outdated_secret(batch, &steps) {
-            return self.start_anew();
+            return self.start_full_sync();
         }
         let mut message = proto::Changes::default();
         let mut bytes = 0;
@@ -310,15 +315,16 @@ impl Outbox {
         self.ready.push_back(message);
     }
 
-    /// Whether the steps have a Secret that the receiver would not get now. A zone can ask for changes from any revision
-    /// on, and must not read in them what was replaced, deleted or taken from it since.
+    /// Whether the steps contain a Secret that the receiver would not get from the current state. A zone can ask for changes
+    /// from any revision, and must not learn secrets that were since replaced, deleted or withdrawn from it.
     fn has_outdated_secret(&self, batch: &ChangeBatch, steps: &[Step]) -> bool {
         let mut sent = steps.iter().flat_map(|step| &step.put).filter(|copy| has_secret(copy)).peekable();
         if sent.peek().is_none() {
             return false;
         }
-        let (state, mut receiver) = (self.store.snapshot(), self.receiver.clone());
-        receiver.look_at(&state);
+        let state = self.store.snapshot();
+        let mut receiver = self.receiver.clone();
+        receiver.read_state(&state);
         let mut keys = receiver.touched_secrets(batch);
         keys.extend(batch.changes.iter().map(|change| change.key.clone()));
         let copies = keys.iter().filter_map(|key| receiver.copy(state.get(key)?));
@@ -326,26 +332,26 @@ impl Outbox {
         sent.any(|copy| allowed.get(&copy.key) != Some(&copy.spec))
     }
 
-    /// Secrets that did not change, but that the receiver needs now, or no longer, because of what a batch changed.
-    fn secrets_by_need(&self, former: &Receiver, batch: &ChangeBatch) -> Vec<Step> {
+    /// The steps for unchanged Secrets that the receiver starts or stops needing, because the batch changed references to them.
+    fn steps_for_referenced_secrets(&self, previous: &Receiver, batch: &ChangeBatch) -> Vec<Step> {
         let mut touched = self.receiver.touched_secrets(batch);
-        touched.retain(|secret| former.refers_to(secret) != self.receiver.refers_to(secret));
+        touched.retain(|secret| previous.refers_to(secret) != self.receiver.refers_to(secret));
         for change in &batch.changes {
             touched.remove(&change.key);
         }
         if touched.is_empty() {
             return Vec::new();
         }
-        // It can be newer than the batch. Then what changed in between is sent again.
+        // This state can be newer than the batch. The changes in between are then sent a second time later.
         let state = self.store.snapshot();
         let step = |secret: Key| {
             let put = state.get(&secret).and_then(|secret| self.receiver.copy(secret));
-            Step { gone: (put.is_none() && former.refers_to(&secret)).then_some(secret), put }
+            Step { gone: (put.is_none() && previous.refers_to(&secret)).then_some(secret), put }
         };
         touched.into_iter().map(step).collect()
     }
 
-    /// Marks in a message that everything up to a revision has been sent.
+    /// Adds the position to a message, which tells the receiver that all changes up to this revision have been sent.
     fn complete(&mut self, message: &mut proto::Changes, revision: Revision) {
         let fingerprint = self.store.snapshot().fingerprint_at(revision).map(|fingerprint| fingerprint.0);
         message.position = Some(proto::Position { store: self.store_id.clone(), revision: revision.0, fingerprint });
@@ -353,7 +359,7 @@ impl Outbox {
     }
 }
 
-/// Keys can also stand in a resource itself.
+/// Whether a copy is a Secret, or contains an inline secret such as a key.
 pub(super) fn has_secret(copy: &ResourceCopy) -> bool {
     is_secret(copy.key.kind) || source_fields(&copy.spec).iter().any(|field| field.source.insecure_inline.is_some())
 }

@@ -1,5 +1,5 @@
-//! How far a control plane has received the store of the other one. It is stored with the resources, as a `Config`
-//! that never leaves its control plane.
+//! The position up to which a control plane has received the changes of the other one. It is stored together with the
+//! resources, in a Config that never leaves its control plane.
 
 use model::kinds::config::Config;
 use model::registry::{CONFIG, ZONE};
@@ -12,43 +12,43 @@ use wire::zone_link as proto;
 
 use super::refused_resource::RefusedResource;
 
-/// The `Config` with the identifier of a store.
+/// The name of the Config that holds the identifier of a store.
 const STORE_ID: &str = "zone-link-store-id";
-/// No identifier is longer, in bytes.
+/// The maximum length of a store identifier in bytes. Longer ones are truncated.
 const STORE_ID_LEN_MAX: usize = 256;
-/// The version of the rules that say what is sent. It is a part of the identifier: after a release that changed the rules,
-/// the other side gets everything again, and with that loses what it must not have any more.
+/// The version of the rules that decide which resources are sent. It is part of the store identifier. So after an upgrade that
+/// changes the rules, the other side gets a full sync, and deletes the copies that it may no longer have.
 const RULES: u32 = 4;
 
-/// A place in the feed of another store.
+/// A position in the change feed of another control plane's store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Identifier of that store.
     pub store: String,
-    /// Its last revision that was received completely.
+    /// The latest revision of that store that was received completely.
     pub revision: u64,
     /// The [`store::Fingerprint`] of that revision. Without it, the position may be of any history.
     pub fingerprint: Option<u64>,
 }
 
-/// What is kept of the exchange with another control plane.
+/// The stored state of the exchange with another control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct ExchangeState {
-    /// How far its store was received.
+    /// The position up to which the other control plane's changes were received.
     pub(super) position: Option<Position>,
     pub(super) refused: Vec<RefusedResource>,
-    /// Who was connected last as this zone.
+    /// The client that most recently connected as this zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) caller: Option<Caller>,
 }
 
-/// Who sends the resources of a zone.
+/// Identifies the client that sends the resources of a zone over the link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Caller {
-    /// The identifier of its store. Only the replicas of the zone know it.
+    /// The identifier of the zone's store. Only the replicas of the zone know it.
     store: String,
-    /// A hash of its token.
+    /// The SHA-256 hash of the zone's token, in hex.
     token: String,
 }
 
@@ -58,8 +58,8 @@ impl Caller {
         Self { store: store[..store.floor_char_boundary(STORE_ID_LEN_MAX)].to_owned(), token }
     }
 
-    /// Waits until somebody sends the resources of a zone by Kuma's protocol.
-    pub(crate) async fn until_none(store: &dyn Store, zone: &str) {
+    /// Waits until the zone's stored caller is cleared, which happens when a client sends the zone's resources by KDS.
+    pub(crate) async fn until_cleared(store: &dyn Store, zone: &str) {
         let key = Position::key(Some(zone));
         let mut events = store.watch(None, KindFilter::Only(vec![CONFIG]));
         while let Some(event) = events.next().await {
@@ -71,16 +71,16 @@ impl Caller {
                 return;
             }
         }
-        // The store has stopped, and with it everything else.
+        // The store has stopped, so the control plane is shutting down.
         std::future::pending().await
     }
 
-    /// Whether the zone that was connected last has named its store.
+    /// Whether the zone's most recent connection identified its store, which only the link does.
     pub(crate) fn is_known(state: &State, zone: &str) -> bool {
         ExchangeState::read(state, Some(zone)).caller.is_some()
     }
 
-    /// Whether the zone that was connected last has this store.
+    /// Whether the zone's most recent connection came from this store.
     pub(crate) fn was_last(state: &State, zone: &str, store: &str) -> bool {
         let ExchangeState { position, caller, .. } = ExchangeState::read(state, Some(zone));
         let last = caller.map(|caller| caller.store).or(position.map(|position| position.store));
@@ -88,13 +88,13 @@ impl Caller {
     }
 }
 
-/// Why the identifier of the store is not known.
+/// Why the identifier of the store could not be created.
 #[derive(Debug, thiserror::Error)]
 pub enum PositionError {
-    /// It could not be written.
+    /// The store did not commit the identifier.
     #[error(transparent)]
     Commit(#[from] CommitError),
-    /// It could not be encoded.
+    /// The identifier could not be encoded.
     #[error(transparent)]
     Encoding(#[from] serde_json::Error),
 }
@@ -102,14 +102,13 @@ pub enum PositionError {
 impl Position {
     const KEY_PREFIX: &str = "zone-link-";
 
-    /// The key under which the position in the store of a zone is kept; `None` for that of the global control
-    /// plane.
+    /// The key of the Config that stores the position in a zone's feed, or with `None` in the feed of the global control plane.
     pub fn key(zone: Option<&str>) -> Key {
         let sender = zone.map_or_else(|| "global".to_owned(), |zone| format!("zone-{zone}"));
         Key::global(CONFIG, &format!("{}{sender}", Self::KEY_PREFIX))
     }
 
-    /// Whether the changes that `state` keeps lead from this position to it.
+    /// Whether this position is in the history that `state` still keeps, so that a sender can resume from it.
     pub(super) fn leads_to(&self, state: &State) -> bool {
         state.fingerprint_at(Revision(self.revision)).is_some_and(|own| self.fingerprint == Some(own.0))
     }
@@ -126,13 +125,13 @@ pub fn refused_by_zone(state: &State) -> Vec<RefusedResource> {
 }
 
 impl ExchangeState {
-    /// Reads it. What cannot be read counts as nothing: everything is sent again.
+    /// Reads the stored state. A missing or invalid one counts as empty, which causes a full sync.
     pub(super) fn read(state: &State, zone: Option<&str>) -> Self {
         let config = state.get(&Position::key(zone)).and_then(|config| config.spec::<Config>());
         config.and_then(|config| serde_json::from_str(&config.config).ok()).unwrap_or_default()
     }
 
-    /// The write that keeps it. That of a zone goes with its Zone.
+    /// Builds the write that stores this state. The state for a zone is owned by its Zone, and is deleted with it.
     pub(super) fn put(&self, zone: Option<&str>) -> Result<Put, serde_json::Error> {
         Ok(Put {
             key: Position::key(zone),
@@ -158,15 +157,15 @@ impl From<Position> for proto::Position {
     }
 }
 
-/// Whether two identifiers are those of one store, as different processes or releases call it.
+/// Whether two identifiers name the same store. The suffixes for the version of the rules and for settings are ignored.
 pub(crate) fn is_same_store(one: &str, other: &str) -> bool {
     one.split(' ').next() == other.split(' ').next()
 }
 
-/// The identifier of a store, made when it has none. A store that was lost and made anew has another one.
+/// Returns the identifier of a store, and creates one if there is none. A store that was lost and recreated gets a new one.
 ///
 /// # Errors
-/// When it cannot be written.
+/// If a new identifier cannot be stored.
 pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
     let key = Key::global(CONFIG, STORE_ID);
     loop {
@@ -176,7 +175,7 @@ pub async fn store_id(store: &dyn Store) -> Result<String, PositionError> {
         let spec = Spec::from_typed(Config { config: Uuid::new_v4().to_string() })?;
         let txn = Txn::new().require_absent(key.clone()).put(key.clone(), Labels::new(), spec);
         match store.commit(txn).await {
-            // Somebody else was faster, and it is applied here by now.
+            // If another writer was faster, its identifier has been applied here by now, and the next iteration reads it.
             Ok(_) | Err(CommitError::Guard(GuardFailure::Exists(_))) => {}
             Err(error) => return Err(error.into()),
         }

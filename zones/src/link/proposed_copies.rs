@@ -1,4 +1,4 @@
-//! What a zone would receive and store after changes that the global control plane has not committed.
+//! Computes for previews what a zone would receive and store if the global control plane committed some proposed changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,27 +28,28 @@ struct ProposedCopy {
 }
 
 impl ProposedCopies {
-    /// The copies for the `changes` that lead from one state to the other, and the resources that are withheld. A zone gets a
-    /// secret only by a real write, so these are the new secrets and what refers to them.
+    /// Computes the copies for the `changes` between two states, and the keys of the resources that are withheld. A zone gets
+    /// a secret only through a real write, so new secrets and the resources that refer to them are withheld.
     pub fn between(zone: &ZonePeer, before: &State, after: &State, changes: &[Change]) -> (Self, BTreeSet<Key>) {
-        let [former, receiver] = [before, after].map(|state| {
+        let [previous, receiver] = [before, after].map(|state| {
             let mut receiver = Receiver::Zone(zone.clone());
-            receiver.look_at(state);
+            receiver.read_state(state);
             receiver
         });
         let changed = changes.iter().flat_map(|change| [&change.before, &change.after]).flatten();
         let mut keys: BTreeSet<_> =
             changed.flat_map(|it| secrets_read_for(it).into_iter().chain([it.key.clone()])).collect();
-        if !former.is_alike(&receiver) {
+        if !previous.gets_same_copies(&receiver) {
             keys.extend(after.iter().map(|resource| resource.key.clone()));
         }
         let step = |key| {
             let copy = |state: &State, receiver: &Receiver| receiver.copy(state.get(key)?);
-            (key, Step::between(copy(before, &former), copy(after, &receiver)))
+            (key, Step::between(copy(before, &previous), copy(after, &receiver)))
         };
         let steps: BTreeMap<_, _> = keys.iter().map(step).collect();
         let is_secret = |key: &Key| steps.get(key).and_then(|step| step.put.as_ref()).is_some_and(has_secret);
-        let (mut copies, mut withheld) = (Self::default(), BTreeSet::new());
+        let mut copies = Self::default();
+        let mut withheld = BTreeSet::new();
         for (&key, Step { gone, put }) in &steps {
             let mut needed = after.get(key).into_iter().flat_map(|resource| secrets_read_for(resource));
             if is_secret(key) || needed.any(|secret| is_secret(&secret)) {
@@ -66,9 +67,11 @@ impl ProposedCopies {
         self.0.push(ProposedCopy { kind, mesh, name, content });
     }
 
-    /// The transaction that the zone would commit, and what it would refuse. `namespace` is that of copies in its store.
+    /// Returns the transaction that the zone would commit, and the resources that it would reject. `namespace` is the
+    /// namespace in which the zone's store keeps copies.
     pub fn receive(self, state: &State, namespace: Option<&str>) -> (Txn, Vec<RefusedResource>) {
-        let (mut txn, mut refused) = (Txn::new(), Vec::new());
+        let mut txn = Txn::new();
+        let mut refused = Vec::new();
         for ProposedCopy { kind, mesh, name, content } in self.0 {
             let id = proto::ResourceId { r#type: kind, mesh, name };
             match receive_one(state, namespace, &id, content) {
@@ -86,11 +89,12 @@ fn receive_one(
     id: &proto::ResourceId,
     content: Option<(Labels, String)>,
 ) -> Result<Txn, Box<dyn std::error::Error>> {
-    let (sender, key) = (Sender::Global { term: 0 }, stored_key(message::read_id(id)?, namespace));
+    let sender = Sender::Global { term: 0 };
+    let key = stored_key(message::read_id(id)?, namespace);
     let stored = state.get(&key).map(Arc::as_ref);
     let Some((labels, spec)) = content else {
         let Some(stored) = stored.filter(|stored| sender.governs(stored)) else { return Ok(Txn::new()) };
-        return sender.why_kept(state, stored).map_or(Ok(Txn::new().delete(key)), |why| Err(why.into()));
+        return sender.reason_to_keep(state, stored).map_or(Ok(Txn::new().delete(key)), |why| Err(why.into()));
     };
     let sent = proto::Resource { id: Some(id.clone()), labels: labels.into_iter().collect(), spec, status: None };
     let mut copy = message::read(sent).copy?;

@@ -1,4 +1,4 @@
-//! What a connected zone uses of its quota, including the transaction that is being built.
+//! Tracks how much of its quota a connected zone uses, including the transaction that is being built.
 
 use model::Resource;
 use store::{Quota, QuotaExceeded, QuotaUsage, Tenant};
@@ -11,7 +11,7 @@ pub(super) struct ZoneUsage {
     zone: Tenant,
     quota: Quota,
     used: QuotaUsage,
-    /// The smallest growth that was refused.
+    /// The smallest increase in usage that was rejected.
     refused: Option<QuotaUsage>,
 }
 
@@ -20,7 +20,7 @@ impl ZoneUsage {
         Self { zone: Tenant::Zone(zone.to_owned()), quota, used: QuotaUsage::default(), refused: None }
     }
 
-    /// Counts these resources, and no others.
+    /// Resets the usage to that of these resources.
     pub(super) fn count<'a>(&mut self, stored: impl Iterator<Item = &'a Resource>) {
         if !self.quota.is_off() {
             self.used = stored.map(QuotaUsage::for_resource).fold(QuotaUsage::default(), QuotaUsage::plus);
@@ -32,7 +32,7 @@ impl ZoneUsage {
         self.used = self.used.minus(QuotaUsage::for_resource(stored));
     }
 
-    /// Counts a copy in place of `stored`, if it fits.
+    /// Counts a copy that replaces `stored`, or fails if that would exceed the quota.
     pub(super) fn replace(&mut self, stored: Option<&Resource>, copy: &ResourceCopy) -> Result<(), QuotaExceeded> {
         // A copy without a status keeps the stored one.
         let status = copy.status.as_ref().or_else(|| stored?.status.as_ref());
@@ -48,7 +48,7 @@ impl ZoneUsage {
         Ok(())
     }
 
-    /// Whether something that was refused would fit now.
+    /// Whether a rejected resource would fit into the quota now.
     pub(super) fn has_room_again(&self) -> bool {
         self.refused.is_some_and(|growth| self.quota.check(&self.zone, self.used, growth).is_ok())
     }

@@ -1,4 +1,4 @@
-//! Who receives the changes of a store, which decides what is sent.
+//! The receiver of a store's changes. Its role and capabilities decide which copies are sent.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub enum Receiver {
 }
 
 impl Receiver {
-    /// The copy of a resource that it gets; `None` when it gets none.
+    /// Builds the receiver's copy of a resource; `None` if it gets none.
     pub(crate) fn copy(&self, resource: &Resource) -> Option<ResourceCopy> {
         match self {
             Self::Zone(zone) => to_zone(resource, zone),
@@ -29,7 +29,7 @@ impl Receiver {
         }
     }
 
-    /// Records the time since `started`, in which its part of a change was computed.
+    /// Records in a metric how long it took since `started` to compute the receiver's part of a change.
     pub(crate) fn record_generation(&self, started: std::time::Instant, is_changed: bool) {
         let zone = if let Self::Zone(zone) = self { zone.name.to_string() } else { "Global".to_owned() };
         let result = if is_changed { "changed" } else { "no_changes" };
@@ -37,13 +37,14 @@ impl Receiver {
             .record(server::measure::elapsed_ms(started));
     }
 
-    /// `false` if it gets no copy. What waits for a zone must not keep that zone's own resources, which it can replace at will.
+    /// A quick filter: false if the receiver certainly gets no copy. Data that is kept for a slow zone must not include the
+    /// zone's own resources, because the zone could replace them at will and so fill the memory.
     pub(crate) fn may_get(&self, resource: &Resource) -> bool {
         if let Self::Zone(zone) = self { zone.admits(resource) } else { true }
     }
 
-    /// Learns what a state says of the receiver: which zones are disabled, which Secrets it needs, and which names are taken.
-    pub(crate) fn look_at(&mut self, state: &State) {
+    /// Reads from a state what affects the receiver's copies: the disabled zones, the referenced Secrets and the reserved names.
+    pub(crate) fn read_state(&mut self, state: &State) {
         let Self::Zone(peer) = self else { return };
         let disabled = state.list_kind(ZONE).filter(|zone| !is_enabled(Some(zone)));
         peer.disabled = disabled.map(|zone| Arc::clone(&zone.key.name)).collect();
@@ -55,7 +56,7 @@ impl Receiver {
         peer.names_of_global = resources.filter_map(|resource| peer.name_of_global(resource)).collect();
     }
 
-    /// Learns the same from the batch that follows.
+    /// Updates the information from [`Self::read_state`] with the next batch of changes.
     pub(crate) fn follow(&mut self, batch: &ChangeBatch) {
         let Self::Zone(peer) = self else { return };
         for change in &batch.changes {
@@ -76,8 +77,8 @@ impl Receiver {
         }
     }
 
-    /// Forgets what batches said of Secrets, so that they can follow again.
-    pub(super) fn go_back<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
+    /// Reverts the effect of these batches on the references to Secrets, so that [`Self::follow`] can replay them.
+    pub(super) fn rewind<'a>(&mut self, batches: impl Iterator<Item = &'a Arc<ChangeBatch>>) {
         let Self::Zone(peer) = self else { return };
         for change in batches.flat_map(|batch| &batch.changes) {
             if peer.knows_kind(change.key.kind) {
@@ -86,8 +87,8 @@ impl Receiver {
         }
     }
 
-    /// Whether resources that did not change are sent alike to both, apart from Secrets.
-    pub(crate) fn is_alike(&self, other: &Self) -> bool {
+    /// Whether both receivers get the same copies of unchanged resources, apart from Secrets.
+    pub(crate) fn gets_same_copies(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Zone(one), Self::Zone(other)) => {
                 one.disabled == other.disabled && one.names_of_global == other.names_of_global
@@ -101,15 +102,15 @@ impl Receiver {
         matches!(self, Self::Zone(peer) if peer.secrets.contains(secret))
     }
 
-    /// The Secrets to which changed resources refer now or referred before. The receiver may need them now, or no longer.
+    /// The Secrets that the changed resources refer to, before or after the batch. The receiver may start or stop needing them.
     pub(crate) fn touched_secrets(&self, batch: &ChangeBatch) -> BTreeSet<Key> {
         let Self::Zone(_) = self else { return BTreeSet::new() };
         let resources = batch.changes.iter().flat_map(|change| [&change.before, &change.after]).flatten();
         resources.flat_map(|resource| secrets_read_for(resource)).collect()
     }
 
-    /// Whether the batch enables or disables a zone, or takes a name that a zone may have used. That changes what is sent of
-    /// resources that did not change.
+    /// Whether the batch enables or disables a zone, or changes the names that are reserved for the global control plane.
+    /// Either affects the copies of resources that did not change.
     pub(super) fn is_changed_by(&self, batch: &ChangeBatch) -> bool {
         let Self::Zone(peer) = self else { return false };
         batch.changes.iter().any(|Change { key, before, after }| {

@@ -1,4 +1,4 @@
-//! Resources that a control plane did not take of the other one.
+//! The record of a resource that one control plane has rejected from the other.
 
 use std::borrow::Cow;
 
@@ -10,24 +10,24 @@ use wire::zone_link as proto;
 
 use crate::flow::{ZonePeer, explain_unsupported, is_of_global, name_in_zone, names_before_copy};
 
-/// A resource that a control plane did not take of the other one. It keeps its former copy, if it has one.
+/// A resource that a control plane has rejected from the other one. The receiver keeps its previous copy, if it has one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RefusedResource {
-    /// Its type.
+    /// The kind of the resource.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its mesh; empty for types of global scope.
+    /// The mesh of the resource; empty for kinds with global scope.
     pub mesh: String,
-    /// Its name there.
+    /// The name of the copy, as it was sent.
     pub name: String,
     pub reason: String,
 }
 
 /// Maximum number of rejections kept.
 const REFUSED_MAX: usize = 100;
-/// And none after so many bytes of text, because the list is stored again with each message.
+/// No further rejections are added after this many bytes of text, because the list is stored again with each message.
 const REFUSED_LEN_MAX: usize = 32 << 10;
-/// At most this many bytes of a name, or of a reason, are remembered: the other side may have sent anything.
+/// Names and reasons are truncated to this many bytes, because the other side may have sent anything.
 const TEXT_LEN_MAX: usize = 1000;
 
 pub(super) static WARNINGS: LogLimit = LogLimit::for_refusals();
@@ -39,13 +39,13 @@ impl RefusedResource {
         Self { kind: text(r#type), mesh: text(mesh), name: text(name), reason: text(&reason.to_string()) }
     }
 
-    /// Resources of a kind that were not taken, with one reason for all: KDS says no more.
+    /// A rejection for a whole kind, with one reason for all its resources. KDS gives no more detail.
     pub(crate) fn for_kind(kind: Kind, reason: &str) -> Self {
         Self { kind: kind.name.to_owned(), reason: shortened(reason).to_owned(), ..Self::default() }
     }
 
-    /// What a zone did not take, with the name that it has at the global control plane, whose state this is. The zone
-    /// chooses the resource and anonymous clients can ask for the result, so no spec is read for it.
+    /// Replaces the name of a copy that a zone rejected by the name of its original in `state`, the state of the global
+    /// control plane. No spec is read, because the zone chooses the resource and anonymous clients can request the result.
     #[must_use]
     pub fn at_global(self, state: &State, zone: &str) -> Self {
         let (peer, kind) = (ZonePeer::new(zone), registry::by_name(&self.kind));
@@ -69,7 +69,7 @@ impl RefusedResource {
         own.filter_map(|it| Some(Self::new(&super::message::id(&it.key), &explain_unsupported(it, zone)?))).collect()
     }
 
-    /// Adds it to a list, unless that is full.
+    /// Adds this rejection to a list, unless the list is full.
     pub(super) fn add_to(self, list: &mut Vec<Self>) {
         let len = |one: &Self| one.kind.len() + one.mesh.len() + one.name.len() + one.reason.len();
         if list.len() < REFUSED_MAX && list.iter().map(len).sum::<usize>() < REFUSED_LEN_MAX {
@@ -81,8 +81,8 @@ impl RefusedResource {
         self.kind == shortened(&id.r#type) && self.mesh == shortened(&id.mesh) && self.name == shortened(&id.name)
     }
 
-    /// Reads what the other side did not take, and logs what is new: it says everything each time. `by` is its name,
-    /// `known` what it said before.
+    /// Reads the rejections that the other side reports, and logs the new ones; each report repeats the whole list. `by` is
+    /// the name of the other side, and `known` its previous report.
     pub(crate) fn read_all(said: &[proto::Refusal], by: &str, known: &[Self]) -> Vec<Self> {
         let mut refused = Vec::new();
         said.iter().take(REFUSED_MAX).for_each(|one| Self::from(one).add_to(&mut refused));

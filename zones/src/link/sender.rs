@@ -1,4 +1,4 @@
-//! Whose changes a store receives, which decides what is taken.
+//! The sender of received changes. Its role decides which copies are accepted.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use store::{Put, State, StatusChange};
 
 use crate::flow::{self, BadCopyName, Refused, ResourceCopy};
 
-/// Whose changes are received.
+/// The control plane whose changes an inbox receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Sender {
-    /// The global control plane; received by the zone's leader of this term.
+    /// The global control plane. `term` is the leadership term of the zone's replica that receives the changes.
     Global { term: u64 },
     /// A zone.
     Zone { name: Arc<str> },
@@ -27,7 +27,7 @@ impl Sender {
         }
     }
 
-    /// The copy as it is stored in `state`, in place of `stored`.
+    /// Validates a copy that would replace `stored` in `state`, and returns it in the form in which it is stored.
     pub(super) fn accept(
         &self,
         copy: ResourceCopy,
@@ -54,7 +54,7 @@ impl Sender {
         }
     }
 
-    /// Whether the sender decides over a resource that is stored here.
+    /// Whether the sender owns a stored resource, and may therefore change or delete it.
     pub(super) fn governs(&self, stored: &Resource) -> bool {
         match self {
             Self::Global { .. } => flow::is_governed_by_global(stored),
@@ -62,11 +62,12 @@ impl Sender {
         }
     }
 
-    /// Why a resource stays although the sender has deleted it, or does not send it any more; `None` if it is deleted here too.
+    /// The reason to keep a resource that the sender has deleted or no longer sends; `None` if it is deleted here too.
     ///
-    /// A mesh takes the signing keys and the policies of the zone with it. The global control plane may not know its proxies,
-    /// and whoever writes the mesh there cannot see the Secrets of the zone, and may have no right to delete Secrets.
-    pub(super) fn why_kept(&self, state: &State, stored: &Resource) -> Option<&'static str> {
+    /// Deleting a mesh also deletes the zone's signing keys and policies in it. The global control plane may not know the
+    /// mesh's proxies. The user who deletes the mesh there cannot see the zone's Secrets, and may have no right to delete
+    /// Secrets.
+    pub(super) fn reason_to_keep(&self, state: &State, stored: &Resource) -> Option<&'static str> {
         let mesh = Some(&stored.key.name).filter(|_| stored.key.kind == MESH)?;
         if state.in_mesh(DATAPLANE, mesh).next().is_some() {
             return Some(

@@ -1,37 +1,37 @@
-//! Which revisions of a store had something for one receiver.
+//! Tracks which revisions of a store had changes for one receiver.
 
 use std::collections::VecDeque;
 
 /// How many revisions are remembered.
 const SENT_MAX: usize = 1024;
 
-/// How far a store has been gone through for one receiver.
+/// The recent revisions that an outbox has processed for one receiver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SentRevisions {
-    /// All changes up to this revision have been sent, or had nothing for the receiver.
+    /// All revisions up to this one have been sent, or had no changes for the receiver.
     passed: u64,
-    /// Up to this revision it is not known which of them had something.
+    /// Up to this revision, it is unknown which revisions had changes for the receiver.
     unknown: u64,
-    /// Those after it that had something, oldest first.
+    /// The revisions after `unknown` that had changes for the receiver, oldest first.
     sent: VecDeque<u64>,
 }
 
-/// Whether a revision has something for a receiver.
+/// Whether a revision had changes for a receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Concern {
     Something,
     Nothing,
-    /// It was sent with others, or before the connection.
+    /// The revision was sent together with others, in several messages, or before this connection.
     Unknown,
 }
 
 impl SentRevisions {
-    /// Goes on after this revision; what was before is not known.
+    /// Forgets all earlier revisions, and continues after this one.
     pub(crate) fn restart(&mut self, revision: u64) {
         *self = Self { passed: revision, unknown: revision, sent: VecDeque::new() };
     }
 
-    /// Passes a revision that had something for the receiver, or nothing.
+    /// Records that a revision was processed, and whether it had changes for the receiver.
     pub(crate) fn pass(&mut self, revision: u64, concern: Concern) {
         self.passed = revision;
         match concern {
@@ -44,7 +44,7 @@ impl SentRevisions {
         }
     }
 
-    /// All changes up to this revision have been sent, or had nothing for the receiver.
+    /// The revision up to which all changes for the receiver have been sent.
     pub(crate) fn passed(&self) -> u64 {
         self.passed
     }
@@ -54,7 +54,7 @@ impl SentRevisions {
         self.sent.back().copied().unwrap_or(self.unknown)
     }
 
-    /// Whether a revision that was passed had something for the receiver.
+    /// Whether an already processed revision had changes for the receiver.
     pub(crate) fn concern(&self, revision: u64) -> Concern {
         if revision <= self.unknown {
             Concern::Unknown

@@ -1,4 +1,4 @@
-//! Names of copies in a store that has namespaces.
+//! Converts between the name of a copy as it is sent, and its name in a store with namespaces (Kubernetes).
 
 use model::{Key, crd};
 
@@ -19,7 +19,7 @@ pub(super) fn sent_key(key: &Key, namespace: Option<&str>) -> Key {
     name.map_or_else(|| key.clone(), |name| Key { name: name.into(), ..key.clone() })
 }
 
-/// How the sender calls a stored resource.
+/// The ID by which the sender knows a stored resource.
 pub(crate) fn sent_id(key: &Key, namespace: Option<&str>) -> wire::zone_link::ResourceId {
     super::message::id(&sent_key(key, namespace))
 }

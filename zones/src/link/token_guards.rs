@@ -1,12 +1,12 @@
-//! Has the leader decide whether the token of a zone is still valid. A replica ends a connection when it learns that the token was
-//! withdrawn, but one that lags behind learns that late, and would forward the zone's changes until then.
+//! Guards that make the leader check, at commit time, that a zone's token has not been revoked. A replica closes a connection
+//! when it learns of the revocation. But a lagging replica learns of it late, and would commit the zone's changes until then.
 
 use identity::token::{JoinedMember, KeyRing};
 use model::registry::GLOBAL_SECRET;
 use store::{State, Txn};
 
-/// Makes a transaction fail unless the revoked zone tokens and their keys are still those of `state`, and a zone that has joined
-/// is still a member.
+/// Makes a transaction fail if the signing keys or the revocation list of zone tokens differ from those in `state`, or if a
+/// zone that has joined is no longer a member.
 pub(super) fn require_same_tokens(txn: Txn, state: &State, zone: &str) -> Txn {
     let member = JoinedMember::key("", zone);
     let txn = if state.get(&member).is_some() { txn.require_present(member) } else { txn };

@@ -1,4 +1,4 @@
-//! One direction of a link, with messages on their way.
+//! One direction of a simulated link, with its messages in transit.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) struct OneWay {
 }
 
 impl OneWay {
-    /// Both sides say hello. `skip` is for a bug: the sender trusts any revision, and believes that so many more were received.
+    /// Performs the handshake. `skip` injects a bug: the sender trusts any revision, and skips this many revisions after it.
     pub(super) async fn open(
         from: &Arc<dyn Store>,
         to: &Arc<dyn Store>,
@@ -34,14 +34,14 @@ impl OneWay {
         Self { outbox, on_the_way: VecDeque::new(), inbox }
     }
 
-    /// Puts the next message on its way, if there is one.
+    /// Sends the next message, if there is one.
     pub(super) async fn ship(&mut self) -> bool {
         let Some(message) = self.outbox.next_ready().await else { return false };
         self.on_the_way.push_back(message);
         true
     }
 
-    /// The oldest message arrives; `change` is for bugs.
+    /// Delivers the oldest message in transit. `change` can damage it to inject a bug.
     pub(super) async fn deliver(&mut self, change: impl FnOnce(&mut Changes)) -> Result<bool, InboxError> {
         let Some(mut message) = self.on_the_way.pop_front() else { return Ok(false) };
         change(&mut message);
@@ -71,7 +71,7 @@ impl OneWay {
         Ok(moved)
     }
 
-    /// Delivers what is on its way; the sender has gone.
+    /// Delivers the messages in transit after the sender has disconnected.
     pub(super) async fn deliver_rest(&mut self) -> Result<(), InboxError> {
         while self.deliver(|_| {}).await? {}
         Ok(())

@@ -1,5 +1,5 @@
-//! What users wrote, and what each store must hold because of that. It knows nothing of revisions, names of copies
-//! or links.
+//! The reference model: what users wrote, and what each store must therefore hold. It knows nothing of revisions, names of
+//! copies or links.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,12 @@ use model::registry::{MESH, MESH_EXTERNAL_SERVICE, MESH_SERVICE, MESH_TIMEOUT, S
 use model::{Kind, Resource};
 use store::State;
 
-/// The kinds that users write in the simulation: one that only the global control plane writes, one that goes from
-/// a zone to the others, two that both write, and one that goes where the last of these refers to it.
+/// The kinds that users write in the simulation. Only the global control plane writes Meshes. MeshServices go from one zone to
+/// the others. Both sides write MeshTimeouts and MeshExternalServices, and a Secret is sent when an external service refers to
+/// it.
 pub(super) const KINDS: [Kind; 5] = [MESH, MESH_SERVICE, MESH_TIMEOUT, MESH_EXTERNAL_SERVICE, SECRET];
 
-/// A resource as a user sees it: who wrote it (a zone, or nobody for the global control plane), its kind, its name.
+/// A resource as a user sees it: the zone in which it was written (`None` for the global control plane), its kind and its name.
 pub(super) type Written = (Option<usize>, Kind, String);
 
 /// Everything that users wrote, with the text of its spec.
@@ -56,7 +57,7 @@ impl Model {
     }
 }
 
-/// What a store holds, as a user sees it. `own` is the zone of the store.
+/// Reads the content of a store as a user sees it. `own` is the zone of the store.
 pub(super) fn seen(state: &State, zones: &[&str], own: Option<usize>) -> BTreeMap<Written, String> {
     let author = |resource: &Resource| match resource.label(ZONE) {
         Some(name) => zones.iter().position(|zone| *zone == name),

@@ -1,4 +1,4 @@
-//! The stores, the links between them, and what happens to both.
+//! The simulated stores and links, and the edits and faults that happen to them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const ZONES: [&str; 3] = ["east", "north", "west"];
 const STEPS: usize = 400;
 const MESH_NAME: &str = "default";
 
-/// A bug for the test of the simulation.
+/// A bug that is injected to test that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Bug {
     /// A message arrives without its resources.
@@ -32,15 +32,15 @@ pub(super) enum Bug {
     GoesOnTooLate,
     /// Deletions are not sent.
     ForgetsDeletions,
-    /// The connection of a former leader writes after that of the new one.
+    /// The connection of a previous leader writes after that of the new one.
     LetsTheOldConnectionWrite,
-    /// A zone that was alone goes on where it stopped.
+    /// A zone that ran without a global control plane for a while resumes at its old position.
     RemembersTheFormerGlobal,
     /// Secrets stay in a zone that does not need them any more.
     KeepsSecrets,
     /// The global control plane resumes at a revision of a history that it has lost.
     GlobalIgnoresHistory,
-    /// A zone does that.
+    /// A zone resumes at a revision of a history that it has lost.
     ZoneIgnoresHistory,
     /// A different digest has no effect.
     NeverResyncs,
@@ -58,7 +58,7 @@ struct World {
     global: Arc<dyn Store>,
     zones: Vec<Arc<dyn Store>>,
     connections: Vec<Option<Connection>>,
-    /// Connections of former leaders whose messages still arrive at the global control plane.
+    /// Connections of previous leaders whose messages still arrive at the global control plane.
     former: Vec<(usize, OneWay)>,
     model: Model,
     /// The last backup of each side, with the model at that time.
@@ -94,7 +94,7 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     }
     world.heal().await;
     world.compare()?;
-    // The same for one side that goes back twice, and passes the positions of the others before they connect.
+    // Roll one side back twice. Its new revisions pass the positions that the others have stored before they reconnect.
     let side = world.pick_side();
     world.back_up(side);
     for edits in [5, 15] {
@@ -108,7 +108,7 @@ pub(super) async fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
     world.damage_and_repair().await
 }
 
-/// A store that starts with the resources of a state, so many revisions after it.
+/// Creates a store with the resources of a state, at a revision that is `skipped` higher.
 fn reopen(state: &State, skipped: u64) -> Arc<dyn Store> {
     let resources = state.iter().map(|resource| (**resource).clone());
     Arc::new(MemoryStore::with_state(State::restore(Revision(state.revision().0 + skipped), resources)))
@@ -136,7 +136,7 @@ impl World {
         }
     }
 
-    /// What a former connection still carried arrives.
+    /// Delivers the messages that a previous connection still has in transit.
     async fn deliver_former(&mut self) {
         let Some((zone, former)) = self.former.first_mut() else { return };
         if self.bug == Some(Bug::LetsTheOldConnectionWrite) {
@@ -200,7 +200,7 @@ impl World {
         self.model.written.remove(&(author, kind, name));
     }
 
-    /// The leader of a zone connects. The connection of the former one may still carry messages.
+    /// The leader of a zone connects. The connection of the previous leader may still have messages in transit.
     async fn connect(&mut self, zone: usize) {
         let name = ZONES[zone];
         let key = Key::global(ZONE, name);
@@ -284,7 +284,7 @@ impl World {
         self.model.go_back(side, model);
     }
 
-    /// A zone loses its disks. What its users wrote is gone with them.
+    /// A zone loses its disks, and with them the resources that its users wrote.
     async fn lose(&mut self, zone: usize) {
         self.zones[zone] = Arc::new(MemoryStore::new());
         self.model.written.retain(|(author, _, _): &Written, _| *author != Some(zone));

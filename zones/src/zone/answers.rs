@@ -1,14 +1,14 @@
-//! What a zone answers to questions of the global control plane.
+//! The interface through which the rest of a zone's control plane answers questions of the global control plane.
 
 use futures::future::BoxFuture;
 pub use wire::zone_link::request::Question as LinkQuestion;
 
-/// What a zone tells of itself.
+/// The numbers that a zone reports about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ZoneFacts {
-    /// Replicas of its control plane.
+    /// The number of replicas of the zone's control plane.
     pub replicas: u32,
-    /// Proxies that are connected to them.
+    /// The number of proxies that are connected to these replicas.
     pub proxies: u32,
 }
 
@@ -21,10 +21,9 @@ pub trait ZoneAnswers: Send + Sync + 'static {
     /// that of the zone's own store.
     fn answer(&self, question: LinkQuestion) -> BoxFuture<'static, Result<Vec<u8>, ZoneAnswerError>>;
 
-    /// Ends when all proxies of the zone run everything that its store holds now, or one of them has refused
-    /// something.
+    /// Completes when all proxies of the zone run the current state of its store, or one of them has rejected its configuration.
     fn settled(&self) -> BoxFuture<'static, ()>;
 
-    /// Replicas and proxies of the zone.
+    /// Counts the replicas and the proxies of the zone.
     fn facts(&self) -> ZoneFacts;
 }

@@ -18,9 +18,9 @@ use super::global_ca;
 use super::settings::{GlobalTrust, ZoneSettings};
 use super::unencrypted::Unencrypted;
 
-/// How long the answer to a ping may take.
-const PONG_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much may be on its way before it is read. The first synchronisation of a large mesh needs much.
+/// The timeout for the response to an HTTP/2 ping.
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The HTTP/2 flow control window in bytes. The first synchronization of a large mesh needs a large one.
 const WINDOW: u32 = 1024 * 1024;
 /// Why the global control plane was not reached.
 #[derive(Debug, thiserror::Error)]
@@ -28,13 +28,13 @@ pub(super) enum DialError {
     /// The address cannot be read.
     #[error("multizone.zone.globalAddress: expected grpcs://host:port, got {0:?}")]
     Address(String),
-    /// The file with the certificate authorities cannot be read.
+    /// The CA file cannot be read.
     #[error("multizone.zone.kds.rootCaFile: {0}")]
     Authorities(#[from] CredentialFileError),
-    /// The certificate authorities cannot be used.
+    /// The CA certificates cannot be used.
     #[error("multizone.zone.kds.rootCaFile: {0}")]
     Tls(#[from] ClientTlsError),
-    /// It is called without TLS, and says nothing, or speaks TLS.
+    /// The zone connected without TLS, and the server either stayed silent or responded with TLS.
     #[error("the global control plane does not answer without TLS: use grpcs:// in multizone.zone.globalAddress")]
     ExpectsTls,
     /// No address answers as expected.
@@ -68,7 +68,7 @@ impl Dialed {
     }
 }
 
-/// Opens a connection to the global control plane. While it is silent, it is asked each `ping` whether it lives.
+/// Opens a connection to the global control plane. An idle connection is checked with an HTTP/2 ping after each `ping` interval.
 pub(super) async fn dial(
     store: &dyn Store,
     settings: &ZoneSettings,
@@ -82,7 +82,7 @@ pub(super) async fn dial(
         "grpc" => None,
         _ => return Err(address()),
     };
-    // What speaks TLS has answered when the connection is there.
+    // A completed TLS handshake proves that the server responds.
     let has_tls = tls.is_some();
     let is_answered = Arc::new(AtomicBool::new(has_tls));
     let mut stream = connect_stream(&addresses, tls).await?;
@@ -104,7 +104,7 @@ pub async fn grpc_channel(stream: Box<dyn ByteStream>, ping: Duration) -> Result
     // The scheme is plain because TLS is done by the connector.
     let endpoint = Endpoint::from_static("http://global")
         .http2_keep_alive_interval(ping)
-        .keep_alive_timeout(PONG_TIMEOUT)
+        .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW);

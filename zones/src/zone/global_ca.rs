@@ -1,6 +1,6 @@
 //! Follows a rotation of the CA of the global control plane.
 //!
-//! The update arrives as a resource, so every replica of the zone has it, also if its CA file is read-only.
+//! The update arrives as a resource, so every replica of the zone gets it, even if its CA file is read-only.
 
 use identity::x509::CaUpdate;
 use model::Key;
@@ -10,12 +10,12 @@ use store::{KindFilter, State, Store};
 
 use super::settings::GlobalTrust;
 
-/// The CAs to trust instead of the configured ones. An update of a former global control plane has no effect.
+/// Applies the stored CA update to the configured CAs. An update from a previous global control plane has no effect.
 pub(super) fn updated(state: &State, configured: String) -> String {
     stored(state).map(|update| update.applied_to(&configured)).unwrap_or(configured)
 }
 
-/// Keeps the CA file current too, for a start with an empty store. Never returns.
+/// Writes CA updates to the CA file too, so that a replica that starts with an empty store has them. Never returns.
 pub(super) async fn update_file(store: &dyn Store, trust: &GlobalTrust) {
     if let GlobalTrust::File(file) = trust {
         let mut events = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![CONFIG]));

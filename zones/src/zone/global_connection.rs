@@ -17,21 +17,21 @@ use crate::token_expiry::token_expiry;
 
 /// The first pause after a connection ended; it doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
-/// A connection that lasted longer was a good one: the next pause is short again.
-const GOOD_CONNECTION: Duration = Duration::from_secs(10);
+/// After a connection that lasted longer than this, the backoff starts again at its minimum.
+const STABLE_CONNECTION: Duration = Duration::from_secs(10);
 
 /// The state of the connection to the global control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GlobalStatus {
-    /// Whether this instance holds it.
+    /// Whether this instance is connected.
     pub connected: bool,
-    /// Why the last try failed.
+    /// Why the latest attempt failed, or the latest connection ended.
     pub error: Option<String>,
     /// Resources of this zone that the global control plane refused.
     pub refused: Vec<crate::link::RefusedResource>,
-    /// Since when this leader has had no connection, and a cause that anybody may read.
+    /// Since when this leader has been disconnected, and a cause that is safe to show to anonymous clients.
     pub outage: Option<(Timestamp, String)>,
-    /// The token with which this replica will connect next.
+    /// The expiry of the token with which this replica will connect next.
     pub token: Option<Expiry>,
 }
 
@@ -48,15 +48,18 @@ impl GlobalStatus {
     }
 }
 
-/// Keeps the connection whenever this replica leads, and follows its credentials on every replica. Returns when the store is
-/// closed.
+/// Stays connected to the global control plane whenever this replica is the leader, and reloads the token and CA files on
+/// every replica. Returns when the store is closed.
 pub async fn run(
     store: Arc<dyn Store>,
     settings: Arc<ZoneSettings>,
     answers: Arc<dyn ZoneAnswers>,
     status: watch::Sender<GlobalStatus>,
 ) {
-    let (store, settings, answers, status) = (&store, &settings, &answers, &status);
+    let store = &store;
+    let settings = &settings;
+    let answers = &answers;
+    let status = &status;
     let connect = |now: Leadership| async move {
         let _reset = ResetOnDrop(status);
         tokio::join!(keep_connected(store, settings, answers, status, now.term), renew(settings));
@@ -68,7 +71,7 @@ pub async fn run(
     }
 }
 
-/// Clears the status of the connection when the term ends: only the leader has one.
+/// Clears the connection status when the leadership term ends, because only the leader has a connection.
 struct ResetOnDrop<'a>(&'a watch::Sender<GlobalStatus>);
 
 impl Drop for ResetOnDrop<'_> {
@@ -77,8 +80,8 @@ impl Drop for ResetOnDrop<'_> {
     }
 }
 
-/// Reads the token and CA files between connections too, and on followers. So a damaged file is logged at once, and the next
-/// connection has the last good value. A file that never had one is reported by that connection.
+/// Reloads the token and CA files periodically, also on followers. So a damaged file is logged at once, and the next
+/// connection uses the last valid content. If a file never had valid content, that connection reports the error.
 async fn follow_files(settings: &ZoneSettings, status: &watch::Sender<GlobalStatus>) {
     loop {
         let token = link_session::current_token(settings).await.ok().flatten();
@@ -120,12 +123,12 @@ async fn keep_connected(
             }
         }
         let error = ended.to_string();
-        if begun.elapsed() > GOOD_CONNECTION {
+        if begun.elapsed() > STABLE_CONNECTION {
             backoff.reset();
         }
         let pause = backoff.next_pause();
         let global = &settings.global_address;
-        // The same reason is logged once.
+        // A repeated error is logged only at debug level.
         if status.borrow().error.as_ref() == Some(&error) {
             tracing::debug!(global, error, ?pause, "not connected to the global control plane");
         } else if matches!(ended, LinkError::Ended(_)) {

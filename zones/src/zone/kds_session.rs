@@ -1,4 +1,4 @@
-//! One connection to a global control plane of Kuma.
+//! One KDS connection from a zone to a global control plane that runs Kuma.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -22,8 +22,8 @@ use wire::zone_link::AdminQuestion;
 use super::answers::{LinkQuestion, ZoneAnswers};
 use super::dial::dial;
 use super::global_connection::GlobalStatus;
-use super::link_session::{LinkError, check_version, introduced};
-use super::replies::{ReplyError, turn_for_page};
+use super::link_session::{LinkError, add_zone_headers, check_version};
+use super::replies::{ReplyError, acquire_page_permit};
 use super::settings::ZoneSettings;
 use crate::flow::{Direction, ZoneIdentity};
 use crate::kds::{
@@ -32,20 +32,20 @@ use crate::kds::{
 };
 use crate::link::{Inbox, Receiver, Sender};
 
-/// The longest message. Kuma sends all resources of a type in one, up to 10 MiB unless it is told otherwise.
+/// The maximum size of a received message in bytes. Kuma sends all resources of a kind in one message, by default up to 10 MiB.
 const MESSAGE_LEN_MAX: usize = 64 * 1024 * 1024;
-/// The longest page of an admin API, with room for the rest of its message.
+/// The maximum size of a page of Envoy's admin API in bytes. It leaves room for the other fields in a message of 10 MiB.
 const PAGE_LEN_MAX: usize = 10 * 1024 * 1024 - 1024;
-/// How often the health check is called until the global control plane says how often it likes it.
+/// The interval between health checks, until the global control plane requests another one.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// How often a silent connection is asked whether it lives. Kuma closes connections that ask more often.
+/// The interval between HTTP/2 pings on an idle connection. Kuma closes connections that ping more often.
 const PING: Duration = Duration::from_secs(15);
-/// The zone calls the health check.
+/// Feature flag: the zone sends health checks.
 const HEALTH_CHECKS: &str = "zone-ping-health";
 /// The version of the protocol.
 const VERSION: &str = "v3";
 
-/// Connects and exchanges resources until one of the streams ends, and says why.
+/// Connects and exchanges resources until one of the streams ends. Returns the reason.
 pub(super) async fn run(
     store: &Arc<dyn Store>,
     settings: &Arc<ZoneSettings>,
@@ -72,7 +72,7 @@ pub(super) async fn run(
     }
 }
 
-/// A part of the session never ends well.
+/// The result of each concurrent part of a session. They end only with an error.
 type Ended = Result<Infallible, LinkError>;
 type Admin = GlobalKdsServiceClient<Channel>;
 
@@ -80,7 +80,7 @@ struct Session<'a> {
     store: &'a Arc<dyn Store>,
     settings: &'a ZoneSettings,
     term: u64,
-    /// What every call says of the zone.
+    /// The headers that identify the zone in every call.
     headers: MetadataMap,
     sync: KdsSyncServiceClient<Channel>,
     admin: Admin,
@@ -93,7 +93,7 @@ impl<'a> Session<'a> {
         term: u64,
         attempt: usize,
     ) -> Result<Self, LinkError> {
-        let mut headers = introduced(Request::new(()), settings).await?.metadata().clone();
+        let mut headers = add_zone_headers(Request::new(()), settings).await?.metadata().clone();
         headers.insert("kds-version", MetadataValue::from_static(VERSION));
         headers.insert("zone-version", MetadataValue::from_static(VERSION));
         headers.append("features", MetadataValue::from_static(HEALTH_CHECKS));
@@ -126,7 +126,7 @@ impl<'a> Session<'a> {
         let own = NodeMetadata::own(instance_id, version, config);
         let (requests, receiver) = mpsc::channel(QUEUE_LEN_MAX);
         let request = self.request(ReceiverStream::new(receiver));
-        // The call returns when the first response comes, so it is made when the first requests are there.
+        // The call returns only with the first response, so it is started lazily, after the subscriptions have been queued.
         let responses = async {
             let responses = self.sync.clone().global_to_zone_sync(request).await?.into_inner();
             status.send_modify(GlobalStatus::connect);
@@ -153,7 +153,7 @@ impl<'a> Session<'a> {
             Publisher::new(name, Receiver::Global(zone), self.store.snapshot(), self.settings.message_len_max);
         let send = |response| kds::send(&responses, response);
         let mut is_checked = false;
-        // The first request says who asks.
+        // The first request carries the version of the global control plane.
         let requests = requests.into_inner().inspect_ok(move |request| {
             if !std::mem::replace(&mut is_checked, true) {
                 check_version(&NodeMetadata::read(request.node.as_ref()).version.version, version);
@@ -168,7 +168,7 @@ impl<'a> Session<'a> {
                     .extend(refused.iter().map(|reason| crate::link::RefusedResource::for_kind(kind, reason)));
             });
             if let Some(reason) = refused {
-                tracing::warn!(%kind, reason, "the global control plane did not take all resources");
+                tracing::warn!(%kind, reason, "the global control plane rejected some resources");
             }
         };
         Err(ended(kds::publish(&**self.store, publisher, requests, send, note).await))
@@ -188,15 +188,16 @@ impl<'a> Session<'a> {
         };
         while let Some(question) = questions.message().await.map_err(broken)? {
             let (id, question): (_, AdminQuestion) = question.read();
-            let (answers, responses) = (Arc::clone(answers), responses.clone());
+            let answers = Arc::clone(answers);
+            let responses = responses.clone();
             tokio::spawn(async move {
                 let read = async {
-                    let turn = turn_for_page().await?;
+                    let turn = acquire_page_permit().await?;
                     question.page.as_ref().ok_or(ReplyError::EmptyQuestion)?;
                     let page = answers.answer(LinkQuestion::Admin(question)).await?;
                     check_page_len(&page).map(|()| (page, turn))
                 };
-                // The turn is held until the page is queued.
+                // Hold the permit until the page is queued.
                 let (answer, _turn) = match read.await {
                     Ok((page, turn)) => (AdminAnswer::Page(page), Some(turn)),
                     Err(error) => (AdminAnswer::Error(error.to_string()), None),
@@ -225,7 +226,7 @@ impl<'a> Session<'a> {
     }
 }
 
-/// A duration; zero when it is negative.
+/// Converts a protobuf duration. Negative values become zero.
 fn duration(duration: ProtoDuration) -> Duration {
     let seconds = Duration::from_secs(u64::try_from(duration.seconds).unwrap_or_default());
     seconds + Duration::from_nanos(u64::try_from(duration.nanos).unwrap_or_default())
@@ -233,7 +234,8 @@ fn duration(duration: ProtoDuration) -> Duration {
 
 /// Kuma closes the connection when a message is too long, so a page that is too long is an error instead.
 fn check_page_len(page: &[u8]) -> Result<(), ReplyError> {
-    let (len, max) = (page.len(), PAGE_LEN_MAX);
+    let len = page.len();
+    let max = PAGE_LEN_MAX;
     if len > max { Err(ReplyError::PageTooLong { len, max }) } else { Ok(()) }
 }
 

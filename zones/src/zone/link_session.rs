@@ -1,4 +1,4 @@
-//! One connection to the global control plane, from hello to its end.
+//! One link from a zone to its global control plane, from the handshake until the connection ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,14 +31,14 @@ use crate::link::{
     store_id,
 };
 
-/// The longest message, see the service.
+/// The maximum size of a received message in bytes, as in `global::link_service`.
 const MESSAGE_LEN_MAX: usize = 16 * 1024 * 1024;
-/// How many messages with changes, and with pieces of answers, wait for a slow connection.
+/// The capacity of the send queue for changes and for pieces of answers.
 const CHANGES_LEN_MAX: usize = 8;
-/// How often a silent connection is asked whether it lives.
+/// The interval between HTTP/2 pings on an idle connection.
 const PING: Duration = Duration::from_secs(5);
 
-/// Why there is no connection.
+/// Why a connection to the global control plane failed or ended.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LinkError {
     /// The global control plane was not reached.
@@ -47,19 +47,19 @@ pub(super) enum LinkError {
     /// The zone token cannot be read.
     #[error("multizone.zone.kds.auth: {0}")]
     Token(String),
-    /// The global control plane refused, or does not speak this protocol.
+    /// The global control plane rejected the call, or does not speak this protocol.
     #[error("the global control plane refused the connection: {}", .0.message())]
     Refused(Status),
-    /// Nothing there is for zones, in any protocol.
+    /// The server speaks neither the link nor KDS.
     #[error(
         "there is no service for zones: multizone.zone.globalAddress must have the port for zones \
          (multizone.global.kds.grpcPort) of a global control plane from Kuma 2.6 on"
     )]
     NotForZones,
-    /// The connection was there and ended.
+    /// An established connection has ended.
     #[error("{0}")]
     Ended(String),
-    /// What was received could not be stored.
+    /// The received changes could not be stored.
     #[error(transparent)]
     Inbox(#[from] InboxError),
     /// The store has no identifier.
@@ -83,13 +83,13 @@ impl LinkError {
         }
     }
 
-    /// Whether the other side does not know the protocol. Control planes of Kuma do not know the link.
+    /// Whether the server does not implement the protocol. Kuma's control planes do not implement the link.
     pub(super) fn is_unknown_protocol(&self) -> bool {
         matches!(self, Self::Refused(status) if status.code() == Code::Unimplemented)
     }
 }
 
-/// Connects and exchanges changes until the connection ends, and says why.
+/// Connects and exchanges changes until the connection ends. Returns the reason.
 pub(super) async fn run(
     store: &Arc<dyn Store>,
     settings: &Arc<ZoneSettings>,
@@ -106,13 +106,13 @@ pub(super) async fn run(
     status.send_modify(GlobalStatus::connect);
     tracing::info!(global = settings.global_address, "connected to the global control plane");
     let Session { inbox, outbox, messages, outgoing, received } = session;
-    // Says what was refused before, which may be long ago.
+    // Start with an acknowledgment, which reports the resources that were rejected on earlier connections.
     outgoing.received.send_replace(Some(inbox.answer(received)));
     let revisions = watch::Sender::new(ReceivedRevisions::after(received));
     let resync_requests = outbox.resync_requests();
     let reader =
         Reader { inbox, resync_requests, answers, outgoing: &outgoing, revisions: &revisions, status, synced_at: None };
-    // All at the same time, so that neither side waits for the other to read.
+    // Read and send concurrently, so that the two sides cannot deadlock while each waits for the other to read.
     tokio::select! {
         ended = reader.read(messages, &**store, changes) => ended,
         () = ship(outbox, &outgoing.changes) => LinkError::Ended("the connection was closed".to_owned()),
@@ -122,7 +122,7 @@ pub(super) async fn run(
     }
 }
 
-/// Waits until a resource of this zone is deleted that has the name of a refused one.
+/// Waits until a local resource is deleted whose name a rejected copy needs, and returns its key.
 async fn until_name_is_free(store: &dyn Store, changes: &mut Watch, refused: &[RefusedResource]) -> Key {
     let is_refused = |key: &Key| {
         let id = sent_id(key, store.namespace_of_copies());
@@ -136,11 +136,11 @@ async fn until_name_is_free(store: &dyn Store, changes: &mut Watch, refused: &[R
             return own.key.clone();
         }
     }
-    // The store has stopped, and with it everything else.
+    // The store has stopped, so the control plane is shutting down.
     std::future::pending().await
 }
 
-/// A connection on which both sides said hello.
+/// A link whose handshake is complete.
 struct Session {
     inbox: Inbox,
     outbox: Outbox,
@@ -150,12 +150,12 @@ struct Session {
     received: u64,
 }
 
-/// Ways to send messages.
+/// The queues of messages to the global control plane.
 struct Outgoing {
-    /// For changes and long answers: a slow connection lets them wait.
+    /// The queue for changes and pieces of answers. Senders wait while the connection is slow.
     changes: mpsc::Sender<ZoneMessage>,
-    /// What was stored of the global control plane, and what the zone tells of itself. Nobody waits here, because then
-    /// nobody would read what the other side sends: what was not sent yet is replaced.
+    /// The latest acknowledgment, and below it the latest report. A new value replaces one that has not been sent yet. Their
+    /// senders must never wait, because the messages of the other side would then go unread.
     received: watch::Sender<Option<Received>>,
     report: watch::Sender<Option<ZoneReport>>,
 }
@@ -178,7 +178,8 @@ async fn open(
     };
     let dialed = dial(&**store, settings, attempt, PING).await?;
     let (changes, changes_receiver) = mpsc::channel(CHANGES_LEN_MAX);
-    let (received, report) = (watch::Sender::new(None), watch::Sender::new(None));
+    let received = watch::Sender::new(None);
+    let report = watch::Sender::new(None);
     let received_values = WatchStream::from_changes(received.subscribe())
         .filter_map(async |value| value.map(zone_message::Message::Received).map(message));
     let report_values = WatchStream::from_changes(report.subscribe())
@@ -186,7 +187,7 @@ async fn open(
     let later = stream::select(stream::select(received_values, report_values), ReceiverStream::new(changes_receiver));
     let outgoing = Outgoing { changes, received, report };
     let requests = stream::iter([message(zone_message::Message::Hello(hello))]).chain(later);
-    let request = introduced(Request::new(requests), settings).await?;
+    let request = add_zone_headers(Request::new(requests), settings).await?;
     let refused = |status| match dialed.is_answered() {
         true => LinkError::Refused(status),
         false => DialError::ExpectsTls.into(),
@@ -198,7 +199,7 @@ async fn open(
         return Err(LinkError::Refused(Status::internal("expected a hello as the first message")));
     };
     let GlobalHello { received, version, instance, store: global_id } = global;
-    tracing::debug!(version, instance, "the global control plane said hello");
+    tracing::debug!(version, instance, "received the hello message of the global control plane");
     check_version(&version, &settings.version);
     let identity =
         ZoneIdentity { skipped_labels: Arc::clone(&settings.skipped_labels), ..ZoneIdentity::new(&settings.name) };
@@ -208,11 +209,11 @@ async fn open(
     Ok(Session { inbox, outbox, messages, outgoing, received })
 }
 
-/// Logs a warning if the releases of both sides are too far apart.
+/// Logs a warning if the versions of the zone and the global control plane are incompatible.
 pub(super) fn check_version(global: &str, own: &str) {
     if !is_compatible(global, own) {
-        let most = "the minor versions of zones and their global control plane may differ by two";
-        tracing::warn!(global, own, most, "the global control plane has a release that does not suit this one");
+        let most = "the minor versions of zones and their global control plane may differ by at most two";
+        tracing::warn!(global, own, most, "the version of the global control plane is incompatible with this zone");
     }
 }
 
@@ -251,11 +252,12 @@ async fn ship(mut outbox: Outbox, changes: &mpsc::Sender<ZoneMessage>) {
     }
 }
 
-/// How long a connection is used after everything has arrived, before it is ended to get a refused resource. Otherwise a user who creates
-/// and deletes a resource of its name could keep all changes out of the zone.
-const SHORTEST_LINK: Duration = Duration::from_secs(10);
+/// How long a link stays open after its initial sync, before it may be closed to fetch a rejected resource. Without this
+/// delay, a user who keeps creating and deleting a resource of that name could force constant reconnects, and keep all changes
+/// out of the zone.
+const LINK_DURATION_MIN: Duration = Duration::from_secs(10);
 
-/// Reads what the global control plane sends.
+/// Handles the messages from the global control plane.
 struct Reader<'a> {
     inbox: Inbox,
     resync_requests: ResyncRequests,
@@ -263,7 +265,7 @@ struct Reader<'a> {
     outgoing: &'a Outgoing,
     revisions: &'a watch::Sender<ReceivedRevisions>,
     status: &'a watch::Sender<GlobalStatus>,
-    /// When all that the global control plane had at the start was stored.
+    /// When the initial sync of this connection was committed.
     synced_at: Option<Instant>,
 }
 
@@ -276,25 +278,26 @@ impl Reader<'_> {
     ) -> LinkError {
         let mut freed = None;
         loop {
-            let stays_until = self.synced_at.map(|synced| synced + SHORTEST_LINK);
+            let stays_until = self.synced_at.map(|synced| synced + LINK_DURATION_MIN);
             let next = tokio::select! {
                 next = messages.message() => next,
-                // Only between messages: a resource can be deleted while one is taken, before its refusal is known.
+                // Check only between messages: a resource can be deleted during a commit, before the rejection of its copy is
+                // known.
                 key = until_name_is_free(store, &mut changes, self.inbox.refused()) => {
                     freed = Some(key);
                     continue;
                 }
                 Some(key) = async { sleep_until(stays_until?).await; freed.clone() }, if freed.is_some() => {
-                    return LinkError::Ended(format!("{key} was deleted, so that of the global control plane can be received"));
+                    return LinkError::Ended(format!("{key} was deleted, reconnecting to receive the global resource of that name"));
                 }
             };
             match next {
                 Ok(Some(GlobalMessage { message: Some(message) })) => {
-                    if let Err(error) = self.take(message).await {
+                    if let Err(error) = self.handle(message).await {
                         return error.into();
                     }
                 }
-                // A newer control plane says something that this release does not know.
+                // Ignore a type of message that only newer releases know.
                 Ok(Some(GlobalMessage { message: None })) => {}
                 Ok(None) => return LinkError::Ended("the global control plane closed the connection".to_owned()),
                 Err(status) => return LinkError::Ended(status.message().to_owned()),
@@ -302,7 +305,7 @@ impl Reader<'_> {
         }
     }
 
-    async fn take(&mut self, received: global_message::Message) -> Result<(), InboxError> {
+    async fn handle(&mut self, received: global_message::Message) -> Result<(), InboxError> {
         match received {
             global_message::Message::Changes(changes) => {
                 if let Some(received) = self.inbox.receive(changes).await? {

@@ -1,4 +1,5 @@
-//! What a zone has received by joining its global control plane. It is kept in the store, so all replicas have it.
+//! The credentials and addresses that a zone received when it joined its global control plane. They are kept in the store, so
+//! all replicas have them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,12 +15,13 @@ use store::{CommitError, State, Store, Txn};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneMembership {
-    /// Stored before the first attempt. With it, all attempts of all replicas count as one use of a join token.
+    /// The secret that is stored before the first attempt to join. It makes all attempts of all replicas count as one use of
+    /// the join token.
     pub secret: MemberSecret,
     /// The ids of the join tokens that were used. Replicas may still be started with any of them.
     pub used_join_tokens: BTreeSet<String>,
-    /// The value of `multizone.zone.globalAddress` that joining has set. While it is in effect, the zone follows the replicas of
-    /// the global control plane.
+    /// The value of `multizone.zone.globalAddress` that joining has set. While the setting has this value, the zone uses the
+    /// current addresses of the global replicas from its membership.
     pub global_address: String,
     /// `None` until the zone has joined.
     pub membership: Option<Membership>,
@@ -37,10 +39,10 @@ impl ZoneMembership {
         serde_json::from_slice(state.spec::<Secret>(&key())?.bytes()).ok()
     }
 
-    /// Adds its write to a transaction, which fails if it has changed since `state`.
+    /// Adds the write of this membership to a transaction, which fails if the stored one has changed since `state`.
     ///
     /// # Errors
-    /// If it cannot be encoded.
+    /// If the membership cannot be encoded.
     pub fn put(&self, txn: Txn, state: &State) -> Result<Txn, serde_json::Error> {
         let spec = Spec::from_typed(Secret::new(serde_json::to_vec(self)?))?;
         Ok(txn.require_as_in(state, key()).put(key(), Labels::new(), spec))
@@ -83,7 +85,7 @@ impl JoinedZone {
     /// Stores a renewed membership, unless the zone has joined again meanwhile.
     pub(super) async fn save(&self, renewed: Membership) -> Result<(), SaveError> {
         let state = self.0.snapshot();
-        let is_current = |former: &Membership| former.join_token_id == renewed.join_token_id;
+        let is_current = |previous: &Membership| previous.join_token_id == renewed.join_token_id;
         let stored = ZoneMembership::read(&state).filter(|stored| stored.membership.as_ref().is_some_and(is_current));
         let stored = stored.ok_or(SaveError::JoinedAgain)?;
         let txn = ZoneMembership { membership: Some(renewed), ..stored }.put(Txn::new(), &state)?;

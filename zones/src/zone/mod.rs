@@ -1,4 +1,7 @@
-//! The side of a zone: its leader keeps a connection to the global control plane.
+//! The client side, which runs in a zone. The zone's leader stays connected to the global control plane.
+//!
+//! `global_connection` is the loop that reconnects. It tries `link_session` first, and `kds_session` if the server runs Kuma.
+//! `replies` answers the questions of the global control plane, and `reports` tells it which revision the proxies run.
 
 mod answers;
 mod dial;

@@ -12,32 +12,34 @@ use wire::zone_link::{AdminQuestion, Answer, PropagationQuestion, Request, ZoneM
 use super::answers::{ZoneAnswerError, ZoneAnswers};
 use super::reports::ReceivedRevisions;
 
-/// An answer is sent in pieces of this length, so that changes do not wait for it.
+/// The size in bytes of the pieces in which an answer is sent, so that a long answer does not delay changes.
 const PIECE_LEN: usize = 64 * 1024;
-/// The shortest wait for a revision, which may have been sent just before the question.
+/// The minimum time to wait for a revision, which may have been sent just before the question about it.
 const ARRIVAL_MIN: Duration = Duration::from_secs(1);
 
-/// Everybody can have the global control plane ask. So answers are computed off the threads that serve proxies.
+/// Any client can make the global control plane send questions, so answers are not computed on the threads that serve proxies.
 static POOL: LazyLock<BlockingPool> = LazyLock::new(|| BlockingPool::new("requests_of_global"));
 
-/// The zone is not told when a client has gone. A wait that is refused is asked for again.
+/// Limits the questions that wait for propagation, because the zone is not told when their client has disconnected. A client
+/// whose wait is rejected asks again.
 static OPEN_WAITS: Semaphore = Semaphore::const_new(64);
+/// Limits the other questions, except those for admin pages and configurations.
 static OPEN_LISTS: Semaphore = Semaphore::const_new(128);
 
 /// Why a question has no answer. The global control plane receives the message.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ReplyError {
-    #[error("the zone is asked for too many pages at the same time")]
+    #[error("the zone has too many concurrent requests for admin pages and configurations")]
     TooManyPages,
     #[error("the zone has too many open questions")]
     TooManyQuestions,
     #[error("revision {0} has not arrived in the zone")]
     RevisionMissing(u64),
-    #[error("this zone does not know the question: it is older")]
+    #[error("this zone runs an older release, which does not support the request")]
     UnknownQuestion,
     #[error("the question is empty")]
     EmptyQuestion,
-    #[error("the page has {len} bytes; Kuma takes no more than {max}")]
+    #[error("the admin page has {len} bytes, but Kuma accepts at most {max}")]
     PageTooLong { len: usize, max: usize },
     #[error(transparent)]
     Pool(#[from] PoolError),
@@ -45,12 +47,12 @@ pub(super) enum ReplyError {
     Failed(#[from] ZoneAnswerError),
 }
 
-/// Waits until few pages and configurations are being made or sent.
-pub(super) async fn turn_for_page() -> Result<SemaphorePermit<'static>, ReplyError> {
+/// Waits for a permit to build and send an admin page or a configuration. Only a few are handled at the same time.
+pub(super) async fn acquire_page_permit() -> Result<SemaphorePermit<'static>, ReplyError> {
     const WAIT_MAX: Duration = Duration::from_secs(5);
-    static TURNS: Semaphore = Semaphore::const_new(8);
-    let turn = tokio::time::timeout(WAIT_MAX, TURNS.acquire()).await;
-    turn.ok().and_then(Result::ok).ok_or(ReplyError::TooManyPages)
+    static PERMITS: Semaphore = Semaphore::const_new(8);
+    let permit = tokio::time::timeout(WAIT_MAX, PERMITS.acquire()).await;
+    permit.ok().and_then(Result::ok).ok_or(ReplyError::TooManyPages)
 }
 
 /// Answers a question. An error is sent as the answer, and the connection stays open.
@@ -60,36 +62,36 @@ pub(super) async fn reply(
     revisions: watch::Receiver<ReceivedRevisions>,
     outgoing: mpsc::Sender<ZoneMessage>,
 ) {
-    let say = async |outcome| {
+    let send = async |outcome| {
         let message = zone_message::Message::Answer(Answer { id, outcome: Some(outcome) });
         outgoing.send(ZoneMessage { message: Some(message) }).await
     };
     let found = async {
         let place = |open: &'static Semaphore| open.try_acquire().map_err(|_| ReplyError::TooManyQuestions);
-        let (key, turn) = match &question {
-            Some(Question::Admin(_) | Question::Config(_)) => ("pages", turn_for_page().await?),
-            // A query for traffic is idle for seconds, and must not keep pages waiting.
+        let (key, permit) = match &question {
+            Some(Question::Admin(_) | Question::Config(_)) => ("pages", acquire_page_permit().await?),
+            // A traffic query is idle for seconds, so it must not hold one of the few permits for pages.
             Some(Question::Query(_)) => ("pages", place(&OPEN_LISTS)?),
             Some(Question::Propagation(asked)) if asked.wait_ms > 0 => ("lists", place(&OPEN_WAITS)?),
             Some(Question::Propagation(_) | Question::Faults(_)) | None => ("lists", place(&OPEN_LISTS)?),
         };
-        let body = POOL.run_future(key, async move { find(&*answers, question, revisions).await }).await;
-        Ok::<_, ReplyError>((body??, turn))
+        let body = POOL.run_future(key, async move { compute_answer(&*answers, question, revisions).await }).await;
+        Ok::<_, ReplyError>((body??, permit))
     };
-    let (body, _turn) = match found.await {
+    let (body, _permit) = match found.await {
         Ok(found) => found,
         // A closed connection needs no answer.
-        Err(error) => return drop(say(answer::Outcome::Error(error.to_string())).await),
+        Err(error) => return drop(send(answer::Outcome::Error(error.to_string())).await),
     };
     for piece in body.chunks(PIECE_LEN) {
-        if say(answer::Outcome::Body(piece.to_vec().into())).await.is_err() {
+        if send(answer::Outcome::Body(piece.to_vec().into())).await.is_err() {
             return;
         }
     }
-    drop(say(answer::Outcome::Body(Vec::new().into())).await);
+    drop(send(answer::Outcome::Body(Vec::new().into())).await);
 }
 
-async fn find(
+async fn compute_answer(
     answers: &dyn ZoneAnswers,
     question: Option<Question>,
     mut revisions: watch::Receiver<ReceivedRevisions>,
@@ -98,7 +100,7 @@ async fn find(
         Some(Question::Propagation(PropagationQuestion { revision, wait_ms, newest, filter })) => {
             let begun = Instant::now();
             let wait = Duration::from_millis(wait_ms);
-            // Changes are sent in their own order: the question may be faster than what it asks about.
+            // Changes and questions have separate queues, so the question may arrive before the revision that it asks about.
             let arrived = revisions.wait_for(|revisions| revisions.newest() >= revision);
             if tokio::time::timeout(wait.max(ARRIVAL_MIN), arrived).await.is_err() {
                 return Err(ReplyError::RevisionMissing(revision));

@@ -1,4 +1,5 @@
-//! Tells the global control plane how far its changes have come in this zone.
+//! Reports to the global control plane which of its revisions the zone's proxies run, and how many replicas and proxies there
+//! are.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use super::answers::{ZoneAnswers, ZoneFacts};
 
 /// How many revisions are remembered.
 const REVISIONS_MAX: usize = 1024;
-/// How often the zone looks whether its replicas or proxies became more or fewer.
+/// How often the zone checks whether the number of its replicas or proxies has changed.
 const FACTS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Revisions of the global control plane that were received, each with the revision of the zone's store that holds
@@ -41,15 +42,15 @@ impl ReceivedRevisions {
         self.revisions.back().map_or(self.before, |(global, _)| *global)
     }
 
-    /// The revision of the zone that brought one of the global control plane; `None` when it was received before
-    /// this connection, or long ago.
+    /// The revision of the zone's store that holds a revision of the global control plane. `None` if that revision was
+    /// received before this connection, or is no longer remembered.
     pub(super) fn own(&self, global: u64) -> Option<Revision> {
         let at = self.revisions.partition_point(|(received, _)| *received < global);
         self.revisions.get(at).filter(|(received, _)| *received == global).map(|(_, own)| *own)
     }
 }
 
-/// Makes a report whenever something in it has changed, until the connection is closed.
+/// Sends a report whenever its content has changed, until the connection is closed.
 pub(super) async fn send(
     answers: &dyn ZoneAnswers,
     told: &watch::Sender<Option<ZoneReport>>,
@@ -60,7 +61,7 @@ pub(super) async fn send(
     loop {
         let newest = revisions.borrow_and_update().newest();
         tokio::select! {
-            // Proxies that do not answer do not keep newer changes from being looked at.
+            // This wait is restarted for each newer revision, so proxies that do not respond cannot block the loop.
             () = answers.settled(), if newest != acknowledged => acknowledged = newest,
             changed = revisions.changed() => if changed.is_err() { return },
             _ = ticks.tick() => {}

@@ -1,4 +1,4 @@
-//! Settings of the zone's side.
+//! The settings with which a zone connects to its global control plane.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,21 +15,21 @@ pub struct ZoneSettings {
     pub name: Arc<str>,
     /// `multizone.zone.globalAddress`, as `grpcs://host:port` or `grpc://host:port`; several are separated by commas.
     pub global_address: String,
-    /// Whom it trusts to be the global control plane.
+    /// How the zone verifies the certificate of the global control plane.
     pub trust: GlobalTrust,
-    /// The token with which it authenticates.
+    /// The token with which the zone authenticates.
     pub token: Option<ZoneToken>,
-    /// This instance, as it shows in the ZoneInsight.
+    /// The ID of this instance, as it appears in the ZoneInsight.
     pub instance_id: String,
     /// Version of this control plane.
     pub version: String,
     /// Configuration of this control plane as JSON, without secrets.
     pub config: String,
-    /// `multizone.zone.kds.labels.skipPrefixes`.
+    /// `multizone.zone.kds.labels.skipPrefixes`: labels with these prefixes are not sent to the global control plane.
     pub skipped_labels: Arc<[String]>,
     /// `multizone.zone.kds.maxMsgSize`: the longest message that is sent with Kuma's protocol, in bytes.
     pub message_len_max: usize,
-    /// The longest pause before the next try to connect (`general.resilientComponentMaxBackoff`).
+    /// The maximum pause between attempts to connect (`general.resilientComponentMaxBackoff`).
     pub backoff_max: Duration,
 }
 
@@ -51,16 +51,16 @@ impl ZoneSettings {
     }
 }
 
-/// Whom a zone trusts to be the global control plane.
+/// How a zone verifies the certificate of the global control plane.
 #[derive(Clone, Debug)]
 pub enum GlobalTrust {
-    /// The certificate authorities in this file (`multizone.zone.kds.rootCaFile`).
+    /// The CAs in this file (`multizone.zone.kds.rootCaFile`).
     File(CredentialFile),
     /// The CAs that the zone received when it joined.
     Joined(JoinedZone),
     /// The CAs of the operating system.
     System,
-    /// Anybody (`multizone.zone.kds.tlsSkipVerify`).
+    /// No verification (`multizone.zone.kds.tlsSkipVerify`).
     InsecureSkipVerify,
 }
 

@@ -1,5 +1,5 @@
-//! A connection without TLS that notices whether the other side speaks HTTP/2. If it expects TLS, the errors do not tell
-//! that.
+//! Wraps a plaintext connection to detect whether the server responds without TLS. The errors of HTTP/2 do not reveal that a
+//! server expects TLS.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// First byte of an alert of TLS. What HTTP/2 says first begins with the length of a short frame.
+/// The first byte of a TLS alert. The first byte from an HTTP/2 server differs: it belongs to the length of a short frame.
 const TLS_ALERT: u8 = 21;
 
 /// A connection without TLS.
@@ -20,7 +20,7 @@ pub(super) struct Unencrypted<S> {
 }
 
 impl<S> Unencrypted<S> {
-    /// Sets `is_answered` when the other side has said something, and it is no alert of TLS.
+    /// Wraps a stream. `is_answered` is set when the server sends anything other than a TLS alert.
     pub(super) fn new(stream: S, is_answered: Arc<AtomicBool>) -> Self {
         Self { stream, is_answered }
     }

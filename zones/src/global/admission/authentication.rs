@@ -1,4 +1,4 @@
-//! Who a zone is, and how it proves it.
+//! Authenticates a zone by the name and the token in the headers of its gRPC calls.
 
 use std::sync::Arc;
 
@@ -13,28 +13,28 @@ use tonic::metadata::MetadataMap;
 
 use super::credential::{ZoneCredential, ZoneTokenKeys, check};
 
-/// The metadata with the name of the zone.
+/// The gRPC header that holds the name of the zone.
 const CLIENT_ID: &str = "client-id";
 
-/// What zones must prove (`multizone.global.kds.auth.type`).
+/// How zones must authenticate (`multizone.global.kds.auth.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ZoneAuthentication {
-    /// Each zone has a token with its name.
+    /// Each zone must send a token that was issued for its name.
     ZoneToken,
-    /// Nothing: whoever reaches the port is the zone that it says. Zones of Kuma 2 need this.
+    /// No authentication: any client that reaches the port can claim to be any zone. Zones that run Kuma 2 need this.
     None,
 }
 
-/// Why a zone is not let in.
+/// Why the connection of a zone is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ZoneRefused {
-    /// It does not say which zone it is.
+    /// The call does not name its zone.
     #[error("\"client-id\" is not present in metadata")]
     Nameless,
-    /// No zone can have this name.
+    /// The name is not a valid zone name.
     #[error("multizone.zone.name: {0}")]
     BadName(String),
-    /// It has no token.
+    /// The zone sent no token.
     #[error(
         "zone {zone:?} sent no zone token: create one on the global control plane with `kumactl generate zone-token \
          --zone {zone} --valid-for 720h` and name its file in multizone.zone.kds.auth.tokenPath of the zone. Zones of \
@@ -44,14 +44,14 @@ pub enum ZoneRefused {
         /// Name of the zone.
         zone: String,
     },
-    /// Its token is not valid.
+    /// The token is not valid.
     #[error("the zone token of zone {zone:?} is not valid: {cause}")]
     BadToken {
         /// Name of the zone.
         zone: String,
         cause: TokenError,
     },
-    /// Its token belongs to another zone.
+    /// The token was issued for another zone.
     #[error("the zone token is that of zone {of:?}, not of zone {zone:?}")]
     TokenOfOther {
         /// Name of the zone.
@@ -59,7 +59,7 @@ pub enum ZoneRefused {
         /// The zone in the token.
         of: String,
     },
-    /// Its token is for something else than its control plane.
+    /// The scopes of the token do not include the control plane.
     #[error(
         "the zone token of zone {zone:?} is for {scopes}, and not for its control plane: create one with --scope cp"
     )]
@@ -69,19 +69,19 @@ pub enum ZoneRefused {
         /// The scopes in the token.
         scopes: String,
     },
-    /// It has more open calls than a control plane needs.
+    /// The zone has more open calls than a control plane needs.
     #[error("zone {zone:?} has too many open calls")]
     TooManyCalls {
         /// Name of the zone.
         zone: String,
     },
-    /// It runs a release of Kuma before 2.6, which gives copies names that cannot be kept apart.
+    /// The zone runs a release of Kuma before 2.6, whose copies have no hash in their names and could collide.
     #[error("zone {zone:?} runs a release of Kuma that is too old: upgrade it to 2.6 or newer")]
     TooOld {
         /// Name of the zone.
         zone: String,
     },
-    /// A zone of that name is connected, with another store.
+    /// A zone with the same name but a different store is already connected.
     #[error(
         "there is another zone {zone:?}, which is connected: give this one another name (multizone.zone.name), or \
          stop the other one first"
@@ -93,7 +93,7 @@ pub enum ZoneRefused {
 }
 
 impl ZoneRefused {
-    /// The zone and the cause, if the token in `headers` is the cause.
+    /// If the call was rejected because of the token in `headers`, returns the zone and the cause to report as a lockout.
     pub(crate) fn lockout(&self, state: &State, headers: &MetadataMap) -> Option<(&str, Lockout)> {
         match self {
             Self::WithoutToken { zone } => Some((zone, Lockout::Anonymous("it sends no zone token"))),
@@ -127,7 +127,7 @@ impl From<ZoneRefused> for Status {
 }
 
 impl ZoneAuthentication {
-    /// Who makes a call with these headers. A token that is sent must be valid even where none is demanded.
+    /// Authenticates the call that has these headers. If a token is sent, it must be valid even when none is required.
     pub(crate) fn admit(
         self,
         headers: &MetadataMap,
@@ -146,7 +146,7 @@ impl ZoneAuthentication {
             return Err(ZoneRefused::WithoutToken { zone });
         }
         check(&zone, token.as_deref(), keys, state, Timestamp::now())?;
-        // By token: a stolen one must not lock out its replacement.
+        // Calls are counted per token, so that a stolen token cannot use up the limit of its replacement.
         let holder = format!("{zone} {}", token.as_deref().map(identity::token::token_id).unwrap_or_default());
         let call = calls.open(&holder).ok_or_else(|| ZoneRefused::TooManyCalls { zone: zone.clone() })?;
         Ok(ZoneCredential { zone, keys: keys.clone(), token, _call: Arc::new(call), _stream: None })

@@ -1,4 +1,4 @@
-//! What a zone has shown to prove its name, and for how long that counts.
+//! The credential of an authenticated zone, and the checks that detect when its token stops being valid.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::authentication::ZoneRefused;
 
-/// A timer does not notice when the machine's clock is set, so the token is looked at again after this time.
+/// The token is checked again at least this often, because a timer does not notice when the system clock is set.
 const TIMER_MAX: Duration = Duration::from_secs(3600);
 
 /// The keys that validate zone tokens (`multizone.global.kds.auth.zoneToken.validator`).
@@ -53,15 +53,15 @@ impl ZoneCredential {
         server::limits::rate_limited(messages, format!("zone {}", self.zone))
     }
 
-    /// Checks the token again, when this replica has caught up with its group. One that lags behind would let in a revoked token, and
-    /// send a zone older resources than it has.
+    /// Checks the token again after this replica has caught up with its group. A lagging replica would accept a revoked token,
+    /// and send the zone older resources than it already has.
     pub(crate) async fn confirm(&self, store: &dyn Store) -> Result<(), Status> {
         let state = store.caught_up().await.map_err(|error| Status::unavailable(error.to_string()))?;
         check(&self.zone, self.token.as_deref(), &self.keys, &state, Timestamp::now()).map_err(Status::from)
     }
 
-    /// Waits until the token is no longer valid, and says why: it expired, it was revoked, or its key was deleted.
-    /// Without a token this never ends.
+    /// Waits until the token has expired, is revoked or has lost its key, and returns the reason. Never returns for a zone
+    /// without a token.
     pub(crate) async fn end(&self, store: &dyn Store) -> ZoneRefused {
         let expiry = self.token.as_deref().and_then(token::expiry);
         let mut secrets = store.watch(Some(store.snapshot().revision()), KindFilter::Only(vec![GLOBAL_SECRET, CONFIG]));
@@ -73,25 +73,25 @@ impl ZoneCredential {
             let left = expiry.map(|expiry| Duration::try_from(expiry.duration_since(now)).unwrap_or_default());
             tokio::select! {
                 () = tokio::time::sleep(left.unwrap_or(TIMER_MAX).min(TIMER_MAX)) => {}
-                () = token_change(&mut secrets) => {}
+                () = wait_for_token_change(&mut secrets) => {}
             }
         }
     }
 }
 
-/// Waits for a change that may make tokens invalid. Other Configs change with every message of a zone.
-async fn token_change(events: &mut Watch) {
+/// Waits for a change that may invalidate tokens. Most Configs are ignored, because one changes with every message of a zone.
+async fn wait_for_token_change(events: &mut Watch) {
     while let Some(event) = events.next().await {
         let Event::Batch(batch) = event else { return };
         if batch.changes.iter().any(|change| change.key.kind == GLOBAL_SECRET || JoinedMember::is_revoked_by(change)) {
             return;
         }
     }
-    // The store has stopped, and with it everything else.
+    // The store has stopped, so the control plane is shutting down.
     std::future::pending().await
 }
 
-/// Whether a token is valid, for this zone, and for its control plane.
+/// Checks that a token is valid, was issued for this zone, and has the scope of a control plane. A missing token passes.
 pub(crate) fn check(
     zone: &str,
     token: Option<&str>,

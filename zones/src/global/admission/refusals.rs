@@ -1,4 +1,4 @@
-//! Tells the operator which zones are not let in. A zone tries again and again, but each reason is logged once.
+//! Logs why zones are rejected. A rejected zone keeps retrying, so each reason is logged only once an hour.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -8,7 +8,8 @@ use server::limits::LogLimit;
 
 use super::authentication::ZoneRefused;
 
-/// At most this many reasons are remembered, because anybody can cause them. Further ones are logged each time, within [`LINES`].
+/// The maximum number of remembered reasons, which anonymous clients can cause. Further reasons are logged every time, within
+/// the rate limit [`LINES`].
 const REASONS_MAX: usize = 256;
 /// After this time a reason is logged again.
 const REMINDER: Duration = Duration::from_secs(3600);
@@ -20,23 +21,23 @@ static LINES: LogLimit = LogLimit::for_refusals();
 pub(crate) struct Refusals(Mutex<BTreeMap<String, Instant>>);
 
 impl Refusals {
-    /// Logs why a zone is not let in, unless that was done lately.
+    /// Logs why a zone is rejected, unless the same reason was logged recently.
     pub(crate) fn log(&self, refused: &ZoneRefused) {
         let reason = refused.to_string();
-        if self.is_news(&reason, Instant::now(), || LINES.allows()) {
-            tracing::warn!(reason, "a zone is refused");
+        if self.should_log(&reason, Instant::now(), || LINES.allows()) {
+            tracing::warn!(reason, "rejected a connection from a zone");
         }
     }
 
-    /// A reason for which the log has no room is news again the next time.
-    fn is_news(&self, reason: &str, now: Instant, has_room: impl Fn() -> bool) -> bool {
+    /// Whether a reason should be logged now. A reason that the rate limit suppresses is not remembered, so it is logged later.
+    fn should_log(&self, reason: &str, now: Instant, has_room: impl Fn() -> bool) -> bool {
         let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logged.retain(|_, at| now.duration_since(*at) < REMINDER);
-        let is_news = !logged.contains_key(reason) && has_room();
-        if is_news && logged.len() < REASONS_MAX {
+        let should_log = !logged.contains_key(reason) && has_room();
+        if should_log && logged.len() < REASONS_MAX {
             logged.insert(reason.to_owned(), now);
         }
-        is_news
+        should_log
     }
 }
 
@@ -48,11 +49,11 @@ mod tests {
     fn each_reason_is_logged_once_an_hour_and_many_are_not_remembered() {
         let refusals = Refusals::default();
         let now = Instant::now();
-        let is_news = |reason: &str, at| refusals.is_news(reason, at, || true);
-        assert!(!refusals.is_news("a", now, || false));
-        assert!(is_news("a", now) && !is_news("a", now) && is_news("b", now));
-        assert!(is_news("a", now + REMINDER));
-        assert!((0..999).all(|reason| is_news(&reason.to_string(), now + REMINDER)));
+        let should_log = |reason: &str, at| refusals.should_log(reason, at, || true);
+        assert!(!refusals.should_log("a", now, || false));
+        assert!(should_log("a", now) && !should_log("a", now) && should_log("b", now));
+        assert!(should_log("a", now + REMINDER));
+        assert!((0..999).all(|reason| should_log(&reason.to_string(), now + REMINDER)));
         assert_eq!(refusals.0.lock().unwrap().len(), REASONS_MAX);
     }
 }

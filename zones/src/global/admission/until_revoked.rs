@@ -12,7 +12,7 @@ use tower::Service;
 use super::ZoneCredential;
 use crate::global::context::GlobalContext;
 
-/// A service whose pending calls are cancelled with their token.
+/// Wraps a gRPC service, and cancels its pending calls when their token stops being valid.
 #[derive(Clone)]
 pub(crate) struct UntilRevoked<S>(pub(crate) S, pub(crate) Arc<GlobalContext>);
 
@@ -33,7 +33,8 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let (credential, context) = (request.extensions().get::<ZoneCredential>().cloned(), Arc::clone(&self.1));
+        let credential = request.extensions().get::<ZoneCredential>().cloned();
+        let context = Arc::clone(&self.1);
         let answer = self.0.call(request);
         let Some(credential) = credential else { return answer.boxed() };
         Box::pin(async move {

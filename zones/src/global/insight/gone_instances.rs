@@ -1,5 +1,5 @@
-//! Closes the connections of zones that a ZoneInsight still shows although the instance that held them is gone. An
-//! instance that stops in order does that itself.
+//! Marks connections in ZoneInsights as closed when the instance that held them is gone. An instance that shuts down
+//! gracefully does that itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,29 +14,29 @@ use super::{Missing, edit};
 /// The instances of this control plane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveInstances {
-    /// The instances that answer.
+    /// The IDs of the instances that responded.
     pub ids: BTreeSet<String>,
-    /// Whether there are no others. An instance that does not answer may still hold connections.
+    /// Whether `ids` lists all instances. If not, an instance that did not respond may still hold connections.
     pub is_complete: bool,
 }
 
-/// Knows the instances of a global control plane.
+/// Finds out which instances of the global control plane are running.
 pub trait GlobalInstances: Send + Sync + 'static {
-    /// Asks them all whether they are there.
+    /// Asks every instance whether it is running.
     fn live(&self) -> BoxFuture<'_, LiveInstances>;
 }
 
 /// Finds connections whose instance is gone.
 #[derive(Clone, Debug, Default)]
 pub struct GoneInstances {
-    /// The heartbeats of open connections at the last look, by zone and connection.
+    /// The heartbeat counter of each open connection at the previous check, by zone and connection ID.
     heartbeats: BTreeMap<(String, String), u32>,
 }
 
 impl GoneInstances {
     /// Closes connections of instances that are gone, and those without a heartbeat since the last call.
     pub async fn close(&mut self, store: &dyn Store, instances: &LiveInstances) {
-        let former = std::mem::take(&mut self.heartbeats);
+        let previous = std::mem::take(&mut self.heartbeats);
         let state = store.snapshot();
         for insight in state.list_kind(ZONE_INSIGHT) {
             let zone = &*insight.key.name;
@@ -44,7 +44,7 @@ impl GoneInstances {
             let mut gone = BTreeSet::new();
             for open in subscriptions.iter().filter(|subscription| subscription.is_online()) {
                 let place = (zone.to_owned(), open.id.clone());
-                let is_silent = former.get(&place) == Some(&open.generation);
+                let is_silent = previous.get(&place) == Some(&open.generation);
                 if is_silent || instances.is_complete && !instances.ids.contains(&open.global_instance_id) {
                     gone.insert(open.id.as_str());
                 } else {
@@ -52,14 +52,17 @@ impl GoneInstances {
                 }
             }
             if !gone.is_empty() {
-                tracing::info!(zone, "the instance that held the connection of a zone is gone");
-                end(store, zone, &gone).await;
+                tracing::info!(
+                    zone,
+                    "marking a zone as disconnected, because the instance that held its connection is gone"
+                );
+                mark_disconnected(store, zone, &gone).await;
             }
         }
     }
 }
 
-async fn end(store: &dyn Store, zone: &str, gone: &BTreeSet<&str>) {
+async fn mark_disconnected(store: &dyn Store, zone: &str, gone: &BTreeSet<&str>) {
     let now = Some(Timestamp::now().into());
     let change = |insight: &mut ZoneInsight| {
         let is_gone =
@@ -67,7 +70,7 @@ async fn end(store: &dyn Store, zone: &str, gone: &BTreeSet<&str>) {
         insight.subscriptions.iter_mut().filter(is_gone).for_each(|subscription| subscription.disconnect_time = now);
     };
     if let Err(error) = edit(store, zone, Missing::Skip, change).await {
-        tracing::warn!(zone, %error, "could not write that a zone is not connected");
+        tracing::warn!(zone, %error, "could not mark a zone as disconnected in its ZoneInsight");
     }
 }
 

@@ -1,5 +1,5 @@
-//! Whether another instance of this global control plane holds the connection of a zone. The ZoneInsight, which all
-//! instances have, says which one; but one that died cannot say that its connections have ended.
+//! Finds out whether another instance of this global control plane holds the connection of a zone. The ZoneInsight names that
+//! instance, but can be outdated: an instance that has crashed cannot record that its connections have ended.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::gone_instances::GlobalInstances;
 use crate::link::Caller;
 
-/// How long it may take until a connection that has ended shows that. The zone may be faster with the next one.
+/// How long to wait for the end of a connection to appear in the ZoneInsight. The zone may reconnect faster than that.
 const ENDING_MAX: Duration = Duration::from_secs(2);
 
 /// Finds in a ZoneInsight which instance holds a connection.
@@ -33,7 +33,8 @@ pub(crate) async fn is_held_elsewhere(
     };
     let Some(instance) = held_by() else { return false };
     let live = instances.live().await;
-    // An instance that does not answer may only be slow. A zone of Kuma cannot show that it is the same, so it must not wait.
+    // An instance that does not respond may only be slow, so it still counts as the holder. The exception is a zone that runs
+    // Kuma: it cannot prove that it is the same zone, and would be locked out.
     if !live.ids.contains(&instance) && (live.is_complete || !Caller::is_known(&store.snapshot(), zone)) {
         return false;
     }
@@ -48,12 +49,13 @@ pub(crate) fn connection_holder(insight: &ZoneInsight) -> Option<&str> {
     open.map(|open| open.global_instance_id.as_str())
 }
 
-/// The instance to which a zone of Kuma sends its resources.
+/// The instance to which a zone that runs Kuma sends its resources.
 pub(crate) fn resource_holder(insight: &ZoneInsight) -> Option<&str> {
     insight.kds_streams.as_ref()?.zone_to_global.as_ref().map(|stream| stream.global_instance_id.as_str())
 }
 
-/// Whether a zone is connected by the link, which stands for all its streams. Those of a zone of Kuma begin at different times.
+/// Whether a zone is connected by the link protocol. A link records the same entry for all streams, whereas the streams of a
+/// zone that runs Kuma have different start times.
 pub(crate) fn has_link(insight: &ZoneInsight) -> bool {
     let is_one =
         |streams: &KdsStreams| streams.global_to_zone.is_some() && streams.global_to_zone == streams.zone_to_global;

@@ -1,5 +1,5 @@
-//! An entry of a ZoneInsight that says that a connection is open. Other instances refuse the zone while it is there, so it must not
-//! outlast its call, which the zone can cancel at any moment.
+//! A guard for an entry in a ZoneInsight that marks a connection as open. Other instances reject the zone while the entry is
+//! open, so it must not outlive its gRPC call, which the zone can cancel at any moment.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use super::{InsightError, Missing, edit};
 
 type Close = Box<dyn Fn(&mut ZoneInsight) + Send + Sync>;
 
-/// Closes the entry when it is dropped.
+/// Closes its entry in the ZoneInsight when it is dropped.
 pub(crate) struct OpenEntry {
     store: Arc<dyn Store>,
     zone: String,
@@ -20,14 +20,16 @@ pub(crate) struct OpenEntry {
 }
 
 impl OpenEntry {
-    /// Writes the entry, and creates the Zone if it does not exist. If this is cancelled, the entry is written and closed.
+    /// Writes the entry, and creates the Zone if it does not exist. If the future is dropped, the entry is still written, and
+    /// then closed.
     pub(crate) async fn write(
         store: &Arc<dyn Store>,
         zone: &str,
         open: impl Fn(&mut ZoneInsight) + Send + Sync + 'static,
         close: impl Fn(&mut ZoneInsight) + Send + Sync + 'static,
     ) -> Result<Self, InsightError> {
-        let (store, zone) = (Arc::clone(store), zone.to_owned());
+        let store = Arc::clone(store);
+        let zone = zone.to_owned();
         tokio::spawn(async move {
             edit(&*store, &zone, Missing::Create, open).await?;
             Ok(Self { store, zone, close: Some(Box::new(close)), runtime: Handle::current() })
@@ -35,7 +37,7 @@ impl OpenEntry {
         .await?
     }
 
-    /// Leaves the entry open.
+    /// Disarms the guard, so that the entry stays open.
     pub(crate) fn keep(mut self) {
         self.close = None;
     }
@@ -44,7 +46,8 @@ impl OpenEntry {
 impl Drop for OpenEntry {
     fn drop(&mut self) {
         let Some(close) = self.close.take() else { return };
-        let (store, zone) = (Arc::clone(&self.store), std::mem::take(&mut self.zone));
+        let store = Arc::clone(&self.store);
+        let zone = std::mem::take(&mut self.zone);
         self.runtime.spawn(async move { super::close(&*store, &zone, close).await });
     }
 }
