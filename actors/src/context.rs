@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use server::limits::{BlockingPool, OpenCalls, RequestQueue};
 use store::Store;
@@ -13,13 +12,12 @@ use tokio_util::sync::CancellationToken;
 use traffic::TrafficTable;
 
 use crate::arbiters::Arbiters;
-use crate::health::Watchers;
 use crate::identities::CertificateIssuer;
-use crate::insights::InsightRecorder;
-use crate::mesh::publisher::MeshPublisher;
+use crate::insights::{InsightRecorder, InsightWriter};
 use crate::permits::Permits;
 use crate::propagation::commit_latency::CommitLatency;
 use crate::proxy_id::ProxyId;
+use crate::publisher::MeshPublisher;
 use crate::settings::ActorSettings;
 use crate::token_status::{Lockouts, TokenLifetimes};
 
@@ -37,7 +35,6 @@ pub(crate) struct SharedContext {
     pub(crate) mesh_arbiters: Arbiters,
     pub(crate) insights: InsightRecorder,
     pub(crate) certificate_issuer: CertificateIssuer,
-    pub(crate) watchers: Watchers,
     pub(crate) lockouts: Lockouts,
     last_ended_streams: Mutex<BTreeMap<ProxyId, u64>>,
     pub(crate) token_lifetimes: TokenLifetimes,
@@ -51,10 +48,6 @@ pub(crate) struct SharedContext {
     pub(crate) endpoints_current: CancellationToken,
     /// Cancelled at shutdown: streams end, Dataplanes stay registered.
     pub(crate) draining: CancellationToken,
-    /// Cancelled when insights receive no further changes.
-    pub(crate) last_write: CancellationToken,
-    /// Cancelled when all insights are written.
-    pub(crate) all_written: CancellationToken,
     /// Notified when the propagation of a revision may have changed.
     pub(crate) moved: Arc<Notify>,
     /// Searches for the causes of NACKs, by namespace or token.
@@ -90,14 +83,11 @@ impl SharedContext {
             lockouts: Lockouts::default(),
             last_ended_streams: Mutex::default(),
             token_lifetimes: TokenLifetimes::default(),
-            watchers: Watchers::default(),
             streams_by_token: OpenCalls::at_most(STREAMS_OF_PROXY_MAX),
             token_reviews: RequestQueue::new("token_reviews", 32, 5),
             dns_lookups: RequestQueue::new("dns_lookups", 128, 16),
             endpoints_current: CancellationToken::new(),
             draining: CancellationToken::new(),
-            last_write: CancellationToken::new(),
-            all_written: CancellationToken::new(),
             moved: Arc::default(),
             nack_diagnoses: BlockingPool::new("nack_diagnoses"),
             token_secrets: watch::Sender::new(0),
@@ -144,11 +134,12 @@ impl SharedContext {
         self.last_ended_streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits at most `deadline` until the insights of ended streams are written.
-    pub(crate) async fn finish_writing(&self, deadline: Duration) {
-        self.last_write.cancel();
-        // Without a leader nothing can be written. The insights are corrected when the proxies reconnect.
-        drop(tokio::time::timeout(deadline, self.all_written.cancelled()).await);
+    /// Starts the task that writes insights until shutdown.
+    pub(crate) fn start_insight_writer(self: &Arc<Self>) {
+        let shared = Arc::clone(self);
+        self.spawn(background::named("insight writer", async move {
+            InsightWriter { settings: &shared.settings, store: &*shared.store, insights: &shared.insights }.run().await;
+        }));
     }
 
     /// Counts a difference between incremental and full computation.

@@ -10,19 +10,18 @@ use store::{KindFilter, ReconnectPeriod, Revision, Store};
 use tokio_util::sync::CancellationToken;
 use xds::MeshView;
 
-use crate::admission::{AdmissionError, follow_token_secrets};
+use crate::admission::{TokenCheck, admit_reporter, check_token, follow_token_secrets};
 use crate::ads::AdsService;
 use crate::arbiters::{Arbiters, RuntimeError};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
 use crate::dataplane::expire_traffic;
-use crate::health::{self, HealthService, InstanceState};
-use crate::insights;
+use crate::health::{self, HealthService, InstanceState, Watchers};
 use crate::mesh;
 use crate::propagation::commit_latency::PropagationLatency;
 use crate::propagation::{ConnectedProxy, Propagation, RevisionQuery};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
-use crate::token_status::{self, TokenCheck};
 
 /// Interval at which shutdown checks whether all streams have ended.
 const DRAIN_STEP: Duration = Duration::from_millis(20);
@@ -34,6 +33,8 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(150);
 #[derive(Clone, Debug)]
 pub struct ControlPlane {
     shared: Arc<SharedContext>,
+    /// Notifies health streams when their Dataplanes change.
+    watchers: Arc<Watchers>,
 }
 
 impl ControlPlane {
@@ -55,14 +56,16 @@ impl ControlPlane {
 
     fn start_tasks(shared: Arc<SharedContext>) -> Self {
         shared.spawn(background::named("mesh supervisor", mesh::supervise(Arc::clone(&shared))));
-        shared.spawn(background::named("insight writer", insights::write(Arc::clone(&shared))));
+        shared.start_insight_writer();
         shared.spawn(background::named("token secrets", follow_token_secrets(Arc::clone(&shared))));
         shared.spawn(background::named("reconnect period", wait_for_reconnects(Arc::clone(&shared))));
         shared.spawn(background::named("traffic expiry", expire_traffic(Arc::clone(&shared))));
+        let watchers = Arc::<Watchers>::default();
         if shared.settings.health.is_some() {
-            shared.spawn(background::named("health checks", health::follow(Arc::clone(&shared))));
+            shared
+                .spawn(background::named("health checks", health::follow(Arc::clone(&shared), Arc::clone(&watchers))));
         }
-        Self { shared }
+        Self { shared, watchers }
     }
 
     /// The ADS gRPC service for proxies.
@@ -73,7 +76,7 @@ impl ControlPlane {
     /// The gRPC service that receives health reports of proxies; `None` when health checks are disabled.
     pub fn health(&self) -> Option<HealthService> {
         self.shared.settings.health?;
-        Some(HealthService::new(Arc::clone(&self.shared)))
+        Some(HealthService::new(Arc::clone(&self.shared), Arc::clone(&self.watchers)))
     }
 
     /// Moves the callers of a proxy that is about to stop to other instances. `headers` have its token.
@@ -102,13 +105,13 @@ impl ControlPlane {
     /// # Errors
     /// When it is not.
     pub fn authenticate(&self, headers: &HeaderMap, id: &ProxyId) -> Result<(), AdmissionError> {
-        let token = crate::admission::PresentedToken::from_headers(headers, model::Timestamp::now())?;
-        crate::admission::admit_reporter(&self.shared, token, id).map(drop)
+        let token = PresentedToken::from_headers(headers, model::Timestamp::now())?;
+        admit_reporter(&self.shared, token, id).map(drop)
     }
 
     /// Checks the token in `headers`, with which a proxy will connect next.
     pub fn check_token(&self, headers: &HeaderMap, id: &ProxyId) -> TokenCheck {
-        token_status::check_token(&self.shared, headers, id)
+        check_token(&self.shared, headers, id)
     }
 
     /// When the tokens of the proxies of this process expire.
@@ -224,7 +227,7 @@ impl ControlPlane {
         };
         // Proxies that are still connected after the deadline are disconnected.
         drop(tokio::time::timeout(deadline, all_gone).await);
-        self.shared.finish_writing(deadline).await;
+        self.shared.insights.finish_writing(deadline).await;
     }
 
     /// Stops the actors, and the connections on [`Self::runtimes`].

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, FutureExt};
+use model::kinds::dataplane::Dataplane;
+use model::kinds::mesh_zone_address::MeshZoneAddress;
+use model::{Resource, registry};
 use server::limits::Lookups;
 
 static LOOKUPS: Lookups = Lookups::at_most(128);
@@ -32,4 +35,14 @@ impl DnsResolver for SystemResolver {
         let name = name.to_owned();
         async move { LOOKUPS.resolve(&name).await.unwrap_or_default() }.boxed()
     }
+}
+
+/// The host name in the address of a resource; `None` when it is an IP address.
+pub fn host_name_of(resource: &Resource) -> Option<&str> {
+    let address = match resource.key.kind {
+        kind if kind == registry::DATAPLANE => &resource.spec::<Dataplane>()?.networking.as_ref()?.address,
+        kind if kind == registry::MESH_ZONE_ADDRESS => &resource.spec::<MeshZoneAddress>()?.address,
+        _ => return None,
+    };
+    (!address.is_empty() && address.parse::<IpAddr>().is_err()).then_some(address)
 }

@@ -22,12 +22,15 @@
 mod admission;
 mod ads;
 mod arbiters;
+mod authentication;
 mod context;
 mod control_plane;
+mod credentials;
 mod dataplane;
 mod dns_resolver;
 mod health;
 mod identities;
+mod ingress_feed;
 mod ingress_replica;
 mod insights;
 mod mesh;
@@ -35,26 +38,26 @@ mod metrics;
 mod permits;
 mod propagation;
 mod proxy_id;
+mod publisher;
 mod settings;
 mod token_status;
+mod transport;
 mod when_woken;
 
-pub use admission::{
-    AdmissionError, Authentication, RegistrationError, ReviewError, ReviewedAccount, TokenReviewer,
-    check_inline_dataplane,
-};
+pub use admission::{TokenCheck, check_inline_dataplane};
 pub use ads::AdsService;
 pub use arbiters::{Arbiters, RuntimeError};
+pub use authentication::{Authentication, ReviewError, ReviewedAccount, TokenReviewer};
 pub use control_plane::ControlPlane;
+pub use credentials::{AdmissionError, RegistrationError};
 pub use dataplane::read_traffic_clock;
-pub use dns_resolver::{DnsResolver, SystemResolver};
+pub use dns_resolver::{DnsResolver, SystemResolver, host_name_of};
 pub use health::{HealthService, InstanceState};
 pub use ingress_replica::{GroupDialer, IngressReplica, IngressReplicaError};
-pub use mesh::addresses::name_of as host_name_of;
 pub use propagation::commit_latency::PropagationLatency;
 pub use propagation::{
     AcknowledgedProxies, ConnectedProxy, PendingProxy, Propagation, RejectedResource, RejectingProxy,
 };
 pub use proxy_id::{ProxyId, ProxyIdError};
 pub use settings::ActorSettings;
-pub use token_status::{Lockout, Lockouts, TokenCheck};
+pub use token_status::{Lockout, Lockouts};

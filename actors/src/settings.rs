@@ -10,7 +10,7 @@ use xds::ViewSettings;
 use xds::generators::internal_addresses::InternalAddresses;
 use xds::health::HealthSettings;
 
-use crate::admission::Authentication;
+use crate::authentication::Authentication;
 use crate::dns_resolver::{DnsResolver, SystemResolver};
 
 /// Settings of the part that serves proxies. `Default` has the shipped defaults.

@@ -15,20 +15,18 @@ use serde_json::Value;
 use store::State;
 use xds::bootstrap::ProxyMetadata;
 
-use super::authenticate::{Authentication, Credential, check_claimant};
+use super::authenticate::{Credential, check_claimant};
 use super::connection_slot::ConnectionSlot;
-use super::error::{AdmissionError, RegistrationError};
-use super::grants::{Claimant, Grants};
 use super::header_token::{HeaderToken, require_token_of_mesh};
 use super::inline_dataplane::InlineDataplane;
-use super::own_dataplane::OwnDataplane;
-use super::presented_token::PresentedToken;
-use super::register::{self, DeferredRegistration, Registered};
-use super::service_account::ReviewedAccount;
+use super::register::{self, Registered};
 use super::stream_token::StreamToken;
-use crate::ads::request::WireRequest;
+use crate::authentication::{Authentication, ReviewedAccount};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, Claimant, Grants, OwnDataplane, PresentedToken, RegistrationError};
+use crate::insights::{DeferredRegistration, OpenedStream};
 use crate::proxy_id::{ProxyId, ProxyIdError};
+use crate::transport::WireRequest;
 
 /// Kubernetes tells when an object was made in whole seconds.
 const CREATION_TIME_STEP: SignedDuration = SignedDuration::from_secs(1);
@@ -50,6 +48,20 @@ pub(crate) struct Admitted {
     pub(crate) deferred: Option<Arc<DeferredRegistration>>,
     /// Its credential. The stream ends when it is withdrawn.
     pub(crate) token: StreamToken,
+}
+
+impl Admitted {
+    /// The stream as its DataplaneInsight needs to know it.
+    pub(crate) fn describe_stream(&self, is_resumed: bool) -> OpenedStream<'_> {
+        OpenedStream {
+            id: &self.slot.id,
+            stream: self.slot.stream,
+            metadata: &self.metadata,
+            raw_metadata: &self.raw_metadata,
+            deferred: self.deferred.as_ref(),
+            is_resumed,
+        }
+    }
 }
 
 /// Checks the first request of a stream, stores the inline Dataplane if there is one, and takes the

@@ -1,33 +1,11 @@
 //! Checks dataplane tokens.
 
-use std::sync::Arc;
-
-use identity::token::{JoinedMember, PublicKeyEntry, validity};
+use identity::token::{JoinedMember, validity};
 use store::State;
 
-use super::error::AdmissionError;
-use super::grants::{Claimant, Grants, NotGranted, Proof, TokenProof};
-use super::presented_token::PresentedToken;
-use super::service_account::{ReviewedAccount, TokenReviewer};
+use crate::authentication::{Authentication, ReviewedAccount};
+use crate::credentials::{AdmissionError, Claimant, Grants, NotGranted, PresentedToken, Proof, TokenProof};
 use crate::settings::ActorSettings;
-
-/// How proxies authenticate.
-#[derive(Clone, Debug)]
-pub enum Authentication {
-    /// Not at all: every Dataplane is accepted.
-    None,
-    /// With a dataplane token.
-    Token {
-        /// Keys from the configuration; they are tried before stored keys.
-        public_keys: Vec<PublicKeyEntry>,
-        /// Whether signing keys stored in the mesh are tried as well.
-        use_secrets: bool,
-        /// Whether the store is lost when the process ends. It only adds a hint to error messages.
-        in_memory: bool,
-    },
-    /// With a service account token of their Pod, which the cluster checks.
-    ServiceAccount(Arc<dyn TokenReviewer>),
-}
 
 /// What a proxy presents.
 #[derive(Clone, Copy, Debug)]

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use model::Timestamp;
 
-use super::grants::Grants;
-use super::presented_token::PresentedToken;
+use super::departure::Departure;
 use super::register::deregister_later;
 use crate::context::SharedContext;
-use crate::health::Departure;
-use crate::mesh::publisher::{MeshPublisher, ViewReceiver};
+use crate::credentials::{Grants, PresentedToken};
 use crate::proxy_id::ProxyId;
+use crate::publisher::{MeshPublisher, ViewReceiver};
 
 /// How long a new stream waits for the old stream of the same proxy to end. A proxy can reconnect before
 /// the old connection is closed.

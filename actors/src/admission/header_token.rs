@@ -6,11 +6,9 @@ use model::Timestamp;
 use model::registry::MESH;
 use server::limits::{OpenCall, OpenCalls};
 
-use super::authenticate::Authentication;
-use super::error::AdmissionError;
-use super::presented_token::PresentedToken;
-use super::service_account::ReviewedAccount;
+use crate::authentication::{Authentication, ReviewedAccount};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
 
 /// Maximum number of meshes whose keys are tried for a token without a mesh.
 const MESHES_TRIED: usize = 8;

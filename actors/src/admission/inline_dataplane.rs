@@ -9,7 +9,7 @@ use model::{Document, Labels, Resource, Spec, names};
 use serde_json::{Map, Value};
 use xds::health;
 
-use super::error::RegistrationError;
+use crate::credentials::RegistrationError;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 

@@ -13,13 +13,14 @@ use store::{CommitError, GuardFailure, Put, ReconnectPeriod, State, StatusChange
 use tracing::{info, warn};
 
 use super::authenticate::{Credential, check_claimant};
-use super::error::{AdmissionError, RegistrationError};
-use super::grants::{Claimant, Grants};
+use super::departure::Departure;
 use super::inline_dataplane::InlineDataplane;
-use super::own_dataplane::{OwnDataplane, is_protected_from, is_same_but_for_health};
-use super::presented_token::PresentedToken;
 use crate::context::SharedContext;
-use crate::health::Departure;
+use crate::credentials::{
+    AdmissionError, Claimant, Grants, OwnDataplane, PresentedToken, RegistrationError, is_protected_from,
+    is_same_but_for_health,
+};
+use crate::insights::DeferredRegistration;
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.
@@ -30,24 +31,6 @@ pub(super) struct Registered {
     pub(super) grants: Grants,
     pub(super) dataplane: OwnDataplane,
     pub(super) deferred: Option<DeferredRegistration>,
-}
-
-/// The registration of a proxy whose Dataplane is stored already. It is written with the insight, so the proxy needs no quorum.
-#[derive(Debug)]
-pub(crate) struct DeferredRegistration {
-    /// The stored Dataplane at the time of admission.
-    known: Arc<Resource>,
-    /// It differs from that of `known` at most in its health.
-    pub(crate) spec: Spec,
-    pub(crate) registration: Registration,
-}
-
-impl DeferredRegistration {
-    /// Whether neither a user nor another proxy has replaced the Dataplane since.
-    pub(crate) fn applies_to(&self, stored: &Resource) -> bool {
-        registering_token(stored) == registering_token(&self.known)
-            && is_same_but_for_health(stored, &self.known.meta.labels, &self.spec)
-    }
 }
 
 /// Stores the Dataplane, unless it is stored already. The token must grant the Dataplane in the state that is changed. It must also

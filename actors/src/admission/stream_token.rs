@@ -9,11 +9,9 @@ use rand::Rng;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
-use super::authenticate::Authentication;
-use super::error::AdmissionError;
-use super::presented_token::PresentedToken;
-use super::service_account::ReviewError;
+use crate::authentication::{Authentication, ReviewError};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken, TokenHash};
 use crate::proxy_id::ProxyId;
 
 /// How long a signing key may be missing before its streams end. Some tools replace a Secret by deleting and creating
@@ -34,13 +32,9 @@ pub(crate) struct StreamToken {
     pub(super) token: Arc<PresentedToken>,
 }
 
-/// Identifies a token.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
-
 impl StreamToken {
     pub(crate) fn hash(&self) -> TokenHash {
-        TokenHash(blake3::hash(self.token.text.as_bytes()).into())
+        self.token.hash()
     }
 
     /// Reports the expiry of a dataplane token until the result is dropped. Kubernetes renews the tokens of Pods.

@@ -29,11 +29,13 @@ use tokio::task::LocalSet;
 
 use super::inline_dataplane::InlineDataplane;
 use super::*;
-use crate::ads::request::WireRequest;
 use crate::arbiters::Arbiters;
+use crate::authentication::{Authentication, ReviewError, ReviewedAccount, TokenReviewer};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, Claimant, Grants, PresentedToken, RegistrationError};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
+use crate::transport::WireRequest;
 
 const WEB: &str = "default.web";
 const SIGNING_KEY: &str = "dataplane-token-signing-key-default-1";
@@ -289,7 +291,7 @@ async fn a_closed_stream_does_not_wait_for_its_slot() {
         let _former = ConnectionSlot::take(&world.shared, ProxyId::parse(WEB).unwrap()).await.unwrap();
         let (first, token) = (first_request(Some(&document(&json!([])))), HeaderToken::Valid { _call: None });
         let refused = admit(&world.shared, world.token(), &first, &token, async {}).await;
-        assert!(matches!(refused, Err(super::AdmissionError::Closed)), "{refused:?}");
+        assert!(matches!(refused, Err(AdmissionError::Closed)), "{refused:?}");
     };
     tokio::task::LocalSet::new().run_until(test).await;
 }

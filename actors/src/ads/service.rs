@@ -15,10 +15,10 @@ use tonic::{Status, body::Body};
 use tracing::Instrument;
 use tracing::field::Empty;
 
-use super::response_body::OutgoingBody;
 use super::stream::{self, Peer};
 use crate::context::SharedContext;
-use crate::ingress_replica::{EnvoyStreams, REPLICATE, ReplicaFeed};
+use crate::ingress_feed::{EnvoyStreams, REPLICATE, ReplicaFeed};
+use crate::transport::OutgoingBody;
 
 const DELTA: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources";
 const STATE_OF_THE_WORLD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";

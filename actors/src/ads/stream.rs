@@ -5,20 +5,18 @@ use std::sync::Arc;
 use http::HeaderMap;
 use hyper::body::Body as HttpBody;
 use model::Timestamp;
-use server::limits::{AuthenticatedStream, Client, FirstMessageError, LogLimit};
+use server::limits::{Client, LogLimit};
 use tonic::Status;
 use tracing::{info, warn};
 
-use super::request::WireRequest;
-use super::request_reader::RequestReader;
-use super::response_body::{Outgoing, OutgoingSender, short_status};
-use crate::admission::{AdmissionError, Authentication, HeaderToken, PresentedToken, admit, admit_local};
+use crate::admission::{HeaderToken, StreamCounts, admit, admit_local, record_refusal, record_unread_refusal};
+use crate::authentication::Authentication;
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
 use crate::dataplane::{DataplaneActor, Delivery};
-use crate::ingress_replica::{EnvoyStream, EnvoyStreams, ReplicaFeed};
-use crate::permits::Permit;
+use crate::ingress_feed::{EnvoyStream, EnvoyStreams, ReplicaFeed};
 use crate::proxy_id::ProxyId;
-use crate::token_status::{record_refusal, record_unread_refusal};
+use crate::transport::{Outgoing, OutgoingSender, RequestReader, WireRequest, short_status, unauthenticated};
 
 /// Maximum size of a request in bytes: enough for the initial versions of 50,000 resources.
 const REQUEST_LEN_MAX: usize = 8 * 1024 * 1024;
@@ -57,14 +55,6 @@ pub(super) struct Opened<B> {
     pub(super) headers: HeaderMap,
     /// The body with its requests. Nothing of it was read.
     pub(super) requests: B,
-}
-
-/// What counts an admitted stream for its token and its connection, until it is dropped.
-pub(crate) struct StreamCounts {
-    /// The actor returns it earlier.
-    pub(crate) start_permit: Option<Permit>,
-    _token: HeaderToken,
-    _authenticated: AuthenticatedStream,
 }
 
 /// Admits the proxy and starts its actor, or ends the stream with the reason.
@@ -122,7 +112,7 @@ where
         Ok(mut admitted) => {
             admitted.slot.id.record_in_span();
             admitted.slot.departure.peer = Some(client.peer());
-            let counted = StreamCounts { start_permit, _token: token, _authenticated: client.authenticated_stream() };
+            let counted = StreamCounts::new(start_permit, token, client.authenticated_stream());
             info!(proxy = %admitted.slot.id, stream = admitted.slot.stream, standby = admitted.slot.is_standby.then_some(true), "connected");
             let delivery = peer.delivery(&shared, &admitted.slot.id, &first, &out);
             DataplaneActor::start(&shared, admitted, first, requests, out, counted, delivery);
@@ -187,14 +177,6 @@ async fn refuse(out: &OutgoingSender, node: &str, error: AdmissionError) {
     }
     metrics::counter!("xds_streams_refused").increment(1);
     end(out, error.into()).await;
-}
-
-/// Converts the error to the status that the client receives.
-pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
-    match why {
-        FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),
-        FirstMessageError::Evicted => Status::resource_exhausted(why.to_string()),
-    }
 }
 
 async fn end(out: &OutgoingSender, status: Status) {

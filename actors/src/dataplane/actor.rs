@@ -1,48 +1,45 @@
-//! The actor of a connected proxy. It passes requests and new views to its [`Session`], and sends the
-//! responses.
+//! The actor of a connected proxy. It passes requests and new views to its [`xds::Session`], and sends the responses.
+//!
+//! This file has the actor's state and its message handlers. Each part of the state has a file in `actor/`, together with the
+//! methods of the actor that drive that part.
 
+mod authorization;
 mod busy_addresses;
 mod certificates;
+mod exchange;
+mod generation;
 mod rejections;
 mod replica;
-mod responses;
 mod startup;
+mod status;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use actix::prelude::*;
 use futures::stream::{StreamExt, once};
-use model::{Timestamp, Unapplied, UnappliedReason};
+use model::Timestamp;
 use server::limits::rate_limited;
-use store::Revision;
 use tokio_stream::wrappers::WatchStream;
 use tonic::Status;
-use tracing::{debug, error, info};
-use xds::session::{RequestKind, RevisionRange};
-use xds::view::DataplaneEntry;
-use xds::{ExcludedPolicies, MeshView, ProxyCache, ProxyConfig, ProxyInputs, ResourceType, Session};
+use tracing::{debug, info};
+use xds::session::RequestKind;
+use xds::{ExcludedPolicies, ProxyInputs, ResourceType};
 
-use busy_addresses::AddressRetries;
-use certificates::{ClockJumped, Readiness};
+use authorization::Authorization;
+use certificates::{Certificates, ClockJumped};
+use exchange::Exchange;
+use generation::Generator;
+use rejections::Rejections;
 pub(crate) use replica::Delivery;
 use startup::Startup;
+use status::ReportedStatus;
 
 use super::call_reports::CallReports;
-use super::exchange_log::ExchangeLog;
-use super::nacks::{Nacks, Queue};
-use super::propagation_timer::PropagationTimer;
-use super::self_check;
-use crate::admission::{Admitted, ConnectionSlot, Grants, OwnDataplane, StreamToken, TokenHash, check_node};
-use crate::ads::StreamCounts;
-use crate::ads::request::{WireRequest, delta_request};
-use crate::ads::request_reader::RequestReader;
-use crate::ads::response_body::{Outgoing, OutgoingSender, short_status};
+use crate::admission::{Admitted, ConnectionSlot, StreamCounts, StreamToken, check_node, is_end_of_file};
 use crate::context::SharedContext;
-use crate::health::is_end_of_file;
-use crate::identities::{AdminCertificate, CertificateState};
 use crate::insights::StreamInsight;
-use crate::mesh::publisher::PublishedView;
+use crate::publisher::PublishedView;
+use crate::transport::{Outgoing, OutgoingSender, RequestReader, WireRequest, delta_request, short_status};
 use crate::when_woken::WhenWoken;
 
 /// The newest view that affects this proxy.
@@ -51,48 +48,26 @@ struct Offered(Option<Arc<PublishedView>>);
 /// The stream must end for this reason.
 struct Ended(Status);
 
+/// Serves one xDS stream. The actor is not restarted: when it stops or panics, the stream ends and the proxy reconnects.
 pub(crate) struct DataplaneActor {
     shared: Arc<SharedContext>,
-    session: Session,
+    /// Whether the Dataplane still belongs to this proxy.
+    authorization: Authorization,
+    /// The certificates for which a configuration must wait.
+    certificates: Certificates,
+    /// Turns views into configurations.
+    generator: Generator,
+    /// Whether configurations go to Envoy directly, or through an ingress replica.
     delivery: Delivery,
-    /// Ends the session's wait for clusters that warm.
-    warming_timer: Option<SpawnHandle>,
-    /// Runs while the session retains clusters or runtime keys.
-    retention_timer: Option<SpawnHandle>,
-    /// Whether it is in the queue for a permit to send large responses.
-    awaits_write_permit: bool,
-    address_retries: AddressRetries,
-    out: OutgoingSender,
-    inputs: ProxyInputs,
-    cache: ProxyCache,
-    /// Policies that the proxy runs without, because they caused a rejection.
-    exclusions: ExcludedPolicies,
-    /// Only a later stream with this token starts without them, and gets the same certificate.
-    token_hash: TokenHash,
-    newest: Option<Arc<PublishedView>>,
-    /// The last configuration, and the number of its view.
-    offered: Option<(u64, Arc<ProxyConfig>)>,
-    /// What was last reported as not applied.
-    unapplied: Option<Box<[Unapplied]>>,
-    readiness: Readiness,
+    /// The xDS requests and responses.
+    exchange: Exchange,
+    /// The resources that Envoy has rejected, and the policies that caused this.
+    rejections: Rejections,
+    /// Whether the proxy can answer calls yet.
     startup: Startup,
-    /// Whether the proxy came with the configuration of an earlier stream.
-    is_resumed: bool,
-    identity: CertificateState,
-    admin: AdminCertificate,
-    log: ExchangeLog,
-    /// The newest answered revision that was reported to the publisher.
-    answered: Option<u64>,
-    rejections: Nacks,
-    propagation_timer: PropagationTimer,
-    /// What the proxy's token grants.
-    grants: Grants,
-    own_dataplane: OwnDataplane,
-    /// The last Dataplane of a view that was found to be that of the proxy.
-    checked_dataplane: Option<Arc<DataplaneEntry>>,
-    /// For each queue, whether the causes of a rejection are being searched.
-    is_diagnosing: [bool; Queue::ALL.len()],
-    /// `None` for a zone ingress with a replica.
+    /// The answers and problems that were reported to the publisher.
+    status: ReportedStatus,
+    /// Records the proxy's reports about its calls; `None` for a zone ingress with a replica.
     call_reports: Option<CallReports>,
     counted: StreamCounts,
     /// Must be dropped last: the next stream of the proxy starts when the slot is free.
@@ -124,7 +99,8 @@ impl DataplaneActor {
             ctx.add_stream(WhenWoken::new(clock_jumps.map(|()| ClockJumped)));
             metrics::gauge!("xds_streams_active").increment(1.0);
             if !admitted.slot.is_standby {
-                let insight = StreamInsight::open(&actor_shared.settings, &admitted, is_resumed, Timestamp::now());
+                let insight =
+                    StreamInsight::open(&actor_shared.settings, admitted.describe_stream(is_resumed), Timestamp::now());
                 actor_shared.insights.connected(insight);
             }
             let token_hash = admitted.token.hash();
@@ -133,33 +109,14 @@ impl DataplaneActor {
                 call_reports: matches!(delivery, Delivery::Direct)
                     .then(|| CallReports::open(&actor_shared, &admitted, is_resumed)),
                 shared: actor_shared,
-                session: Session::with_seed(Timestamp::now().as_microsecond().unsigned_abs()),
+                authorization: Authorization::new(token_hash, admitted.grants, admitted.dataplane),
+                certificates: Certificates::new(is_resumed),
+                generator: Generator::new(ProxyInputs::for_delivery(&admitted.slot.id.name, admitted.metadata)),
                 delivery,
-                warming_timer: None,
-                retention_timer: None,
-                awaits_write_permit: false,
-                address_retries: AddressRetries::default(),
-                out,
-                inputs: ProxyInputs::for_delivery(&admitted.slot.id.name, admitted.metadata),
-                cache: ProxyCache::default(),
-                exclusions: if is_replica { ExcludedPolicies::default() } else { exclusions },
-                token_hash,
-                admin: AdminCertificate::default(),
-                newest: None,
-                offered: None,
-                unapplied: None,
-                readiness: Readiness::New,
+                exchange: Exchange::new(out),
+                rejections: Rejections::new(if is_replica { ExcludedPolicies::default() } else { exclusions }),
                 startup: Startup::Waiting,
-                is_resumed,
-                identity: CertificateState::default(),
-                log: ExchangeLog::default(),
-                answered: None,
-                rejections: Nacks::default(),
-                propagation_timer: PropagationTimer::default(),
-                grants: admitted.grants,
-                own_dataplane: admitted.dataplane,
-                checked_dataplane: None,
-                is_diagnosing: Default::default(),
+                status: ReportedStatus::default(),
                 counted,
                 slot: admitted.slot,
             }
@@ -172,117 +129,8 @@ impl DataplaneActor {
         let status = short_status(status);
         info!(proxy = %self.slot.id, %status, "stream ends");
         // A proxy that does not read responses sees the end of the stream without the reason.
-        drop(self.out.try_send(Box::new(Outgoing::End(status))));
+        drop(self.exchange.out.try_send(Box::new(Outgoing::End(status))));
         ctx.stop();
-    }
-
-    /// Generates the configuration from the newest view and passes it to the session.
-    fn generate(&mut self) {
-        if !self.identity.may_generate() {
-            return;
-        }
-        let Some(published) = self.newest.clone().filter(|published| self.may_use(published)) else { return };
-        let started = Instant::now();
-        let mut identity = self.identity.workload().cloned();
-        if let Some(expected) = published.expected.clone() {
-            (identity, self.inputs.admin) = (expected.identity, expected.admin);
-        }
-        let former_identity = std::mem::replace(&mut self.inputs.identity, identity);
-        let excluded_len = self.exclusions.excluded().len();
-        match self.exclusions.generate(published.view.for_proxy(&self.slot.id.name), &self.inputs, &mut self.cache) {
-            Some(config) => {
-                // Only now is it known whose calls it would report.
-                self.call_reports.iter_mut().for_each(|reports| reports.start(&self.out));
-                let former = self.offered.as_ref().map(|(_, former)| &**former);
-                let is_changed = crate::metrics::record_generation(&config, former, started);
-                if let Some(rebuilt) = published.rebuilt.as_ref().filter(|_| self.exclusions.is_empty()) {
-                    let is_same_proxy = former_identity == self.inputs.identity;
-                    self.verify(&published, rebuilt.for_proxy(&self.slot.id.name), &config, is_same_proxy);
-                }
-                self.propagation_timer.made(&published, started, is_changed);
-                self.offered = Some((published.number, Arc::clone(&config)));
-                // A revision counts as answered only with the certificate that it needs: the old CA is removed after that.
-                let revision = self.offered_revision().filter(|_| self.identity.waits_for_issuer());
-                let revision = revision.unwrap_or(published.revision.0);
-                // Deleting a rejected policy affects the proxy, although it already runs without it.
-                let is_unaltered = !is_changed && excluded_len == self.exclusions.excluded().len();
-                if let Some(after) = self.offered_revision().filter(|after| is_unaltered && *after < revision) {
-                    self.slot.publisher().unaltered(&self.slot, RevisionRange { after, upto: revision });
-                }
-                self.deliver(&published, revision, &config);
-                self.report_unapplied(&config.unapplied);
-            }
-            None => {
-                self.inputs.identity = former_identity;
-                if let Delivery::ToReplica(feed) = &mut self.delivery {
-                    feed.offer(&published.view, published.revision.0, &self.inputs, None);
-                }
-                self.close_to_callers(published.revision);
-            }
-        }
-    }
-
-    /// Without its Dataplane a proxy gets no changes, also none of permissions. So one with an identity stops taking connections.
-    /// Its callers have lost its endpoints anyway.
-    fn close_to_callers(&mut self, revision: Revision) {
-        debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
-        let closes = self.inputs.identity.is_some();
-        match self.offered.as_mut().filter(|_| closes) {
-            Some((_, config)) => {
-                *config = Arc::new(config.closed_to_callers());
-                let closed = Arc::clone(config);
-                self.session.offer(revision.0, closed);
-            }
-            None => self.session.pass(revision.0),
-        }
-        let message = "the Dataplane was deleted, or its host name is not resolved: the proxy gets no changes";
-        self.report_unapplied(&[Unapplied::new(&self.slot.id.dataplane(), UnappliedReason::NoDataplane, message)]);
-    }
-
-    /// Reports what is not applied, why it gets no certificate, and the memory warning.
-    fn report_unapplied(&mut self, unapplied: &[Unapplied]) {
-        let key = self.slot.id.dataplane();
-        let of_certificate = self.identity.problem().map(|(reason, message)| Unapplied::new(&key, reason, message));
-        let of_memory = self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata));
-        let of_memory = of_memory.map(|message| Unapplied::new(&key, UnappliedReason::HighMemoryUse, message));
-        if let Some(new) =
-            of_memory.as_ref().filter(|new| !self.unapplied.as_ref().is_some_and(|old| old.contains(new)))
-        {
-            tracing::warn!(proxy = %self.slot.id, "{}", new.message);
-        }
-        let of_replica = self.replica_problem().map(|why| Unapplied::new(&key, UnappliedReason::ReplicaDegraded, why));
-        let all = || unapplied.iter().chain(&of_replica).chain(&of_certificate).chain(&of_memory);
-        if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(all())) {
-            let unapplied: Box<[_]> = all().cloned().collect();
-            self.slot.publisher().unapplied(&self.slot, &unapplied);
-            self.unapplied = Some(unapplied);
-        }
-    }
-
-    /// Compares an incremental configuration with one generated from scratch, and reports differences.
-    fn verify(&self, published: &PublishedView, rebuilt: &MeshView, config: &ProxyConfig, is_same_proxy: bool) {
-        let anew = self_check::with_rebuilt(config, rebuilt, &self.inputs);
-        let former = self.offered.as_ref().filter(|_| is_same_proxy);
-        let untouched = self_check::with_former(config, former, published, &self.slot.id.name);
-        for difference in [anew, untouched].into_iter().flatten() {
-            self.shared.found_difference(difference.of);
-            error!(proxy = %self.slot.id, of = difference.of, resource = difference.resource, "the incremental configuration is wrong");
-        }
-    }
-
-    /// Reports the answered revision to the publisher, and message counts to the insight.
-    fn report(&mut self) {
-        self.shared.insights.exchanged(self.slot.stream, self.log);
-        let (answered, rejections) = self.collect_answers();
-        if answered == self.answered && rejections.is_none() {
-            return;
-        }
-        self.answered = answered;
-        self.slot.publisher().answered(&self.slot, answered.map(Revision), rejections);
-        if let Some(revision) = answered {
-            self.counted.start_permit = None;
-            self.propagation_timer.answered(revision, &self.shared.commit_latency);
-        }
     }
 
     fn receive(&mut self, request: WireRequest, ctx: &mut Context<Self>) {
@@ -299,30 +147,21 @@ impl DataplaneActor {
             };
         }
         let Some(mut request) = delta_request(request) else { return };
-        // Envoy's error message can quote a Secret, and everybody can read the message.
         if let Some(reason) = &mut request.error {
-            let redactor = self.newest.as_ref().map(|published| self.inputs.redactor(&published.view));
-            *reason = redactor.unwrap_or_default().mask_text(reason);
+            *reason = self.generator.mask_secrets(reason);
         }
-        let heard = match self.session.request(&request) {
-            Ok(heard) => heard,
-            Err(reason) => return self.end(Status::resource_exhausted(reason.to_string()), ctx),
+        let kind = match self.exchange.receive(&request) {
+            Ok(kind) => kind,
+            Err(status) => return self.end(status, ctx),
         };
-        self.log.heard(request.ty, heard, Timestamp::now());
-        let requests = match heard {
-            RequestKind::Ack => &crate::metrics::ACKS,
-            RequestKind::Nack => &crate::metrics::NACKS,
-            RequestKind::Subscription | RequestKind::Stale => &crate::metrics::OTHER_REQUESTS,
-        };
-        requests.for_type(request.ty).increment(1);
-        if self.session.only_queues(&request) {
+        if self.exchange.session.only_queues(&request) {
             return;
         }
         if request.ty == ResourceType::Secret {
             self.note_secrets(&request.subscribe, ctx);
         }
         // A NACK adds to the list; an ACK of a fixed resource removes from it.
-        if matches!(heard, RequestKind::Nack | RequestKind::Ack) {
+        if matches!(kind, RequestKind::Nack | RequestKind::Ack) {
             self.diagnose_rejections(ctx);
         }
         self.pump(ctx);
@@ -331,9 +170,9 @@ impl DataplaneActor {
 
     fn receive_calls(&mut self, report: traffic::CallReport) {
         let (Some(reports), Some(newest)) = (&mut self.call_reports, self.slot.publisher().newest()) else { return };
-        if let Some(own) = &self.checked_dataplane {
+        if let Some(own) = self.authorization.checked_dataplane() {
             reports.record(&newest.view, own, report);
-            reports.update_request(&self.out);
+            reports.update_request(&self.exchange.out);
         }
     }
 
@@ -388,10 +227,10 @@ impl StreamHandler<Result<WireRequest, Status>> for DataplaneActor {
 impl StreamHandler<Offered> for DataplaneActor {
     fn handle(&mut self, offered: Offered, ctx: &mut Self::Context) {
         let Offered(Some(published)) = offered else { return };
-        let is_ready = self.is_ready_for(&published);
+        let are_certificates_current = self.certificates.are_current_for(&published, &self.slot.id.name);
         let epoch = published.identity_epoch;
-        let former = self.newest.replace(published);
-        if is_ready {
+        let former = self.generator.newest.replace(published);
+        if are_certificates_current {
             self.offer_newest(ctx);
         } else if former.is_some_and(|former| former.identity_epoch == epoch) {
             self.continue_certificates(ctx);

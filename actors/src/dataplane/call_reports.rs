@@ -18,10 +18,9 @@ use xds::MeshView;
 use xds::view::{DataplaneEntry, Destination, Port, name_workload};
 
 use crate::admission::Admitted;
-use crate::ads::encode::encode_message;
-use crate::ads::response_body::{Outgoing, OutgoingSender};
 use crate::context::SharedContext;
 use crate::proxy_id::ProxyId;
+use crate::transport::{Outgoing, OutgoingSender, encode_message};
 
 const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
 

@@ -2,7 +2,6 @@
 
 mod actor;
 mod call_reports;
-mod exchange_log;
 mod nack_diagnosis;
 mod nacks;
 mod propagation_timer;
@@ -11,4 +10,3 @@ mod self_check;
 pub(crate) use actor::{DataplaneActor, Delivery};
 pub(crate) use call_reports::expire_traffic;
 pub use call_reports::read_traffic_clock;
-pub(crate) use exchange_log::ExchangeLog;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use model::Timestamp;
 
-use crate::mesh::publisher::PublishedView;
 use crate::metrics::{DELIVERY, HOP_ACK, HOP_GENERATE, HOP_WAKE};
 use crate::propagation::commit_latency::CommitLatency;
+use crate::publisher::PublishedView;
 
 /// Maximum number of unacknowledged views that are timed.
 const VIEWS_LEN_MAX: usize = 16;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use xds::{MeshView, ProxyCache, ProxyConfig, ProxyInputs};
 
-use crate::mesh::publisher::PublishedView;
+use crate::publisher::PublishedView;
 
 /// A configuration that is not as expected.
 #[derive(Debug, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use model::kinds::dataplane::Presence;
 use xds::health::pending_probes;
 
 use super::update::Reporter;
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter};
+use crate::admission::admit_reporter;
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
 /// Whether the start of a proxy is complete in the store.

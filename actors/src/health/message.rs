@@ -1,9 +1,9 @@
-//! The fields of HDS requests that are used. Others are skipped, as in [`WireRequest`](crate::ads::request::WireRequest).
+//! The fields of HDS requests that are used. Others are skipped, as in [`WireRequest`](crate::transport::WireRequest).
 
 use envoy_types::pb::envoy::service::health::v3::ClusterEndpointsHealth;
 use prost::Message;
 
-use crate::ads::request::WireNode;
+use crate::transport::WireNode;
 
 /// `HealthCheckRequestOrEndpointHealthResponse`.
 #[derive(Message)]

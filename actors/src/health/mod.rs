@@ -1,7 +1,6 @@
 //! Health discovery (HDS): proxies report the health of their workloads, and the Dataplanes are updated. A proxy that
 //! is about to stop says so, and gets no new requests.
 
-mod departure;
 mod instance_state;
 mod message;
 mod service;
@@ -9,7 +8,6 @@ mod stop_notice;
 mod update;
 mod watchers;
 
-pub(crate) use departure::{Departure, is_end_of_file};
 pub use instance_state::InstanceState;
 pub(crate) use instance_state::read_instance_state;
 pub use service::HealthService;

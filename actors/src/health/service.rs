@@ -27,12 +27,12 @@ use xds::health::{after_report, has_probes, specifier};
 
 use super::message::{HealthMessage, HealthRequest};
 use super::update::{Reporter, update};
-use super::watchers::Watcher;
-use crate::admission::{PresentedToken, admit_reporter, count_stream, is_same_but_for_health, require_token};
-use crate::ads::response_body::short_status;
-use crate::ads::unauthenticated;
+use super::watchers::{Watcher, Watchers};
+use crate::admission::{admit_reporter, count_stream, require_token};
 use crate::context::SharedContext;
+use crate::credentials::{PresentedToken, is_same_but_for_health};
 use crate::proxy_id::ProxyId;
+use crate::transport::{short_status, unauthenticated};
 
 /// The longest message, in bytes: a report on the ports of one Dataplane.
 const MESSAGE_LEN_MAX: usize = 256 * 1024;
@@ -51,6 +51,7 @@ type Out = mpsc::Sender<Result<HealthCheckSpecifier, Status>>;
 #[derive(Clone)]
 pub struct HealthService {
     shared: Arc<SharedContext>,
+    watchers: Arc<Watchers>,
 }
 
 impl std::fmt::Debug for HealthService {
@@ -88,8 +89,8 @@ where
 }
 
 impl HealthService {
-    pub(crate) fn new(shared: Arc<SharedContext>) -> Self {
-        Self { shared }
+    pub(crate) fn new(shared: Arc<SharedContext>, watchers: Arc<Watchers>) -> Self {
+        Self { shared, watchers }
     }
 
     fn open(
@@ -101,9 +102,11 @@ impl HealthService {
         let requests = request.into_inner();
         let (out, specifiers) = mpsc::channel(1);
         let shared = Arc::clone(&self.shared);
+        let watchers = Arc::clone(&self.watchers);
         let stream = async move {
             let draining = shared.draining.clone();
-            let served = draining.run_until_cancelled(serve(&shared, &client, headers, requests, &out)).await;
+            let served =
+                draining.run_until_cancelled(serve(&shared, &watchers, &client, headers, requests, &out)).await;
             let end = served.unwrap_or_else(|| Err(Status::unavailable("the control plane is shutting down")));
             if let Err(status) = end {
                 // The proxy may have closed the stream already.
@@ -116,7 +119,8 @@ impl HealthService {
 }
 
 async fn serve(
-    shared: &Arc<SharedContext>,
+    shared: &SharedContext,
+    watchers: &Arc<Watchers>,
     client: &Client,
     headers: HeaderMap,
     mut requests: Streaming<HealthMessage>,
@@ -131,7 +135,7 @@ async fn serve(
     let Some((id, metadata)) = first.map_err(unauthenticated)?? else {
         return Ok(());
     };
-    let watcher = Watcher::new(shared, id.dataplane());
+    let watcher = Watcher::new(watchers, id.dataplane());
     let exists = async {
         while shared.store.snapshot().get(&id.dataplane()).is_none() {
             watcher.changed().await;

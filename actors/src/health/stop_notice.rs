@@ -8,8 +8,9 @@ use model::Timestamp;
 use xds::health::stopping;
 
 use super::update::{Reporter, update};
-use crate::admission::{AdmissionError, PresentedToken, admit_reporter};
+use crate::admission::admit_reporter;
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken};
 use crate::proxy_id::ProxyId;
 
 /// Removes the proxy from the endpoints of its services. `kuma-dp` asks for that only with an inline Dataplane, which is

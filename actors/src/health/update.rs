@@ -4,8 +4,8 @@ use model::kinds::dataplane::{Dataplane, Presence, Registration, registering_tok
 use model::{Resource, Spec};
 use store::{CommitError, Put, State, StatusChange, Txn};
 
-use crate::admission::{AdmissionError, Grants, PresentedToken};
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, Grants, PresentedToken};
 use crate::proxy_id::ProxyId;
 
 /// How often a write is retried after a conflict.

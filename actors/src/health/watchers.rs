@@ -23,16 +23,16 @@ impl Watchers {
 
 /// Watches one Dataplane until it is dropped.
 pub(super) struct Watcher {
-    shared: Arc<SharedContext>,
+    watchers: Arc<Watchers>,
     key: Key,
     changed: Arc<Notify>,
 }
 
 impl Watcher {
-    pub(super) fn new(shared: &Arc<SharedContext>, key: Key) -> Self {
+    pub(super) fn new(watchers: &Arc<Watchers>, key: Key) -> Self {
         let changed = Arc::new(Notify::new());
-        shared.watchers.waiting().entry(key.clone()).or_default().push(Arc::clone(&changed));
-        Self { shared: Arc::clone(shared), key, changed }
+        watchers.waiting().entry(key.clone()).or_default().push(Arc::clone(&changed));
+        Self { watchers: Arc::clone(watchers), key, changed }
     }
 
     /// Waits for a change since the last call.
@@ -43,7 +43,7 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        let mut waiting = self.shared.watchers.waiting();
+        let mut waiting = self.watchers.waiting();
         if let Some(others) = waiting.get_mut(&self.key) {
             others.retain(|other| !Arc::ptr_eq(other, &self.changed));
             if others.is_empty() {
@@ -54,10 +54,10 @@ impl Drop for Watcher {
 }
 
 /// Reads the store's watch for all streams until shutdown.
-pub(crate) async fn follow(shared: Arc<SharedContext>) {
+pub(crate) async fn follow(shared: Arc<SharedContext>, watchers: Arc<Watchers>) {
     let mut watch = shared.store.watch(None, KindFilter::Only(vec![DATAPLANE]));
     while let Some(Some(event)) = shared.draining.run_until_cancelled(watch.next()).await {
-        let waiting = shared.watchers.waiting();
+        let waiting = watchers.waiting();
         match event {
             Event::Snapshot(_) => waiting.values().flatten().for_each(|watcher| watcher.notify_one()),
             Event::Batch(batch) => {

@@ -14,7 +14,7 @@ use xds::ContentHash;
 use xds::generators::admin::AdminCerts;
 
 use super::issuer::{CertificateIssuer, KEPT_SWEEP_LEN, lock};
-use crate::admission::TokenHash;
+use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
 
 /// Whether this is the key of that Secret.

@@ -17,7 +17,7 @@ use model::{Kri, Resource};
 use store::State;
 use xds::{ContentHash, IdentitySource, MeshView, WorkloadIdentity};
 
-use crate::admission::{Claimant, Grants};
+use crate::credentials::{Claimant, Grants};
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 

@@ -13,7 +13,7 @@ use xds::generators::admin::AdminCerts;
 use xds::{ContentHash, IdentitySource, WorkloadIdentity};
 
 use super::certificate_request::{CertificateRequest, key_hash};
-use crate::admission::TokenHash;
+use crate::credentials::TokenHash;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 

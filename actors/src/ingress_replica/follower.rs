@@ -16,16 +16,15 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tracing::{error, info, warn};
 
-use super::entry::{REPLICATE, UnreadableEntry, WireEntry};
 use super::log_file::LogFile;
-use super::report::{EnvoyStream, ProgressReport};
 use super::state::AppliedState;
-use crate::admission::Authentication;
 use crate::ads::AdsService;
-use crate::ads::request::WireRequest;
 use crate::arbiters::{Arbiters, RuntimeError};
+use crate::authentication::Authentication;
 use crate::context::SharedContext;
+use crate::ingress_feed::{EnvoyStream, ProgressReport, REPLICATE, UnreadableEntry, WireEntry};
 use crate::settings::ActorSettings;
+use crate::transport::WireRequest;
 
 /// The pauses between connections. They grow while no entry arrives, like those of Envoy.
 const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
@@ -88,7 +87,7 @@ impl IngressReplica {
         };
         // The store stays empty: certificates, registration and the insight are up to the group.
         let shared = Arc::new(SharedContext::new(settings, Arc::new(MemoryStore::new()), Arbiters::start(Some(1))?));
-        shared.spawn(background::named("insight writer", crate::insights::write(Arc::clone(&shared))));
+        shared.start_insight_writer();
         let (envoys, log) = (watch::Sender::new(None), LogFile::at(log_file));
         let mut replica = Self { shared, envoys, log, state: None, position: 0, is_unsaved: false, standby_key: None };
         if let Err(error) = replica.replay() {

@@ -9,14 +9,8 @@
 //! The machine is exposed, so it does not speak the protocol of the members and has none of their credentials. Its one stream
 //! is admitted like that of any proxy. It receives committed changes, and can only report what its Envoy has answered.
 
-mod entry;
-mod feed;
 mod follower;
 mod log_file;
-mod report;
 mod state;
 
-pub(crate) use entry::{Expected, REPLICATE, fingerprint};
-pub(crate) use feed::ReplicaFeed;
 pub use follower::{GroupDialer, IngressReplica, IngressReplicaError};
-pub(crate) use report::{EnvoyStream, EnvoyStreams, ProgressReport};

@@ -8,10 +8,10 @@ use model::{Change, Key, Kri, Resource, Timestamp};
 use store::Revision;
 use xds::{MeshView, Touched, WorkloadIdentity};
 
-use super::entry::{Expected, LogEntry, ReplicatedResource, UnreadableEntry};
 use crate::context::SharedContext;
-use crate::mesh::publisher::PublishedView;
+use crate::ingress_feed::{LogEntry, ReplicatedResource, UnreadableEntry};
 use crate::propagation::{RevisionEffect, ViewChanges};
+use crate::publisher::{Expected, PublishedView};
 
 /// The result of all entries so far.
 pub(super) struct AppliedState {

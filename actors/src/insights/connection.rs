@@ -7,11 +7,11 @@ use model::kinds::dataplane_insight::{
 };
 use model::registry::MESH_TRUST;
 use model::{Kri, Timestamp};
+use store::State;
 use xds::bootstrap::{ProxyMetadata, is_compatible};
 
-use crate::admission::{Admitted, DeferredRegistration};
-use crate::context::SharedContext;
-use crate::dataplane::ExchangeLog;
+use super::deferred_registration::DeferredRegistration;
+use super::exchange_log::ExchangeLog;
 use crate::identities::IssuedCertificate;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
@@ -19,6 +19,21 @@ use crate::settings::ActorSettings;
 /// Maximum number of subscriptions in an insight.
 const SUBSCRIPTIONS_LEN_MAX: usize = 2;
 
+/// A stream that was just admitted.
+#[derive(Clone, Copy)]
+pub(crate) struct OpenedStream<'a> {
+    pub(crate) id: &'a ProxyId,
+    /// Number of the stream in this process.
+    pub(crate) stream: u64,
+    pub(crate) metadata: &'a ProxyMetadata,
+    /// The node metadata in the form that is stored.
+    pub(crate) raw_metadata: &'a NodeMetadata,
+    pub(crate) deferred: Option<&'a Arc<DeferredRegistration>>,
+    /// Whether the proxy came with the configuration of an earlier stream.
+    pub(crate) is_resumed: bool,
+}
+
+/// The state of a stream that is written to the DataplaneInsight of its proxy.
 #[derive(Clone, Debug)]
 pub(crate) struct StreamInsight {
     pub(super) id: ProxyId,
@@ -42,17 +57,17 @@ pub(crate) struct StreamInsight {
 }
 
 impl StreamInsight {
-    pub(crate) fn open(settings: &ActorSettings, admitted: &Admitted, is_resumed: bool, now: Timestamp) -> Self {
+    pub(crate) fn open(settings: &ActorSettings, admitted: OpenedStream<'_>, now: Timestamp) -> Self {
         let opened = DiscoverySubscription {
             id: uuid::Uuid::new_v4().to_string(),
             control_plane_instance_id: settings.instance_id.to_string(),
             connect_time: Some(now.into()),
-            version: version(&admitted.metadata),
+            version: version(admitted.metadata),
             ..DiscoverySubscription::default()
         };
         Self {
-            id: admitted.slot.id.clone(),
-            stream: admitted.slot.stream,
+            id: admitted.id.clone(),
+            stream: admitted.stream,
             metadata: admitted.raw_metadata.clone(),
             opened: Arc::new(opened),
             log: ExchangeLog::default(),
@@ -60,8 +75,8 @@ impl StreamInsight {
             generation: 0,
             disconnect_time: None,
             agent_id: admitted.metadata.agent_id().into(),
-            deferred: admitted.deferred.clone(),
-            is_resumed,
+            deferred: admitted.deferred.cloned(),
+            is_resumed: admitted.is_resumed,
             is_configured: false,
         }
     }
@@ -117,8 +132,7 @@ fn version(metadata: &ProxyMetadata) -> Option<Version> {
 }
 
 /// The mTLS section of an insight.
-pub(crate) fn mtls(issued: &IssuedCertificate, shared: &SharedContext, mesh: &str) -> DataplaneMtls {
-    let state = shared.store.snapshot();
+pub(crate) fn mtls(issued: &IssuedCertificate, state: &State, mesh: &str) -> DataplaneMtls {
     let mut trusts: Vec<String> =
         state.in_mesh(MESH_TRUST, mesh).map(|trust| Kri::from_resource(trust).to_string()).collect();
     trusts.sort();

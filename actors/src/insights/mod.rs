@@ -5,12 +5,16 @@
 //! cost little.
 
 mod connection;
+mod deferred_registration;
+mod exchange_log;
 mod presence;
 mod queue;
 mod recorder;
 mod transaction;
 mod writer;
 
-pub(crate) use connection::{StreamInsight, mtls};
+pub(crate) use connection::{OpenedStream, StreamInsight, mtls};
+pub(crate) use deferred_registration::DeferredRegistration;
+pub(crate) use exchange_log::ExchangeLog;
 pub(crate) use recorder::InsightRecorder;
-pub(crate) use writer::write;
+pub(crate) use writer::InsightWriter;

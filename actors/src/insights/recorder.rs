@@ -1,21 +1,27 @@
 //! Receives reports of actors, and wakes the writer.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use model::Timestamp;
 use model::kinds::dataplane::Presence;
 use model::kinds::dataplane_insight::DataplaneMtls;
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::StreamInsight;
+use super::exchange_log::ExchangeLog;
 use super::queue::{Queue, Urgency};
-use crate::dataplane::ExchangeLog;
 
 #[derive(Debug, Default)]
 pub(crate) struct InsightRecorder {
     queue: Mutex<Queue>,
     /// Notified when there is something to write, or something more urgent.
     pub(super) wake: Notify,
+    /// Cancelled when insights receive no further changes.
+    pub(super) last_write: CancellationToken,
+    /// Cancelled when all insights are written.
+    pub(super) all_written: CancellationToken,
 }
 
 impl InsightRecorder {
@@ -58,6 +64,13 @@ impl InsightRecorder {
                 if connection.disconnect_time.replace(now).is_none() { Urgency::Soon } else { Urgency::No }
             },
         );
+    }
+
+    /// Waits at most `deadline` until the insights of ended streams are written.
+    pub(crate) async fn finish_writing(&self, deadline: Duration) {
+        self.last_write.cancel();
+        // Without a leader nothing can be written. The insights are corrected when the proxies reconnect.
+        drop(tokio::time::timeout(deadline, self.all_written.cancelled()).await);
     }
 
     /// Changes a stream; `change` returns how soon the change must be written.

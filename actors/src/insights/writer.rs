@@ -1,17 +1,17 @@
 //! The task that writes insights.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use model::registry::DATAPLANE;
-use store::{CommitError, Op};
+use store::{CommitError, Op, Store};
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
 use super::StreamInsight;
 use super::queue::Urgency;
+use super::recorder::InsightRecorder;
 use super::transaction::transaction;
-use crate::context::SharedContext;
+use crate::settings::ActorSettings;
 
 /// Maximum number of streams per transaction.
 const BATCH_LEN_MAX: usize = 128;
@@ -36,51 +36,122 @@ const INSIGHT_BYTES: usize = 16 << 10;
 /// Pause after a failed write.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Writes insights until shutdown, then writes the remaining ones.
-pub(crate) async fn write(shared: Arc<SharedContext>) {
-    let settings = &shared.settings;
-    let growth = settings.idle_timeout / 3;
-    let soon = SOON.min(settings.status_flush_interval);
-    let mut grow_at = Instant::now() + growth;
-    let (mut soon_at, mut later_at): (Option<Instant>, Option<Instant>) = (None, None);
-    let mut lately = RecentWrites { since: Instant::now(), written: 0 };
-    loop {
-        tokio::select! {
-            () = shared.insights.wake.notified() => {
-                let due = shared.insights.queue().most_urgent();
-                if due >= Urgency::Soon {
-                    soon_at.get_or_insert_with(|| Instant::now() + soon.min(lately.timeout()));
+/// Takes the changed streams from the recorder, and writes them to the store.
+pub(crate) struct InsightWriter<'a> {
+    pub(crate) settings: &'a ActorSettings,
+    pub(crate) store: &'a dyn Store,
+    pub(crate) insights: &'a InsightRecorder,
+}
+
+impl InsightWriter<'_> {
+    /// Writes insights until shutdown, then writes the remaining ones.
+    pub(crate) async fn run(self) {
+        let settings = self.settings;
+        let growth = settings.idle_timeout / 3;
+        let soon = SOON.min(settings.status_flush_interval);
+        let mut grow_at = Instant::now() + growth;
+        let (mut soon_at, mut later_at): (Option<Instant>, Option<Instant>) = (None, None);
+        let mut lately = RecentWrites { since: Instant::now(), written: 0 };
+        loop {
+            tokio::select! {
+                () = self.insights.wake.notified() => {
+                    let due = self.insights.queue().most_urgent();
+                    if due >= Urgency::Soon {
+                        soon_at.get_or_insert_with(|| Instant::now() + soon.min(lately.timeout()));
+                    }
+                    if due >= Urgency::Later {
+                        later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
+                    }
                 }
-                if due >= Urgency::Later {
-                    later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
+                () = at(soon_at) => {
+                    let written = self.flush(Urgency::Soon).await;
+                    lately.written += written.weight();
+                    let is_left = self.insights.queue().most_urgent() >= Urgency::Soon;
+                    let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.timeout()) };
+                    soon_at = is_left.then(|| Instant::now() + pause);
+                    if self.insights.queue().most_urgent() >= Urgency::Later {
+                        later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
+                    }
+                }
+                () = at(later_at) => {
+                    let written = self.flush(Urgency::Later).await;
+                    let is_left = self.insights.queue().most_urgent() >= Urgency::Later;
+                    later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written.weight()).unwrap_or(u32::MAX));
+                }
+                () = sleep_until(grow_at) => {
+                    grow_at += growth;
+                    self.insights.queue().grow();
+                    // The heartbeat goes before message counts.
+                    soon_at.get_or_insert_with(Instant::now);
+                }
+                () = self.insights.last_write.cancelled() => break,
+            }
+        }
+        while self.flush(Urgency::Later).await.count > 0 {}
+        self.insights.all_written.cancel();
+    }
+
+    /// Writes a batch with at least the urgency `due`, and returns its size. After a failure each insight is
+    /// retried alone, so that one deleted Dataplane does not block the others.
+    async fn flush(&self, due: Urgency) -> Written {
+        let batch = self.insights.queue().take(due, BATCH_LEN_MAX);
+        let mut written = Written { count: batch.len(), bytes: 0 };
+        let Err(error) = self.commit(&batch, &mut written).await else { return written };
+        let mut still_failed = Vec::new();
+        if batch.len() == 1 || error.is_outage() {
+            still_failed = batch;
+        } else {
+            for connection in batch {
+                if self.commit(std::slice::from_ref(&connection), &mut written).await.is_err() {
+                    still_failed.push(connection);
                 }
             }
-            () = at(soon_at) => {
-                let written = flush(&shared, Urgency::Soon).await;
-                lately.written += written.weight();
-                let is_left = shared.insights.queue().most_urgent() >= Urgency::Soon;
-                let pause = if written.count == BATCH_LEN_MAX { Duration::ZERO } else { soon.min(lately.timeout()) };
-                soon_at = is_left.then(|| Instant::now() + pause);
-                if shared.insights.queue().most_urgent() >= Urgency::Later {
-                    later_at.get_or_insert_with(|| Instant::now() + settings.status_flush_interval);
+        }
+        if still_failed.is_empty() {
+            return written;
+        }
+        {
+            let mut queue = self.insights.queue();
+            still_failed.into_iter().for_each(|connection| queue.put(connection));
+        }
+        self.insights.wake.notify_one();
+        tokio::time::sleep(RETRY_PAUSE).await;
+        Written::default()
+    }
+
+    /// Writes these streams in one transaction. After an error they must be written again.
+    async fn commit(&self, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
+        let mut txn = transaction(self.settings, &self.store.snapshot(), batch);
+        // This resets the health of a restarted instance. A leader that has just lost its quorum would keep the write in its log,
+        // and take the instance out of service when the quorum returns. A read fails without leaving anything behind.
+        if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
+            let state = self.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
+            txn = transaction(self.settings, &state, batch);
+        }
+        let count = txn.ops.len();
+        written.bytes +=
+            txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();
+        if count == 0 {
+            return Ok(());
+        }
+        match self.store.commit(txn).await {
+            Ok(_) => {
+                metrics::counter!("dataplane_insight_writes", "result" => "written").increment(count as u64);
+                Ok(())
+            }
+            Err(error) => {
+                metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
+                if batch.len() == 1 && !error.is_outage() {
+                    warn!(proxy = %batch[0].id, %error, "could not write an insight");
+                    // It would be refused each time, and delay those of all other proxies.
+                    if matches!(error, CommitError::Refused(_)) {
+                        return Ok(());
+                    }
                 }
+                Err(error)
             }
-            () = at(later_at) => {
-                let written = flush(&shared, Urgency::Later).await;
-                let is_left = shared.insights.queue().most_urgent() >= Urgency::Later;
-                later_at = is_left.then(|| Instant::now() + PACE * u32::try_from(written.weight()).unwrap_or(u32::MAX));
-            }
-            () = sleep_until(grow_at) => {
-                grow_at += growth;
-                shared.insights.queue().grow();
-                // The heartbeat goes before message counts.
-                soon_at.get_or_insert_with(Instant::now);
-            }
-            () = shared.last_write.cancelled() => break,
         }
     }
-    while flush(&shared, Urgency::Later).await.count > 0 {}
-    shared.all_written.cancel();
 }
 
 /// The size of a batch.
@@ -118,68 +189,6 @@ async fn at(instant: Option<Instant>) {
     match instant {
         Some(at) => sleep_until(at).await,
         None => std::future::pending().await,
-    }
-}
-
-/// Writes a batch with at least the urgency `due`, and returns its size. After a failure each insight is
-/// retried alone, so that one deleted Dataplane does not block the others.
-async fn flush(shared: &SharedContext, due: Urgency) -> Written {
-    let batch = shared.insights.queue().take(due, BATCH_LEN_MAX);
-    let mut written = Written { count: batch.len(), bytes: 0 };
-    let Err(error) = commit(shared, &batch, &mut written).await else { return written };
-    let mut still_failed = Vec::new();
-    if batch.len() == 1 || error.is_outage() {
-        still_failed = batch;
-    } else {
-        for connection in batch {
-            if commit(shared, std::slice::from_ref(&connection), &mut written).await.is_err() {
-                still_failed.push(connection);
-            }
-        }
-    }
-    if still_failed.is_empty() {
-        return written;
-    }
-    {
-        let mut queue = shared.insights.queue();
-        still_failed.into_iter().for_each(|connection| queue.put(connection));
-    }
-    shared.insights.wake.notify_one();
-    tokio::time::sleep(RETRY_PAUSE).await;
-    Written::default()
-}
-
-/// Writes these streams in one transaction. After an error they must be written again.
-async fn commit(shared: &SharedContext, batch: &[StreamInsight], written: &mut Written) -> Result<(), CommitError> {
-    let mut txn = transaction(&shared.settings, &shared.store.snapshot(), batch);
-    // This resets the health of a restarted instance. A leader that has just lost its quorum would keep the write in its log,
-    // and take the instance out of service when the quorum returns. A read fails without leaving anything behind.
-    if txn.ops.iter().any(|op| matches!(op, Op::Put(put) if put.key.kind == DATAPLANE)) {
-        let state = shared.store.caught_up().await.map_err(|error| CommitError::Unavailable(error.to_string()))?;
-        txn = transaction(&shared.settings, &state, batch);
-    }
-    let count = txn.ops.len();
-    written.bytes +=
-        txn.ops.iter().map(|op| if let Op::Put(put) = op { put.spec.json().len() } else { 0 }).sum::<usize>();
-    if count == 0 {
-        return Ok(());
-    }
-    match shared.store.commit(txn).await {
-        Ok(_) => {
-            metrics::counter!("dataplane_insight_writes", "result" => "written").increment(count as u64);
-            Ok(())
-        }
-        Err(error) => {
-            metrics::counter!("dataplane_insight_writes", "result" => "failed").increment(count as u64);
-            if batch.len() == 1 && !error.is_outage() {
-                warn!(proxy = %batch[0].id, %error, "could not write an insight");
-                // It would be refused each time, and delay those of all other proxies.
-                if matches!(error, CommitError::Refused(_)) {
-                    return Ok(());
-                }
-            }
-            Err(error)
-        }
     }
 }
 

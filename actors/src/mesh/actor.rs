@@ -21,8 +21,8 @@ use super::mass_start::{self, COLLECT_TIME, DEFER_TIME, MassStart, ViewUpdate};
 use super::stored_addresses::StoredAddresses;
 use super::view;
 use crate::context::SharedContext;
-use crate::mesh::publisher::{MeshPublisher, PublishedView};
 use crate::propagation::{RevisionEffect, ViewChanges};
+use crate::publisher::{MeshPublisher, PublishedView};
 
 /// Maximum number of batches that become one view.
 const BURST_LEN_MAX: usize = 64;

@@ -16,7 +16,7 @@ use model::labels::ZONE;
 use model::{Change, Key, Resource, Spec, registry};
 
 use super::stored_addresses::HostAddresses;
-use crate::dns_resolver::NameOrigin;
+use crate::dns_resolver::{NameOrigin, host_name_of};
 
 /// A host name and its origin.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,7 +102,7 @@ impl ResolvedNames {
                 true => NameOrigin::Zone(resource.label(ZONE).unwrap_or_default().into()),
                 false => NameOrigin::Dataplane(registering_token(resource).map(Arc::from)),
             };
-            by_origin.entry(origin).or_default().extend(name_of(resource));
+            by_origin.entry(origin).or_default().extend(host_name_of(resource));
         }
         let used: BTreeSet<_> = by_origin.values().flatten().copied().collect();
         self.known.retain(|name, _| used.contains(&**name));
@@ -117,14 +117,14 @@ impl ResolvedNames {
 
     /// Replaces all resources.
     pub(super) fn begin<'a>(&mut self, resources: impl Iterator<Item = &'a Arc<Resource>>) {
-        let named = resources.filter(|resource| name_of(resource).is_some());
+        let named = resources.filter(|resource| host_name_of(resource).is_some());
         self.named = named.map(|resource| (resource.key.clone(), Arc::clone(resource))).collect();
         self.has_changed = true;
     }
 
     /// The resource with an IP address; `None` when its host name was never resolved.
     pub(super) fn resolved(&self, resource: &Arc<Resource>) -> Option<Arc<Resource>> {
-        match name_of(resource) {
+        match host_name_of(resource) {
             None => Some(Arc::clone(resource)),
             Some(name) => self.addresses(name).and_then(|ips| with_addresses(resource, ips)).map(Arc::new),
         }
@@ -132,7 +132,7 @@ impl ResolvedNames {
 
     /// The changes with IP addresses instead of host names; `None` when they contain none.
     pub(super) fn translated(&mut self, changes: &[Change]) -> Option<Vec<Change>> {
-        let has_name = |change: &Change| change.after.as_deref().and_then(name_of).is_some();
+        let has_name = |change: &Change| change.after.as_deref().and_then(host_name_of).is_some();
         if !changes.iter().any(|change| has_name(change) || self.named.contains_key(&change.key)) {
             return None;
         }
@@ -174,21 +174,11 @@ impl ResolvedNames {
 
     /// The current form of the resources with these names.
     fn changes(&self, has_moved: impl Fn(&str) -> bool) -> Vec<Change> {
-        let moved = self.named.values().filter(|resource| name_of(resource).is_some_and(&has_moved));
+        let moved = self.named.values().filter(|resource| host_name_of(resource).is_some_and(&has_moved));
         moved
             .map(|resource| Change { key: resource.key.clone(), before: None, after: self.resolved(resource) })
             .collect()
     }
-}
-
-/// The host name in the address of a resource; `None` when it is an IP address.
-pub fn name_of(resource: &Resource) -> Option<&str> {
-    let address = match resource.key.kind {
-        kind if kind == registry::DATAPLANE => &resource.spec::<Dataplane>()?.networking.as_ref()?.address,
-        kind if kind == registry::MESH_ZONE_ADDRESS => &resource.spec::<MeshZoneAddress>()?.address,
-        _ => return None,
-    };
-    (!address.is_empty() && address.parse::<IpAddr>().is_err()).then_some(address)
 }
 
 fn with_addresses(resource: &Resource, ips: &[IpAddr]) -> Option<Resource> {

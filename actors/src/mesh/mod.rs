@@ -1,10 +1,9 @@
-//! The actor of a mesh, its supervisor, and the publisher of its views.
+//! The actor of a mesh and its supervisor.
 
 mod actor;
-pub(crate) mod addresses;
+mod addresses;
 mod lookups;
 mod mass_start;
-pub(crate) mod publisher;
 mod stored_addresses;
 mod supervisor;
 pub(crate) mod view;

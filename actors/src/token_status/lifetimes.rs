@@ -29,12 +29,12 @@ impl TokenLifetimes {
         stream
     }
 
-    pub(super) fn is_connected(&self, id: &ProxyId) -> bool {
+    pub(crate) fn is_connected(&self, id: &ProxyId) -> bool {
         self.entries().get(id).is_some_and(|entry| entry.stream.strong_count() > 0)
     }
 
     /// Records that a connected proxy has another valid token.
-    pub(super) fn renew(&self, id: &ProxyId, token: &str) {
+    pub(crate) fn renew(&self, id: &ProxyId, token: &str) {
         if let Some(entry) = self.entries().get_mut(id) {
             entry.validity = validity(token);
         }

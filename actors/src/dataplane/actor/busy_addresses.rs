@@ -21,19 +21,19 @@ pub(super) struct AddressRetries {
 impl DataplaneActor {
     /// Plans the next try, if an address is refused.
     pub(super) fn retry_addresses_later(&mut self, ctx: &mut Context<Self>) {
-        if self.address_retries.is_planned || !self.waits_for_addresses() {
+        if self.rejections.address_retries.is_planned || !self.waits_for_addresses() {
             return;
         }
-        let pause = (2 * self.address_retries.pause).clamp(PAUSE_MIN, PAUSE_MAX);
-        self.address_retries = AddressRetries { pause, is_planned: true };
+        let pause = (2 * self.rejections.address_retries.pause).clamp(PAUSE_MIN, PAUSE_MAX);
+        self.rejections.address_retries = AddressRetries { pause, is_planned: true };
         ctx.run_later(pause, |actor, ctx| {
-            actor.address_retries.is_planned = false;
+            actor.rejections.address_retries.is_planned = false;
             if !actor.waits_for_addresses() {
-                actor.address_retries.pause = Duration::ZERO;
+                actor.rejections.address_retries.pause = Duration::ZERO;
                 return;
             }
-            actor.session.retry_addresses();
-            actor.exclusions.retry_addresses();
+            actor.exchange.session.retry_addresses();
+            actor.rejections.exclusions.retry_addresses();
             actor.pump(ctx);
             actor.retry_excluded(ctx);
             actor.retry_addresses_later(ctx);
@@ -41,6 +41,7 @@ impl DataplaneActor {
     }
 
     fn waits_for_addresses(&self) -> bool {
-        self.session.rejections().any(Rejection::is_about_address) || self.exclusions.waits_for_addresses()
+        self.exchange.session.rejections().any(Rejection::is_about_address)
+            || self.rejections.exclusions.waits_for_addresses()
     }
 }

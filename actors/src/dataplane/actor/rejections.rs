@@ -5,16 +5,48 @@ use std::sync::Arc;
 
 use actix::prelude::*;
 use tracing::{info, warn};
+use xds::ExcludedPolicies;
 use xds::session::Rejection;
 
 use super::DataplaneActor;
+use super::busy_addresses::AddressRetries;
 use crate::dataplane::nack_diagnosis::{Diagnosed, NackDiagnosis};
-use crate::dataplane::nacks::Queue;
+use crate::dataplane::nacks::{Nacks, Queue};
+
+/// The resources that Envoy rejects, the search for their causes, and the policies that are left out as a result.
+pub(super) struct Rejections {
+    pub(super) nacks: Nacks,
+    /// Policies that the proxy runs without, because they caused a rejection.
+    pub(super) exclusions: ExcludedPolicies,
+    pub(super) address_retries: AddressRetries,
+    /// For each queue, whether a diagnosis is running.
+    is_diagnosing: [bool; Queue::ALL.len()],
+}
+
+impl Rejections {
+    /// Starts with the exclusions of the proxy's previous stream.
+    pub(super) fn new(exclusions: ExcludedPolicies) -> Self {
+        Self {
+            nacks: Nacks::default(),
+            exclusions,
+            address_retries: AddressRetries::default(),
+            is_diagnosing: Default::default(),
+        }
+    }
+
+    /// Records the result of a diagnosis. Returns whether the proxy needs another configuration.
+    fn record_diagnosis(&mut self, Diagnosed { blamed, exclusions }: Diagnosed) -> bool {
+        let is_new = blamed.is_some_and(|(rejection, causes)| {
+            self.nacks.blame(&rejection, Arc::clone(&causes)) && self.exclusions.refused(&rejection, &causes)
+        });
+        self.exclusions.end_search(exclusions) || is_new
+    }
+}
 
 impl DataplaneActor {
     /// Updates the list of rejected resources, and searches their causes, one of each queue at a time. The first cause often ends the others.
     pub(super) fn diagnose_rejections(&mut self, ctx: &mut Context<Self>) {
-        self.rejections.update(self.session.rejections(), self.exclusions.reasons());
+        self.rejections.nacks.update(self.exchange.session.rejections(), self.rejections.exclusions.reasons());
         for queue in Queue::ALL {
             self.search_next(queue, ctx);
         }
@@ -22,29 +54,34 @@ impl DataplaneActor {
     }
 
     fn search_next(&mut self, queue: Queue, ctx: &mut Context<Self>) {
-        let Some(published) = self.newest.as_ref().filter(|_| !self.is_diagnosing[queue as usize]) else { return };
-        let rejection = self.rejections.next_unsearched(queue);
+        let Some(published) = self.generator.newest.as_ref().filter(|_| !self.rejections.is_diagnosing[queue as usize])
+        else {
+            return;
+        };
+        let rejection = self.rejections.nacks.next_unsearched(queue);
         if let Some(Rejection { ty, name, message, .. }) = &rejection {
             let type_url = ty.type_url();
             warn!(proxy = %self.slot.id, type_url, resource = %name, reason = &**message, "the proxy rejected a resource");
-        } else if !self.exclusions.needs_search() || queue != self.queue_for_exclusions() {
+        } else if !self.rejections.exclusions.needs_search() || queue != self.queue_for_exclusions() {
             return;
         }
         let diagnosis = NackDiagnosis {
-            changed: rejection.as_ref().and_then(|rejection| self.slot.publisher().changed(&self.slot, rejection)),
+            changed: rejection
+                .as_ref()
+                .and_then(|rejection| self.slot.publisher().changed(&self.slot.id.name, rejection)),
             rejection,
-            exclusions: self.exclusions.start_search(),
-            inputs: self.inputs.clone(),
+            exclusions: self.rejections.exclusions.start_search(),
+            inputs: self.generator.inputs.clone(),
             view: Arc::clone(published.view.for_proxy(&self.slot.id.name)),
         };
-        let owner = self.grants.owner(self.token_hash);
+        let owner = self.authorization.owner();
         let finding = diagnosis.run(self.shared.nack_diagnoses.clone(), owner);
-        self.is_diagnosing[queue as usize] = true;
+        self.rejections.is_diagnosing[queue as usize] = true;
         ctx.spawn(finding.into_actor(self).map(move |diagnosed, actor, ctx| {
             if let Some(diagnosed) = diagnosed {
                 actor.found(diagnosed, ctx);
             }
-            actor.is_diagnosing[queue as usize] = false;
+            actor.rejections.is_diagnosing[queue as usize] = false;
             actor.diagnose_rejections(ctx);
             actor.report();
         }));
@@ -52,36 +89,44 @@ impl DataplaneActor {
 
     /// The queue in which the policies to leave out are searched again. It is the urgent one only if a permission may depend on it.
     fn queue_for_exclusions(&self) -> Queue {
-        let mut queues = self.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
+        let mut queues = self.exchange.session.rejections().map(|rejection| Queue::for_resource(&rejection.name));
         queues.find(|queue| *queue == Queue::Access).unwrap_or(Queue::Other)
     }
 
     /// A search has ended. The proxy gets its configuration without the policies that were found.
-    fn found(&mut self, Diagnosed { blamed, exclusions }: Diagnosed, ctx: &mut Context<Self>) {
-        let is_new = blamed.is_some_and(|(rejection, causes)| {
-            self.rejections.blame(&rejection, Arc::clone(&causes)) && self.exclusions.refused(&rejection, &causes)
-        });
-        if self.exclusions.end_search(exclusions) || is_new {
+    fn found(&mut self, diagnosed: Diagnosed, ctx: &mut Context<Self>) {
+        if self.rejections.record_diagnosis(diagnosed) {
             self.offer_newest(ctx);
-            self.slot.publisher().exclude(&self.slot, self.token_hash, &self.exclusions);
-            if !self.exclusions.excluded().is_empty() {
-                info!(proxy = %self.slot.id, policies = ?self.exclusions.excluded(), "the proxy runs without the policies that it rejected");
+            self.remember_exclusions();
+            if !self.rejections.exclusions.excluded().is_empty() {
+                info!(proxy = %self.slot.id, policies = ?self.rejections.exclusions.excluded(), "the proxy runs without the policies that it rejected");
             }
+        }
+    }
+
+    /// Leaves the exclusions with the publisher, for the next stream of the proxy.
+    fn remember_exclusions(&self) {
+        // A standby stream must not, or the second attempt of a failed reload would succeed without the policy.
+        if !self.slot.is_standby {
+            self.slot.publisher().exclude(
+                &self.slot.id.name,
+                self.authorization.token_hash,
+                &self.rejections.exclusions,
+            );
         }
     }
 
     /// Once the proxy runs its configuration, it is offered all policies once more: the cause may have been
     /// temporary.
     pub(super) fn retry_excluded(&mut self, ctx: &mut Context<Self>) {
-        let runs_what_it_was_offered = self.session.answered().is_some() && !self.session.is_busy();
-        if !runs_what_it_was_offered || self.session.rejections().next().is_some() {
+        if !self.exchange.has_accepted_all() {
             return;
         }
-        if self.exclusions.accepted() {
-            self.slot.publisher().exclude(&self.slot, self.token_hash, &self.exclusions);
+        if self.rejections.exclusions.accepted() {
+            self.remember_exclusions();
             self.diagnose_rejections(ctx);
             self.report();
-        } else if self.exclusions.try_again() {
+        } else if self.rejections.exclusions.try_again() {
             self.offer_newest(ctx);
         }
     }

@@ -8,9 +8,9 @@ use tokio::sync::watch;
 use xds::ProxyConfig;
 
 use super::DataplaneActor;
-use crate::ingress_replica::{ProgressReport, ReplicaFeed, fingerprint};
-use crate::mesh::publisher::PublishedView;
+use crate::ingress_feed::{ProgressReport, ReplicaFeed, fingerprint};
 use crate::propagation::RejectedResource;
+use crate::publisher::PublishedView;
 
 /// How configurations reach Envoy.
 pub(crate) enum Delivery {
@@ -28,19 +28,24 @@ impl DataplaneActor {
         match &mut self.delivery {
             Delivery::Direct => {}
             Delivery::ToReplica(feed) => {
-                return feed.offer(published.view.for_proxy(&self.slot.id.name), revision, &self.inputs, Some(config));
+                return feed.offer(
+                    published.view.for_proxy(&self.slot.id.name),
+                    revision,
+                    &self.generator.inputs,
+                    Some(config),
+                );
             }
             Delivery::FromReplica(progress) => {
                 let expected = published.expected.as_ref().and_then(|expected| expected.fingerprint);
-                let differs = self.exclusions.is_empty() && expected != Some(fingerprint(config));
+                let differs = self.rejections.exclusions.is_empty() && expected != Some(fingerprint(config));
                 progress.send_modify(|progress| progress.differs = differs);
             }
         }
         // There a Service still takes calls after it has lost its MeshService.
         if published.view.settings().kubernetes {
-            self.session.retain_clusters();
+            self.exchange.session.retain_clusters();
         }
-        self.session.offer(revision, Arc::clone(config));
+        self.exchange.session.offer(revision, Arc::clone(config));
     }
 
     /// The revision of the last configuration.
@@ -48,20 +53,20 @@ impl DataplaneActor {
         if let Delivery::ToReplica(feed) = &self.delivery {
             feed.offered_revision()
         } else {
-            self.session.offered_revision()
+            self.exchange.session.offered_revision()
         }
     }
 
     /// The newest revision that Envoy has answered, and its rejections if they have changed. A replica passes them on.
     pub(super) fn collect_answers(&mut self) -> (Option<u64>, Option<Arc<[RejectedResource]>>) {
-        let (answered, rejections) = (self.session.answered(), self.rejections.news());
+        let (answered, rejections) = (self.exchange.session.answered(), self.rejections.nacks.news());
         if let Delivery::ToReplica(feed) = &mut self.delivery {
             return (feed.answered(), feed.rejections.take());
         }
         if let Delivery::FromReplica(progress) = &self.delivery {
             progress.send_modify(|progress| {
                 progress.is_listening = self.has_accepted_listeners();
-                (progress.answered, progress.log) = (answered.unwrap_or(0), self.log);
+                (progress.answered, progress.log) = (answered.unwrap_or(0), self.exchange.log);
                 rejections.iter().for_each(|rejections| progress.set_rejections(rejections));
             });
         }
@@ -73,7 +78,7 @@ impl DataplaneActor {
         let Delivery::ToReplica(feed) = &mut self.delivery else { return };
         let former_problem = feed.problem();
         match feed.receive(json) {
-            Ok(report) => self.log.take_counts(&report.log, model::Timestamp::now()),
+            Ok(report) => self.exchange.log.take_counts(&report.log, model::Timestamp::now()),
             Err(status) => return self.end(status, ctx),
         }
         if feed.problem() != former_problem {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use actix::prelude::*;
 use model::kinds::dataplane::Presence;
-use xds::{ResourceType, names};
 
 use super::DataplaneActor;
 
@@ -45,17 +44,15 @@ impl DataplaneActor {
         if let super::Delivery::ToReplica(feed) = &self.delivery {
             return feed.is_listening();
         }
-        self.session.answered().is_some()
-            && !self.session.has_warming_listeners()
-            && !self.session.rejections().any(|it| it.ty == ResourceType::Secret || names::takes_calls(&it.name))
+        self.exchange.has_accepted_listeners()
     }
 
     fn stored_presence(&self) -> Presence {
-        self.checked_dataplane.as_ref().map(|entry| entry.presence()).unwrap_or_default()
+        self.authorization.checked_dataplane().map(|entry| entry.presence()).unwrap_or_default()
     }
 
     fn record_presence(&self) {
-        let Some(entry) = &self.checked_dataplane else { return };
+        let Some(entry) = self.authorization.checked_dataplane() else { return };
         self.shared.insights.configured(self.slot.stream, self.startup == Startup::Configured, entry.presence());
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct RequestReader {
 }
 
 impl RequestReader {
-    pub(super) fn new(body: Body, len_max: usize) -> Self {
+    pub(crate) fn new(body: Body, len_max: usize) -> Self {
         Self { body, unread: Bytes::new(), len_max }
     }
 
@@ -29,7 +29,7 @@ impl RequestReader {
     ///
     /// # Errors
     /// The request is compressed, too long, incomplete or malformed, or the connection has failed. Nothing is read after that.
-    pub(super) async fn next(&mut self) -> Result<Option<WireRequest>, Status> {
+    pub(crate) async fn next(&mut self) -> Result<Option<WireRequest>, Status> {
         self.read_request().await.or_else(|status| {
             *self = Self::new(Body::empty(), 0);
             if status.code() == Code::Cancelled { Ok(None) } else { Err(status) }

@@ -8,6 +8,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::stream::{Once, StreamExt, once};
 use hyper::body::{Body, Frame};
+use server::limits::FirstMessageError;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tonic::Status;
@@ -21,6 +22,14 @@ use crate::when_woken::WhenWoken;
 pub(crate) fn short_status(status: Status) -> Status {
     let message = model::shortened(status.message().to_owned());
     if message == status.message() { status } else { Status::new(status.code(), message) }
+}
+
+/// Converts the error to the status that the client receives.
+pub(crate) fn unauthenticated(why: FirstMessageError) -> Status {
+    match why {
+        FirstMessageError::Timeout(_) => Status::deadline_exceeded(why.to_string()),
+        FirstMessageError::Evicted => Status::resource_exhausted(why.to_string()),
+    }
 }
 
 /// A message on the stream.

@@ -1,10 +1,31 @@
-//! Proxies in Pods, which authenticate with the service account of their Pod.
+//! The ways in which proxies authenticate: with a dataplane token, or with the service account of their Pod.
+
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use identity::token::PublicKeyEntry;
 use model::labels::SERVICE_ACCOUNT;
 use model::{Labels, Timestamp};
 
 use crate::proxy_id::ProxyId;
+
+/// How proxies authenticate.
+#[derive(Clone, Debug)]
+pub enum Authentication {
+    /// Not at all: every Dataplane is accepted.
+    None,
+    /// With a dataplane token.
+    Token {
+        /// Keys from the configuration; they are tried before stored keys.
+        public_keys: Vec<PublicKeyEntry>,
+        /// Whether signing keys stored in the mesh are tried as well.
+        use_secrets: bool,
+        /// Whether the store is lost when the process ends. It only adds a hint to error messages.
+        in_memory: bool,
+    },
+    /// With a service account token of their Pod, which the cluster checks.
+    ServiceAccount(Arc<dyn TokenReviewer>),
+}
 
 /// Who a service account token belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +58,7 @@ pub trait TokenReviewer: std::fmt::Debug + Send + Sync {
 
 impl ReviewedAccount {
     /// Whether the Dataplane stands for a Pod of this service account. Its name and labels were made from the Pod.
-    pub(super) fn may_be(&self, id: &ProxyId, labels: &Labels) -> bool {
+    pub(crate) fn may_be(&self, id: &ProxyId, labels: &Labels) -> bool {
         let Some((pod, namespace)) = id.name.rsplit_once('.') else { return false };
         let account = labels.get(SERVICE_ACCOUNT).map_or("default", String::as_str);
         (namespace, account) == (self.namespace.as_str(), self.name.as_str())

@@ -12,8 +12,8 @@ use model::{Key, Resource, Timestamp};
 use store::{State, Txn};
 use xds::ContentHash;
 
-use super::authenticate::Authentication;
 use super::error::AdmissionError;
+use crate::authentication::Authentication;
 use crate::settings::ActorSettings;
 
 /// The token of one stream or request.
@@ -22,12 +22,16 @@ pub(crate) struct PresentedToken {
     /// Empty when the proxy sent none.
     pub(crate) text: String,
     /// The hash of the key that a standby stream has sent with it.
-    pub(super) standby_key_hash: Option<String>,
+    pub(crate) standby_key_hash: Option<String>,
     /// It must be valid at this time.
     presented: Timestamp,
     verified: Mutex<Option<Verified>>,
     id: OnceLock<String>,
 }
+
+/// Identifies a token without containing it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TokenHash([u8; blake3::OUT_LEN]);
 
 /// The last successful check.
 #[derive(Debug)]
@@ -64,6 +68,10 @@ impl PresentedToken {
             })),
             more => Err(AdmissionError::Credentials(more + 1)),
         }
+    }
+
+    pub(crate) fn hash(&self) -> TokenHash {
+        TokenHash(blake3::hash(self.text.as_bytes()).into())
     }
 
     /// Its id (`jti`); empty unless it was verified as a dataplane token. Other issuers can make tokens without one. A hash stands for

@@ -23,7 +23,7 @@ pub(crate) enum OwnDataplane {
 }
 
 impl OwnDataplane {
-    pub(super) fn brought(
+    pub(crate) fn brought(
         grants: &Grants,
         labels: Labels,
         spec: Spec,
@@ -33,7 +33,7 @@ impl OwnDataplane {
         if grants.is_limited_by_token() { Self::Inline { labels, spec, token_ids, since } } else { Self::Any }
     }
 
-    pub(super) fn stored(grants: &Grants) -> Self {
+    pub(crate) fn stored(grants: &Grants) -> Self {
         if grants.is_limited_by_token() { Self::Stored } else { Self::Any }
     }
 
@@ -63,7 +63,7 @@ impl OwnDataplane {
 }
 
 /// Whether a token may neither change nor delete a Dataplane: it has no name, and a user has created and last written the Dataplane.
-pub(super) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
+pub(crate) fn is_protected_from(grants: &Grants, stored: &Resource) -> bool {
     grants.is_for_any_name() && stored.meta.owner.is_none() && registering_token(stored).is_none()
 }
 

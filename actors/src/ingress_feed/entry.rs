@@ -12,42 +12,34 @@ pub(crate) const REPLICATE: &str = "/envoy.service.discovery.v3.AggregatedDiscov
 
 /// A [`LogEntry`] in a gRPC message.
 #[derive(prost::Message)]
-pub(super) struct WireEntry {
+pub(crate) struct WireEntry {
     #[prost(bytes = "vec", tag = "1")]
-    pub(super) json: Vec<u8>,
+    pub(crate) json: Vec<u8>,
 }
 
 /// The committed changes since the last entry. The first entry of a stream or a file has all resources.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct LogEntry {
+pub(crate) struct LogEntry {
     /// Increases within a stream, from 1, with gaps. Reports refer to it.
-    pub(super) index: u64,
+    pub(crate) index: u64,
     /// The revision of the group.
-    pub(super) revision: u64,
-    pub(super) mesh: Arc<str>,
-    pub(super) settings: Arc<ViewSettings>,
+    pub(crate) revision: u64,
+    pub(crate) mesh: Arc<str>,
+    pub(crate) settings: Arc<ViewSettings>,
     /// The certificates of the ingress itself, as every proxy gets them.
-    pub(super) identity: Option<IdentityRecord>,
-    pub(super) admin: Option<Arc<AdminCerts>>,
+    pub(crate) identity: Option<IdentityRecord>,
+    pub(crate) admin: Option<Arc<AdminCerts>>,
     /// See [`fingerprint`]; `None` when the Dataplane was deleted.
-    pub(super) fingerprint: Option<u64>,
-    pub(super) put: Vec<ReplicatedResource>,
-    pub(super) deleted: Vec<ReplicatedKey>,
+    pub(crate) fingerprint: Option<u64>,
+    pub(crate) put: Vec<ReplicatedResource>,
+    pub(crate) deleted: Vec<ReplicatedKey>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct IdentityRecord {
-    pub(super) mesh_identity: String,
-    pub(super) spiffe_id: String,
-    pub(super) source: IdentitySource,
-}
-
-/// What a replica takes from the group instead of computing it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Expected {
-    pub(crate) identity: Option<Arc<xds::WorkloadIdentity>>,
-    pub(crate) admin: Option<Arc<AdminCerts>>,
-    pub(crate) fingerprint: Option<u64>,
+pub(crate) struct IdentityRecord {
+    pub(crate) mesh_identity: String,
+    pub(crate) spiffe_id: String,
+    pub(crate) source: IdentitySource,
 }
 
 /// A hash of a configuration. It shows whether a replica, which may be of another release, generates the same as the group.
@@ -61,18 +53,18 @@ pub(crate) fn fingerprint(config: &ProxyConfig) -> u64 {
 /// Why an entry cannot be applied.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read {0}: install the release of the control plane on this machine")]
-pub(super) struct UnreadableEntry(pub(super) String);
+pub(crate) struct UnreadableEntry(pub(crate) String);
 
 /// Kind and name of a resource in the mesh of the ingress.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct ReplicatedKey(String, Arc<str>);
+pub(crate) struct ReplicatedKey(String, Arc<str>);
 
 impl ReplicatedKey {
-    pub(super) fn from_key(key: &Key) -> Self {
+    pub(crate) fn from_key(key: &Key) -> Self {
         Self(key.kind.name.to_owned(), Arc::clone(&key.name))
     }
 
-    pub(super) fn key(&self, mesh: &str) -> Result<Key, UnreadableEntry> {
+    pub(crate) fn key(&self, mesh: &str) -> Result<Key, UnreadableEntry> {
         let kind = registry::by_name(&self.0).ok_or_else(|| UnreadableEntry(format!("the kind {}", self.0)))?;
         Ok(Key::new(kind, mesh, &self.1))
     }
@@ -80,8 +72,8 @@ impl ReplicatedKey {
 
 /// Spec and status are JSON texts.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct ReplicatedResource {
-    pub(super) key: ReplicatedKey,
+pub(crate) struct ReplicatedResource {
+    pub(crate) key: ReplicatedKey,
     labels: Labels,
     created: Timestamp,
     spec: String,
@@ -89,7 +81,7 @@ pub(super) struct ReplicatedResource {
 }
 
 impl ReplicatedResource {
-    pub(super) fn from_resource(resource: &Resource) -> Self {
+    pub(crate) fn from_resource(resource: &Resource) -> Self {
         Self {
             key: ReplicatedKey::from_key(&resource.key),
             labels: resource.meta.labels.clone(),
@@ -99,7 +91,7 @@ impl ReplicatedResource {
         }
     }
 
-    pub(super) fn resource(&self, mesh: &str, version: u64) -> Result<Resource, UnreadableEntry> {
+    pub(crate) fn resource(&self, mesh: &str, version: u64) -> Result<Resource, UnreadableEntry> {
         let key = self.key.key(mesh)?;
         let unreadable = |error| UnreadableEntry(format!("{key} ({error})"));
         let spec = (key.kind.codec.restore)(&self.spec).map_err(unreadable)?;

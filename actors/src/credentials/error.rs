@@ -4,7 +4,7 @@ use store::CommitError;
 use tonic::Status;
 use xds::bootstrap::MetadataError;
 
-use super::service_account::ReviewError;
+use crate::authentication::ReviewError;
 use crate::proxy_id::{ProxyId, ProxyIdError};
 
 /// Why a stream is rejected. It ends with gRPC status `Unknown` and this message, as in Kuma.

@@ -8,9 +8,9 @@ use xds::session::{Rejection, RevisionRange};
 use xds::{ContentHash, MeshView, ResourceType};
 
 use super::entry::ReplicatedKey;
-use crate::ads::request::WireNode;
-use crate::dataplane::ExchangeLog;
+use crate::insights::ExchangeLog;
 use crate::propagation::RejectedResource;
+use crate::transport::WireNode;
 
 /// A report names so many rejected resources, to keep it small. The log of the replica has the others.
 const REJECTIONS_MAX: usize = 256;
@@ -37,7 +37,7 @@ pub(crate) struct ProgressReport {
     /// Whether its configuration has another fingerprint than the group expects.
     pub(crate) differs: bool,
     /// Whether the last entry could not be written to disk.
-    pub(super) is_unsaved: bool,
+    pub(crate) is_unsaved: bool,
     rejections: Vec<ReportedRejection>,
 }
 
@@ -66,7 +66,7 @@ impl ProgressReport {
     }
 
     /// The same report for a stream that began after the local position `start`.
-    pub(super) fn since(mut self, start: u64) -> Self {
+    pub(crate) fn since(mut self, start: u64) -> Self {
         let spans = self.rejections.iter_mut().flat_map(|rejection| &mut rejection.spans).flatten();
         spans.chain([&mut self.answered]).for_each(|position| *position = position.saturating_sub(start));
         self

@@ -7,10 +7,12 @@ use identity::token::{KeyRing, claimed_mesh, claimed_name};
 use model::registry::{DATAPLANE, MESH};
 use model::{Key, Timestamp};
 
-use super::lockouts::Lockout;
-use crate::admission::{AdmissionError, Authentication, PresentedToken, RegistrationError, admit_reporter};
+use super::admit::admit_reporter;
+use crate::authentication::Authentication;
 use crate::context::SharedContext;
+use crate::credentials::{AdmissionError, PresentedToken, RegistrationError};
 use crate::proxy_id::ProxyId;
+use crate::token_status::Lockout;
 
 /// The answer to a `kuma-dp` that presents its current token.
 #[derive(Clone, Debug, PartialEq, Eq)]

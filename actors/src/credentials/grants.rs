@@ -20,8 +20,8 @@ use model::{Labels, Resource, Spec, Timestamp};
 use store::State;
 
 use super::error::AdmissionError;
-use super::service_account::ReviewedAccount;
-use super::stream_token::TokenHash;
+use super::presented_token::TokenHash;
+use crate::authentication::ReviewedAccount;
 use crate::proxy_id::ProxyId;
 use crate::settings::ActorSettings;
 
@@ -96,10 +96,10 @@ impl<'a> Claimant<'a> {
 /// A valid dataplane token.
 #[derive(Clone, Debug)]
 pub(crate) struct TokenProof {
-    pub(super) claims: Arc<DataplaneClaims>,
+    pub(crate) claims: Arc<DataplaneClaims>,
     /// Whether it was issued by joining. The machine has then chosen the name in it.
-    pub(super) is_of_member: bool,
-    pub(super) issued: Option<Timestamp>,
+    pub(crate) is_of_member: bool,
+    pub(crate) issued: Option<Timestamp>,
 }
 
 /// A valid credential.
@@ -179,7 +179,7 @@ impl Grants {
     }
 
     /// The labels of a Dataplane that are not granted. A MeshIdentity that is written later may use them.
-    pub(super) fn claimed_labels(
+    pub(crate) fn claimed_labels(
         &self,
         state: &State,
         settings: &ActorSettings,
@@ -194,7 +194,7 @@ impl Grants {
     ///
     /// # Errors
     /// What is not granted.
-    pub(super) fn check(
+    pub(crate) fn check(
         &self,
         state: &State,
         settings: &ActorSettings,

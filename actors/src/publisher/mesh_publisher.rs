@@ -4,67 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use imbl::{OrdMap, OrdSet};
-use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
+use model::{Key, Unapplied};
 use store::Revision;
 use tokio::sync::{Notify, watch};
 use xds::session::{Rejection, RevisionRange};
-use xds::{ExcludedPolicies, MeshView, Touched};
+use xds::{ExcludedPolicies, MeshView};
 
-use super::addresses::name_of;
-use crate::admission::{ConnectionSlot, TokenHash};
+use super::published_view::PublishedView;
+use crate::credentials::TokenHash;
 use crate::propagation::{ConnectedProxy, Propagation, RejectedResource, RevisionQuery, Subscribers, ViewChanges};
 use crate::proxy_id::ProxyId;
-
-/// A view with what proxies need to know about it.
-#[derive(Debug)]
-pub(crate) struct PublishedView {
-    pub(crate) view: Arc<MeshView>,
-    /// The stored form of the resources in which the view has replaced a host name by an IP address.
-    pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
-    /// The host names whose last lookup has failed.
-    pub(crate) failing_names: OrdSet<Arc<str>>,
-    /// The same view built from scratch, if views are verified.
-    pub(crate) rebuilt: Option<Arc<MeshView>>,
-    /// Number of the view in its mesh.
-    pub(crate) number: u64,
-    /// The newest revision in the view.
-    pub(crate) revision: Revision,
-    /// The affected proxies.
-    pub(crate) touched: Touched,
-    /// When the oldest new revision in it was proposed.
-    pub(crate) committed_at: Timestamp,
-    /// Increases whenever the certificates that proxies need may have changed.
-    pub(crate) identity_epoch: u64,
-    pub(crate) folded_at: Instant,
-    /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
-    pub(crate) propagation: metrics::Histogram,
-    /// Only set in an ingress replica.
-    pub(crate) expected: Option<crate::ingress_replica::Expected>,
-}
-
-impl PublishedView {
-    /// See [`MeshView::list_unapplied_for`].
-    pub(crate) fn list_unapplied_for(&self, keys: &[model::Key]) -> Vec<Unapplied> {
-        let own = self.with_host_names.values().filter(|resource| keys.contains(&resource.key));
-        own.filter_map(|resource| self.check_host_name(resource)).chain(self.view.list_unapplied_for(keys)).collect()
-    }
-
-    fn check_host_name(&self, resource: &Resource) -> Option<Unapplied> {
-        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
-        if self.view.resource(&resource.key).is_none() {
-            return Some(Unapplied::new(&resource.key, UnappliedReason::UnresolvedHostname, WHY));
-        }
-        let name = name_of(resource).filter(|name| self.failing_names.contains(*name))?;
-        let message = format!("the control plane cannot resolve {name}, and uses its last known addresses");
-        Some(Unapplied::new(&resource.key, UnappliedReason::DnsLookupFailed, message))
-    }
-
-    /// A resource of the view, as it is stored.
-    pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
-        self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
-    }
-}
 
 /// Receives the newest view that affects one proxy.
 pub(crate) type ViewReceiver = watch::Receiver<Option<Arc<PublishedView>>>;
@@ -210,22 +159,23 @@ impl MeshPublisher {
     /// Records the answered revision of a proxy, and its rejected resources if they changed.
     pub(crate) fn answered(
         &self,
-        slot: &ConnectionSlot,
+        proxy: &str,
+        stream: u64,
         revision: Option<Revision>,
         rejections: Option<Arc<[RejectedResource]>>,
     ) {
-        self.subscribers().answered(&slot.id.name, slot.stream, revision, rejections);
+        self.subscribers().answered(proxy, stream, revision, rejections);
         self.moved.notify_waiters();
     }
 
     /// Records that these revisions left the configuration of the proxy as it was.
-    pub(crate) fn unaltered(&self, slot: &ConnectionSlot, revisions: RevisionRange) {
-        self.subscribers().unaltered(&slot.id.name, slot.stream, revisions);
+    pub(crate) fn unaltered(&self, proxy: &str, stream: u64, revisions: RevisionRange) {
+        self.subscribers().unaltered(proxy, stream, revisions);
     }
 
     /// Stored resources whose change may have caused the rejection; `None` when unknown.
-    pub(crate) fn changed(&self, slot: &ConnectionSlot, refused: &Rejection) -> Option<Vec<Key>> {
-        self.subscribers().changed(&slot.id.name, |revision| refused.covers(revision))
+    pub(crate) fn changed(&self, proxy: &str, refused: &Rejection) -> Option<Vec<Key>> {
+        self.subscribers().changed(proxy, |revision| refused.covers(revision))
     }
 
     /// The policies that the proxy ran without when it was last connected with this token.
@@ -236,12 +186,7 @@ impl MeshPublisher {
     }
 
     /// Remembers the policies that the proxy runs without.
-    pub(crate) fn exclude(&self, slot: &ConnectionSlot, token: TokenHash, excluded: &ExcludedPolicies) {
-        // Otherwise the second attempt of a failed reload would succeed, without the policy.
-        if slot.is_standby {
-            return;
-        }
-        let proxy = &slot.id.name;
+    pub(crate) fn exclude(&self, proxy: &Arc<str>, token: TokenHash, excluded: &ExcludedPolicies) {
         let mut exclusions = self.exclusions.lock().unwrap_or_else(PoisonError::into_inner);
         if excluded.is_empty() {
             exclusions.remove(proxy);
@@ -260,8 +205,8 @@ impl MeshPublisher {
     }
 
     /// Records what could not be applied to the proxy.
-    pub(crate) fn unapplied(&self, slot: &ConnectionSlot, unapplied: &[Unapplied]) {
-        self.subscribers().unapplied(&slot.id.name, slot.stream, unapplied);
+    pub(crate) fn unapplied(&self, proxy: &str, stream: u64, unapplied: &[Unapplied]) {
+        self.subscribers().unapplied(proxy, stream, unapplied);
     }
 
     /// Adds the propagation in this mesh to `total`.

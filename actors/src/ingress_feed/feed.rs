@@ -11,10 +11,9 @@ use xds::{MeshView, ProxyConfig, ProxyInputs};
 
 use super::entry::{IdentityRecord, LogEntry, ReplicatedKey, ReplicatedResource, WireEntry, fingerprint};
 use super::report::ProgressReport;
-use crate::ads::encode::encode_message;
-use crate::ads::response_body::{Outgoing, OutgoingSender};
 use crate::context::SharedContext;
 use crate::propagation::RejectedResource;
+use crate::transport::{Outgoing, OutgoingSender, encode_message};
 
 /// The revisions of so many entries are kept. An older entry counts as the first one of the stream.
 const REVISIONS_KEPT: usize = 1024;

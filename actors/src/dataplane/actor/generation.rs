@@ -1,0 +1,148 @@
+//! Generates the configuration of the proxy from the newest view, and offers it for delivery.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use model::{Unapplied, UnappliedReason};
+use store::Revision;
+use tracing::{debug, error};
+use xds::session::RevisionRange;
+use xds::{ProxyCache, ProxyConfig, ProxyInputs};
+
+use super::{DataplaneActor, Delivery};
+use crate::context::SharedContext;
+use crate::dataplane::self_check;
+use crate::identities::has_identity;
+use crate::proxy_id::ProxyId;
+use crate::publisher::PublishedView;
+
+/// The inputs and the last result of configuration generation.
+pub(super) struct Generator {
+    /// The newest view that affects this proxy.
+    pub(super) newest: Option<Arc<PublishedView>>,
+    /// The metadata and the certificates of the proxy.
+    pub(super) inputs: ProxyInputs,
+    cache: ProxyCache,
+    /// The number of the last view that was used, and the configuration from it.
+    offered: Option<(u64, Arc<ProxyConfig>)>,
+}
+
+impl Generator {
+    pub(super) fn new(inputs: ProxyInputs) -> Self {
+        Self { newest: None, inputs, cache: ProxyCache::default(), offered: None }
+    }
+
+    /// A warning if the last configuration needs too much of Envoy's memory.
+    pub(super) fn memory_warning(&self) -> Option<String> {
+        self.offered.as_ref().and_then(|(_, config)| config.memory_warning(&self.inputs.metadata))
+    }
+
+    /// Masks the values of Secrets in an error message of Envoy, which every user can read.
+    pub(super) fn mask_secrets(&self, message: &str) -> String {
+        let redactor = self.newest.as_ref().map(|published| self.inputs.redactor(&published.view));
+        redactor.unwrap_or_default().mask_text(message)
+    }
+
+    /// Replaces the last configuration by one that accepts no calls, and returns it. `None` if the proxy has no identity or no
+    /// configuration.
+    fn close_to_callers(&mut self) -> Option<Arc<ProxyConfig>> {
+        let (_, config) = self.offered.as_mut().filter(|_| self.inputs.identity.is_some())?;
+        *config = Arc::new(config.closed_to_callers());
+        Some(Arc::clone(config))
+    }
+
+    /// Compares an incremental configuration with one generated from scratch, if views are verified, and logs differences.
+    fn verify(
+        &self,
+        shared: &SharedContext,
+        id: &ProxyId,
+        published: &PublishedView,
+        config: &ProxyConfig,
+        has_same_identity: bool,
+    ) {
+        let Some(rebuilt) = &published.rebuilt else { return };
+        let from_scratch = self_check::with_rebuilt(config, rebuilt.for_proxy(&id.name), &self.inputs);
+        let previous = self.offered.as_ref().filter(|_| has_same_identity);
+        let untouched = self_check::with_former(config, previous, published, &id.name);
+        for difference in [from_scratch, untouched].into_iter().flatten() {
+            shared.found_difference(difference.of);
+            error!(proxy = %id, of = difference.of, resource = difference.resource, "the incremental configuration is wrong");
+        }
+    }
+}
+
+impl DataplaneActor {
+    /// Generates the configuration from the newest view, and passes it to the session or to the ingress replica.
+    pub(super) fn generate(&mut self) {
+        if !self.certificates.identity.may_generate() {
+            return;
+        }
+        let Some(published) = self.generator.newest.clone().filter(|published| self.may_use(published)) else { return };
+        let started = Instant::now();
+        let generator = &mut self.generator;
+        let exclusions = &mut self.rejections.exclusions;
+        let mut identity = self.certificates.identity.workload().cloned();
+        if let Some(expected) = published.expected.clone() {
+            identity = expected.identity;
+            generator.inputs.admin = expected.admin;
+        }
+        let previous_identity = std::mem::replace(&mut generator.inputs.identity, identity);
+        let excluded_len = exclusions.excluded().len();
+        let view = published.view.for_proxy(&self.slot.id.name);
+        let Some(config) = exclusions.generate(view, &generator.inputs, &mut generator.cache) else {
+            generator.inputs.identity = previous_identity;
+            if let Delivery::ToReplica(feed) = &mut self.delivery {
+                feed.offer(&published.view, published.revision.0, &generator.inputs, None);
+            }
+            return self.handle_missing_dataplane(published.revision);
+        };
+        // Reports are attributed to the Dataplane, so they are requested only once it is in the view.
+        self.call_reports.iter_mut().for_each(|reports| reports.start(&self.exchange.out));
+        let previous = generator.offered.as_ref().map(|(_, previous)| &**previous);
+        let is_changed = crate::metrics::record_generation(&config, previous, started);
+        if published.rebuilt.is_some() && exclusions.is_empty() {
+            let has_same_identity = previous_identity == generator.inputs.identity;
+            generator.verify(&self.shared, &self.slot.id, &published, &config, has_same_identity);
+        }
+        self.status.propagation_timer.made(&published, started, is_changed);
+        generator.offered = Some((published.number, Arc::clone(&config)));
+        // Deleting a rejected policy affects the proxy, although it already runs without it.
+        let is_unaltered = !is_changed && excluded_len == exclusions.excluded().len();
+        // The revision does not advance until the proxy has its new certificate, because the old CA is removed once all proxies
+        // have acknowledged the revision.
+        let revision = self.offered_revision().filter(|_| self.certificates.identity.waits_for_issuer());
+        let revision = revision.unwrap_or(published.revision.0);
+        if let Some(after) = self.offered_revision().filter(|after| is_unaltered && *after < revision) {
+            self.slot.publisher().unaltered(
+                &self.slot.id.name,
+                self.slot.stream,
+                RevisionRange { after, upto: revision },
+            );
+        }
+        self.deliver(&published, revision, &config);
+        self.report_unapplied(&config.unapplied);
+    }
+
+    /// Whether a configuration may be generated from a view. It may not if the Dataplane in the view belongs to another proxy, or
+    /// if the view gives the proxy an identity that it does not have. A newer view follows in both cases.
+    fn may_use(&mut self, published: &PublishedView) -> bool {
+        let id = &self.slot.id;
+        let Some(entry) = published.view.dataplane(&id.name) else { return true };
+        if self.certificates.identity.workload().is_none() && has_identity(&published.view, &id.name) {
+            return false;
+        }
+        self.authorization.check_in_view(&self.shared, id, published, entry)
+    }
+
+    /// A proxy without a Dataplane gets no updates, not even of permissions. If it has an identity, it therefore stops accepting
+    /// connections. Its callers have already lost its endpoints.
+    fn handle_missing_dataplane(&mut self, revision: Revision) {
+        debug!(proxy = %self.slot.id, "the Dataplane of the proxy does not exist");
+        match self.generator.close_to_callers() {
+            Some(closed) => self.exchange.session.offer(revision.0, closed),
+            None => self.exchange.session.pass(revision.0),
+        }
+        let message = "the Dataplane was deleted, or its host name is not resolved: the proxy gets no changes";
+        self.report_unapplied(&[Unapplied::new(&self.slot.id.dataplane(), UnappliedReason::NoDataplane, message)]);
+    }
+}

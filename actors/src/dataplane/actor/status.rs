@@ -1,0 +1,81 @@
+//! Reports the state of the proxy: its answers and problems go to the publisher, and its message counts to the insight.
+
+use std::sync::Arc;
+
+use model::{Unapplied, UnappliedReason};
+use store::Revision;
+
+use super::DataplaneActor;
+use crate::admission::ConnectionSlot;
+use crate::dataplane::propagation_timer::PropagationTimer;
+use crate::propagation::RejectedResource;
+
+/// The status that the publisher already has. Only changes are reported again.
+#[derive(Default)]
+pub(super) struct ReportedStatus {
+    /// The newest revision that the proxy has answered.
+    answered: Option<u64>,
+    /// The resources that could not be applied to the proxy.
+    unapplied: Option<Box<[Unapplied]>>,
+    pub(super) propagation_timer: PropagationTimer,
+}
+
+impl ReportedStatus {
+    /// Reports the answered revision and new rejections. Returns `false` if there was nothing new.
+    fn update_answers(
+        &mut self,
+        slot: &ConnectionSlot,
+        answered: Option<u64>,
+        rejections: Option<Arc<[RejectedResource]>>,
+    ) -> bool {
+        if answered == self.answered && rejections.is_none() {
+            return false;
+        }
+        self.answered = answered;
+        slot.publisher().answered(&slot.id.name, slot.stream, answered.map(Revision), rejections);
+        true
+    }
+
+    fn has_unapplied(&self, item: &Unapplied) -> bool {
+        self.unapplied.as_ref().is_some_and(|reported| reported.contains(item))
+    }
+
+    /// Reports the items, unless they equal the last ones.
+    fn update_unapplied<'a>(&mut self, slot: &ConnectionSlot, items: impl Iterator<Item = &'a Unapplied> + Clone) {
+        if !self.unapplied.as_ref().is_some_and(|reported| reported.iter().eq(items.clone())) {
+            let unapplied: Box<[_]> = items.cloned().collect();
+            slot.publisher().unapplied(&slot.id.name, slot.stream, &unapplied);
+            self.unapplied = Some(unapplied);
+        }
+    }
+}
+
+impl DataplaneActor {
+    /// Reports the answered revision and the rejections to the publisher, and message counts to the insight.
+    pub(super) fn report(&mut self) {
+        self.shared.insights.exchanged(self.slot.stream, self.exchange.log);
+        let (answered, rejections) = self.collect_answers();
+        if self.status.update_answers(&self.slot, answered, rejections)
+            && let Some(revision) = answered
+        {
+            self.counted.start_permit = None;
+            self.status.propagation_timer.answered(revision, &self.shared.commit_latency);
+        }
+    }
+
+    /// Reports `unapplied`, together with problems of the ingress replica, of the certificate, and of Envoy's memory use.
+    pub(super) fn report_unapplied(&mut self, unapplied: &[Unapplied]) {
+        let key = self.slot.id.dataplane();
+        let certificate =
+            self.certificates.identity.problem().map(|(reason, message)| Unapplied::new(&key, reason, message));
+        let memory = self
+            .generator
+            .memory_warning()
+            .map(|message| Unapplied::new(&key, UnappliedReason::HighMemoryUse, message));
+        if let Some(new) = memory.as_ref().filter(|new| !self.status.has_unapplied(new)) {
+            tracing::warn!(proxy = %self.slot.id, "{}", new.message);
+        }
+        let replica = self.replica_problem().map(|why| Unapplied::new(&key, UnappliedReason::ReplicaDegraded, why));
+        self.status.update_unapplied(&self.slot, unapplied.iter().chain(&replica).chain(&certificate).chain(&memory));
+    }
+}

@@ -1,0 +1,70 @@
+//! A view of a mesh in the form in which dataplane actors receive it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use imbl::{OrdMap, OrdSet};
+use model::{Key, Resource, Timestamp, Unapplied, UnappliedReason};
+use store::Revision;
+use xds::generators::admin::AdminCerts;
+use xds::{MeshView, Touched};
+
+use crate::dns_resolver::host_name_of;
+
+/// What a replica takes from the group instead of computing it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Expected {
+    pub(crate) identity: Option<Arc<xds::WorkloadIdentity>>,
+    pub(crate) admin: Option<Arc<AdminCerts>>,
+    pub(crate) fingerprint: Option<u64>,
+}
+
+/// A view with what proxies need to know about it.
+#[derive(Debug)]
+pub(crate) struct PublishedView {
+    pub(crate) view: Arc<MeshView>,
+    /// The stored form of the resources in which the view has replaced a host name by an IP address.
+    pub(crate) with_host_names: OrdMap<Key, Arc<Resource>>,
+    /// The host names whose last lookup has failed.
+    pub(crate) failing_names: OrdSet<Arc<str>>,
+    /// The same view built from scratch, if views are verified.
+    pub(crate) rebuilt: Option<Arc<MeshView>>,
+    /// Number of the view in its mesh.
+    pub(crate) number: u64,
+    /// The newest revision in the view.
+    pub(crate) revision: Revision,
+    /// The affected proxies.
+    pub(crate) touched: Touched,
+    /// When the oldest new revision in it was proposed.
+    pub(crate) committed_at: Timestamp,
+    /// Increases whenever the certificates that proxies need may have changed.
+    pub(crate) identity_epoch: u64,
+    pub(crate) folded_at: Instant,
+    /// The time from commit to ACK, for the kind of the changed resource; `Mesh` when the whole mesh was read again.
+    pub(crate) propagation: metrics::Histogram,
+    /// Only set in an ingress replica.
+    pub(crate) expected: Option<Expected>,
+}
+
+impl PublishedView {
+    /// See [`MeshView::list_unapplied_for`].
+    pub(crate) fn list_unapplied_for(&self, keys: &[model::Key]) -> Vec<Unapplied> {
+        let own = self.with_host_names.values().filter(|resource| keys.contains(&resource.key));
+        own.filter_map(|resource| self.check_host_name(resource)).chain(self.view.list_unapplied_for(keys)).collect()
+    }
+
+    pub(super) fn check_host_name(&self, resource: &Resource) -> Option<Unapplied> {
+        const WHY: &str = "it is ignored, because the control plane cannot resolve the host name in its address";
+        if self.view.resource(&resource.key).is_none() {
+            return Some(Unapplied::new(&resource.key, UnappliedReason::UnresolvedHostname, WHY));
+        }
+        let name = host_name_of(resource).filter(|name| self.failing_names.contains(*name))?;
+        let message = format!("the control plane cannot resolve {name}, and uses its last known addresses");
+        Some(Unapplied::new(&resource.key, UnappliedReason::DnsLookupFailed, message))
+    }
+
+    /// A resource of the view, as it is stored.
+    pub(crate) fn stored<'a>(&'a self, resource: &'a Resource) -> &'a Resource {
+        self.with_host_names.get(&resource.key).map_or(resource, Arc::as_ref)
+    }
+}
